@@ -21,7 +21,7 @@ from benchmarks.results import percentile
 from kube import ApiError, Cluster, Informer
 from kube.apimachinery.serializer import encode
 from kube.apiserver.request_log import LoggedRequest
-from kube.client.kubeconfig.kubeconfig import for_cluster
+from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.client.objects import sources
 from kube.client.wait import has_condition
 from kube.shake.programs import CommandProgram
@@ -72,7 +72,7 @@ def run(report: Report, options: Namespace) -> None:
         )
     require_linux()
     try:
-        objects = [item.tree for item in sources.read(options.object)]
+        objects = [item.tree for item in sources.read_objects(options.object)]
         if len(objects) != 1:
             raise BenchmarkError(f"{options.object} has {len(objects)} objects: put all but one into --setup")
         for _ in report.runs(options.runs):
@@ -136,7 +136,7 @@ class Observer:
             self.latencies.append(self.last_ready - self.waiting.pop(new.metadata.name))
 
     def check_operator(self) -> None:
-        if (ending := self._operator.ending()) is not None:
+        if (ending := self._operator.exit_reason()) is not None:
             raise self._failure(f"the operator has ended with {ending or 'exit status 0'}")
 
     async def wait_until(self, is_done: Callable[[], object], complaint: Callable[[], str]) -> None:
@@ -150,7 +150,7 @@ class Observer:
             await asyncio.sleep(POLL_SECONDS)
 
     def _failure(self, why: str) -> BenchmarkError:
-        output = "\n".join(self._operator.log().splitlines()[-20:])
+        output = "\n".join(self._operator.read_log().splitlines()[-20:])
         return BenchmarkError(f"{why}\nThe end of its output:\n{output}" if output else why)
 
 
@@ -168,7 +168,7 @@ async def measure(report: Report, options: Namespace, sample: Mapping[str, Any],
         if readiness(options.until)(checked):
             raise BenchmarkError(f"{options.until} holds before the operator has run: choose another --until")
         ca = cluster.kubeconfig().connection().ca
-        config = for_cluster("bench", cluster.url, ca=ca, token=token, user=OPERATOR.username)
+        config = build_kubeconfig("bench", cluster.url, ca=ca, token=token, user=OPERATOR.username)
         operator = CommandProgram(options.command, folder, config)
         observer = Observer(operator, options)
         cluster.loopback.interceptor.listeners.append(observer.count_request)

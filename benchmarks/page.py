@@ -99,13 +99,13 @@ def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
 def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
     """The timelines that are ``alike`` share their scales."""
     values = [series for each in alike for series in each.series.values()]
-    scale = charts.Scale(
+    scale = charts.ChartScale(
         seconds=timeline.period * max(map(len, values)),
         period=timeline.period,
         top=1.05 * max(map(max, values)) or 1.0,
         text=figure,
     )
-    drawn = charts.lines(timeline.series, scale)
+    drawn = charts.draw_line_chart(timeline.series, scale)
     return (
         f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over time</p>{drawn}</figure>"
     )
@@ -122,7 +122,7 @@ def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
     shapes = [
         f'<path class="grid" d="M{x(tick)} {top + 16}V{bottom}"/>'
         f'<text class="time" x="{x(tick)}" y="{bottom + 13}">{figure(tick)}</text>'
-        for tick in charts.round_numbers(end, 6)
+        for tick in charts.number_ticks(end, 6)
     ]
     for number, row in enumerate(rows):
         y = top + STEP * number + 20

@@ -183,7 +183,7 @@ def declared(package: str) -> list[str]:
     """The package's types, and those that it names without declaring (empty Go structs), value structs
     before their holders: a zero instance of each is the default of its holders.
     """
-    names = dict.fromkeys(schema.types_of(package))
+    names = dict.fromkeys(schema.type_names_in_package(package))
     if package == "meta/v1":
         names.pop("TypeMeta")
     for name in list(names):

@@ -15,7 +15,7 @@ from typing import Final
 
 from google.protobuf import descriptor_pb2
 
-from kube.etcd.protobuf.descriptors import SCALARS, STREAMS, TABLES, Field, describe
+from kube.etcd.protobuf.descriptors import SCALARS, STREAMS, TABLES, Field, parse_file_descriptors
 
 FOLDER: Final = Path(__file__).resolve().parents[1] / "kube/etcd/protobuf"
 _MODULES: Final = ("kv", "auth", "rpc")
@@ -86,7 +86,7 @@ def table() -> str:
 def stub(text: str) -> str:
     """The text of ``messages.pyi`` for the tables in ``text``."""
     return _STUB_HEADER + "".join(
-        _class(each) for file in describe(text).values() for each in file.message_type
+        _class(each) for file in parse_file_descriptors(text).values() for each in file.message_type
     )
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.e2e.harness import missing
 from tests.store.servers import DISTRO, Server, etcd, free_port
 
@@ -22,14 +22,14 @@ class RealAPIServer(Server):
     """It authorizes by Node and RBAC, and runs no controllers. ``kill`` and ``start`` restart it with its objects."""
 
     def __init__(self, program: str, directory: Path, store: Server, *flags: str) -> None:
-        port, chance = free_port(), Chance.system()
+        port, chance = free_port(), SeededRandom.system()
         self.directory = directory
         self.store = store
         self.url = f"https://127.0.0.1:{port}"
         self.ca = CertificateAuthority.create(time.time(), chance)
         (directory / "ca.crt").write_bytes(self.ca.certificate)
-        self.ca.server(time.time()).write(directory, "server")
-        self.ca.admin(time.time()).write(directory, "admin")
+        self.ca.issue_server_cert(time.time()).write(directory, "server")
+        self.ca.issue_admin_cert(time.time()).write(directory, "admin")
         self.kubeconfig = self.kubeconfig_of("admin", "system:masters")
         command = [
             program,
@@ -52,7 +52,7 @@ class RealAPIServer(Server):
 
     def kubeconfig_of(self, user: str, *groups: str) -> Path:
         """Write a kubeconfig with a client certificate for this user."""
-        pair = self.ca.client(user, groups, time.time())
+        pair = self.ca.issue_client_cert(user, groups, time.time())
         cluster = {"server": self.url, "certificate-authority-data": self.ca.certificate}
         credentials = {"client-certificate-data": pair.certificate, "client-key-data": pair.key}
         config = {

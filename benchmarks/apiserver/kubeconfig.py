@@ -10,7 +10,7 @@ from benchmarks.apiserver.connection import Endpoint
 from benchmarks.harness import BenchmarkError
 from kube.base.clock import SystemClock
 from kube.client.errors import KubeconfigError
-from kube.client.http.identity import Identity
+from kube.client.http.identity import AuthHeaders
 from kube.client.kubeconfig.exec_credential import Credential, ExecPlugin
 from kube.client.kubeconfig.kubeconfig import load
 from kube.client.tls import tls_context
@@ -27,7 +27,7 @@ def endpoint_of(path: Path, context: str | None, *, ask: bool) -> Endpoint:
         credential = Credential()
         if connection.exec is not None and not connection.has_credentials:
             credential = asyncio.run(ExecPlugin(connection, connection.exec, SystemClock()).credential())
-        headers = Identity(connection, SystemClock()).headers(credential.token)
+        headers = AuthHeaders(connection, SystemClock()).headers(credential.token)
         keys = credential.client_certificate_data.encode(), credential.client_key_data.encode()
         tls = tls_context(connection, *keys) if connection.server.startswith("https:") else None
     except KubeconfigError as error:

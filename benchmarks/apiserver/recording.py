@@ -201,10 +201,12 @@ def whole_list(target: Target, items: int, media: str = JSON) -> Sample:
     if media == JSON:
         found = len(msgspec.json.decode(body, type=_List).items)
     else:
-        from kube.base.wire.protowire import fields  # noqa: PLC0415  # older checkouts lack it
+        from kube.base.wire.protowire import iter_fields  # noqa: PLC0415  # older checkouts lack it
 
         # Field 2 of the envelope is the list, and field 2 of that is an item.
-        found = sum(number == 2 for number, _ in fields(dict(fields(body.removeprefix(b"k8s\0")))[2]))
+        found = sum(
+            number == 2 for number, _ in iter_fields(dict(iter_fields(body.removeprefix(b"k8s\0")))[2])
+        )
     if found != items:
         raise BenchmarkError(f"a list had {found} pods instead of {items}")
     return sample

@@ -19,7 +19,7 @@ from benchmarks.apiserver.connection import Endpoint
 from benchmarks.harness import BenchmarkError, Parser
 from benchmarks.processes import HAS_PROC, KUBE, directory, free_port, process
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 START_SECONDS = 300.0
 CLIENT_LIMITS = ("--kube-api-qps=5000", "--kube-api-burst=5000")
@@ -45,7 +45,9 @@ class Programs:
         self.user = replace(self.admin, headers=(("Authorization", f"Bearer {user}"),))
         """The endpoint with the token of the user `bench`. That user needs a role before it can do anything."""
         now = time.time()
-        CertificateAuthority.create(now, Chance.system()).server(now).write(self.folder, "server")
+        CertificateAuthority.create(now, SeededRandom.system()).issue_server_cert(now).write(
+            self.folder, "server"
+        )
         config = {
             "apiVersion": "v1",
             "kind": "Config",

@@ -159,7 +159,9 @@ def account() -> Ledger:
     stores, caches, storages = named["KVStore"], named["WatchCache"], named["MemoryStorage"]
     events = [held for kv in stores for key, held in kv.live.items() if key.startswith(EVENTS)]
     ledger.count("Events", events)
-    ledger.count("Events", [(cache._spaces, cache._shelves) for cache in caches if cache.prefix == EVENTS])
+    ledger.count(
+        "Events", [(cache._namespaces, cache._indexes) for cache in caches if cache.prefix == EVENTS]
+    )
     ledger.count("store: keys", [(kv.live, kv._index) for kv in stores])
     ledger.count(
         "store: history", [(kv.older, kv.changes, kv.bases, kv.dead, kv._dead_index) for kv in stores]
@@ -167,7 +169,7 @@ def account() -> Ledger:
     ledger.count("store: history", [storage._snapshot for storage in storages])
     ledger.count("store: log of raft", [storage._entries for storage in storages])
     ledger.count("store: leases", [lessor._leases for lessor in named["Lessor"]])
-    ledger.count("watch cache: objects", [(cache._spaces, cache._shelves) for cache in caches])
+    ledger.count("watch cache: objects", [(cache._namespaces, cache._indexes) for cache in caches])
     ledger.count("watch cache: recent changes", [cache.history for cache in caches])
     for part in OWNERS:
         ledger.count(part, [obj for obj in everything if ledger.owner(type(obj)) == part])

@@ -11,7 +11,7 @@ from kube import Client, Cluster
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
-from kube.cli.heap import tend_heap
+from kube.cli.heap import trim_heap_periodically
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
@@ -35,7 +35,7 @@ async def churn(report: Report, minutes: int) -> list[float]:
     async with Cluster(nodes=20, replicas=3, seed=1, clock=LoopClock(1.7e9)) as cluster:
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
-        tending = asyncio.create_task(tend_heap())
+        tending = asyncio.create_task(trim_heap_periodically())
         begun = loop.time()
         for minute in range(minutes):
             for number in range(ROUNDS_PER_MINUTE):

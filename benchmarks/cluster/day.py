@@ -13,7 +13,7 @@ from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Container, PodSpec, PodTemplateSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
-from kube.cli.heap import trimmer
+from kube.cli.heap import find_malloc_trim
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
@@ -52,7 +52,7 @@ async def day(report: Report, hours: int) -> list[float]:
     assert isinstance(loop, VirtualTimeLoop)
     loop.max_turns = 10**12
     sizes: list[float] = []
-    trim = trimmer()
+    trim = find_malloc_trim()
     async with Cluster(nodes=3, replicas=3, seed=1, clock=LoopClock(1.7e9)) as cluster:
         client = cluster.client
         await client.create(deployment(20))

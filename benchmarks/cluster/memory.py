@@ -23,7 +23,7 @@ from benchmarks.processes import megabytes, require_linux
 from kube import Client, Cluster
 from kube.api.types.apps_v1 import Deployment
 from kube.base.clock import LoopClock
-from kube.cli.heap import tend_heap
+from kube.cli.heap import trim_heap_periodically
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
@@ -161,7 +161,7 @@ async def _grow(report: Report, nodes: int, steps: list[int]) -> tuple[dict[int,
     async with Cluster(nodes=nodes, replicas=3, seed=1, clock=LoopClock(1.7e9)) as cluster:
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
-        tending = asyncio.create_task(tend_heap())
+        tending = asyncio.create_task(trim_heap_periodically())
         await cluster.client.create(deployment(0))
         pods = 0
         for step in (0, *steps):

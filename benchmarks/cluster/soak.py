@@ -16,7 +16,7 @@ from aiohttp import web
 from benchmarks.harness import Parser, Report
 from benchmarks.processes import megabytes
 from kube import Cluster
-from kube.cli.heap import trimmer
+from kube.cli.heap import find_malloc_trim
 from kube.client.tls import tls_context
 from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
@@ -182,7 +182,7 @@ async def at_rest(cluster: Cluster) -> Use:
     await cluster.store.compact(await cluster.store.current_revision())
     await asyncio.sleep(1)  # the store frees its history gradually, and connections end
     gc.collect()
-    if (trim := trimmer()) is not None:
+    if (trim := find_malloc_trim()) is not None:
         trim(0)
     return Use(
         megabytes=megabytes(),

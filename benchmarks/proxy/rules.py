@@ -18,7 +18,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.machine import Machine
 from kube.proxy.change_tracker import SERVICE_NAME, ChangeTracker
 from kube.proxy.nftables.proxier import NftablesProxier
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 
 DESCRIPTION = (
     "Services with 10 endpoints each, in the network of a node of its own. A change removes an endpoint of one "
@@ -28,7 +28,7 @@ DESCRIPTION = (
 
 POSITIONAL = ("--runs", "--services")
 CHANGES = 20
-SETTINGS = Settings("IPv4", "10.244.0.0/24", ("10.96.0.0/12",))
+SETTINGS = ProxierSettings("IPv4", "10.244.0.0/24", ("10.96.0.0/12",))
 
 
 def add_options(parser: Parser) -> None:
@@ -56,11 +56,11 @@ async def _measure(report: Report, runs: int, services: int) -> None:
                     for service, piece in objects:
                         tracker.service_changed(None, service)
                         tracker.endpoint_slice_changed(None, piece)
-                    await proxier.sync(tracker.changes(), SETTINGS, time.monotonic())
+                    await proxier.sync(tracker.pop_changes(), SETTINGS, time.monotonic())
                 for number in range(min(CHANGES, services)):
                     with _used(change, scale=1000):
                         tracker.endpoint_slice_changed(objects[number][1], _slice(number, 9))
-                        await proxier.sync(tracker.changes(), SETTINGS, time.monotonic())
+                        await proxier.sync(tracker.pop_changes(), SETTINGS, time.monotonic())
                 await proxier.clean_up()
                 await proxier.aclose()
         finally:

@@ -247,7 +247,7 @@ async def measure(
         max_events=200_000,
         **settings,
     ) as cluster:
-        client = TypedClient(cluster.loopback.admin())
+        client = TypedClient(cluster.loopback.admin_transport())
         is_plain = isinstance(workload, Workload)
         phases = Phases(client, workload, size) if is_plain else Operations(client, workload, size)
         if program is None:

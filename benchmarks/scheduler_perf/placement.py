@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube.api.helpers.resource_names import PODS
-from kube.api.helpers.resources import add_amounts, amounts, pod_requests
+from kube.api.helpers.resources import add_amounts, pod_requests, to_amounts
 from kube.api.types.core_v1 import Node, Pod, TopologySpreadConstraint
 from kube.api.types.resource_v1 import ResourceClaim
 
@@ -14,13 +14,13 @@ def faults(nodes: Sequence[Node], pods: Sequence[Pod]) -> Iterator[str]:
     used: defaultdict[str, dict[str, int]] = defaultdict(dict)
     constraints: list[tuple[str, TopologySpreadConstraint]] = []
     for pod in pods:
-        add_amounts(used[pod.spec.node_name], {**pod_requests(pod), **amounts({PODS: "1"})})
+        add_amounts(used[pod.spec.node_name], {**pod_requests(pod), **to_amounts({PODS: "1"})})
         for constraint in pod.spec.topology_spread_constraints:
             wanted = pod.metadata.namespace, constraint
             if constraint.when_unsatisfiable == "DoNotSchedule" and wanted not in constraints:
                 constraints.append(wanted)
     for node in nodes:
-        room = amounts(node.status.allocatable)
+        room = to_amounts(node.status.allocatable)
         for name, amount in used[node.metadata.name].items():
             if amount > room.get(name, amount):  # a node doesn't list resources that are devices
                 yield f"{node.metadata.name} has pods for {amount / 1e9:g} {name}, and room for {room[name] / 1e9:g}"

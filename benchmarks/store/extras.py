@@ -3,10 +3,10 @@
 from importlib import import_module
 
 from benchmarks.harness import BenchmarkError
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 
-hpack = OnDemand("hpack")
-messages = OnDemand("kube.etcd.protobuf.messages")
+hpack = LazyModule("hpack")
+messages = LazyModule("kube.etcd.protobuf.messages")
 
 
 def require_extras() -> None:

@@ -114,7 +114,7 @@ async def verify(store: LocalStore, count: int, value: bytes) -> None:
 
 async def settled(store: LocalStore) -> list[Member]:
     """All members, once each has applied the last entry. Followers learn of the last commit with the next tick."""
-    members = [replica.member for replica in store.front.all() if replica.member is not None]
+    members = [replica.member for replica in store.front.all_replicas() if replica.member is not None]
     async with asyncio.timeout(30):
         while len({member.applied_index for member in members}) > 1:  # noqa: ASYNC110  # a follower sends no message when it has applied an entry
             await asyncio.sleep(0.01)

@@ -70,14 +70,14 @@ class ApiServer(Actor[None]):
             routes=self._routes,
         )
         await instance.start()
-        self._loopback.opened(instance)
+        self._loopback.attach_instance(instance)
 
     @property
-    def obstacle(self) -> str:
+    def startup_error(self) -> str:
         """The last error that delayed startup, or an empty string."""
         return "" if self._instance is None else self._instance.hooks.obstacle
 
     async def on_stop(self) -> None:
         if self._instance is not None:
-            self._loopback.closed(self._instance)
+            self._loopback.detach_instance(self._instance)
             await self._instance.stop()

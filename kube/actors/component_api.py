@@ -11,23 +11,23 @@ from kube.apimachinery.errors import FORBIDDEN, ApiError
 from kube.apimachinery.meta.v1 import StatusDetails
 from kube.apimachinery.serializer import encode
 from kube.apiserver.authentication.interface import Credentials
-from kube.apiserver.authentication.reviewed_tokens import ReviewedTokens
+from kube.apiserver.authentication.reviewed_tokens import TokenReviewAuthenticator
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.endpoints.paths import METRICS_TYPE
-from kube.apiserver.http.messages import HttpRequest, HttpResponse, text
-from kube.apiserver.http.tls import keep_current, server_context
-from kube.apiserver.pki import CertificateAuthority, KeyPair, RenewedPair
+from kube.apiserver.http.messages import HttpRequest, HttpResponse, text_response
+from kube.apiserver.http.tls import create_server_context, reload_renewed_certificate
+from kube.apiserver.pki import AutoRenewingKeyPair, CertificateAuthority, KeyPair
 from kube.apiserver.server import Server
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 from kube.base.process_metrics import add_build_info, add_process_metrics
 from kube.base.tasks import TaskOwner
-from kube.client.reviews import Reviews, without_stray_bytes
+from kube.client.reviews import DelegatingAuth, replace_invalid_utf8
 from kube.client.typed import TypedClient
 
-_OPEN = ("/healthz", "/livez", "/readyz")
+_PUBLIC_PATHS = ("/healthz", "/livez", "/readyz")
 
 
 class ComponentApi:
@@ -38,18 +38,20 @@ class ComponentApi:
         certificate.
         """
         self._current: Callable[[], KeyPair] = (
-            RenewedPair(CertificateAuthority.create(clock.now(), Chance.system()).server, clock.now)
+            AutoRenewingKeyPair(
+                CertificateAuthority.create(clock.now(), SeededRandom.system()).issue_server_cert, clock.now
+            )
             if pair is None
             else lambda: pair
         )
         self._pair = self._current()
-        self._tls = server_context(self._pair, authority)
+        self._tls = create_server_context(self._pair, authority)
         self._clock = clock
         self._tasks = TaskOwner("component api")
         self._metrics = metrics
-        self._reviews = Reviews(client, clock)
+        self._reviews = DelegatingAuth(client, clock)
         self._users = RequestAuthenticator(
-            CertificateAuthenticator(clock, Metrics()), ReviewedTokens(self._reviews.user)
+            CertificateAuthenticator(clock, Metrics()), TokenReviewAuthenticator(self._reviews.authenticate)
         )
         self._server: Server | None = None
         add_build_info(metrics)
@@ -60,7 +62,9 @@ class ComponentApi:
         server = Server(self._handle, host=host, port=port, tls=self._tls)
         await server.start()
         self._server = server
-        self._tasks.start(keep_current(self._tls, self._pair, self._current, self._clock), name="certificate")
+        self._tasks.start(
+            reload_renewed_certificate(self._tls, self._pair, self._current, self._clock), name="certificate"
+        )
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
@@ -68,18 +72,18 @@ class ComponentApi:
             await self._server.stop()
 
     async def _handle(self, request: HttpRequest) -> HttpResponse:
-        path = without_stray_bytes(request.path)
-        if path in _OPEN:
-            return text(200, "ok")
+        path = replace_invalid_utf8(request.path)
+        if path in _PUBLIC_PATHS:
+            return text_response(200, "ok")
         try:
             authorization = request.header("Authorization")
             user = await self._users.authenticate(Credentials(request.certificate, authorization, path))
             verb = request.method.lower()
-            if not await self._reviews.may(user, NonResourceAttributes(path=path, verb=verb)):
+            if not await self._reviews.authorize(user, NonResourceAttributes(path=path, verb=verb)):
                 refusal = f'forbidden: User "{user.username}" cannot {verb} path "{path}"'
                 raise ApiError(403, FORBIDDEN, refusal, StatusDetails())
         except ApiError as error:
             return HttpResponse(error.code, encode(error.to_status()))
         if path != "/metrics":
-            return text(404, "404 page not found\n")
+            return text_response(404, "404 page not found\n")
         return HttpResponse(200, self._metrics.render(), METRICS_TYPE)

@@ -34,11 +34,11 @@ class AddAfter(Struct, frozen=True):
     seconds: float
 
 
-class _Due(Struct, frozen=True):
+class _DelayExpired(Struct, frozen=True):
     """A delayed key is due."""
 
 
-QUIET: Final = 1.0
+LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
 STALE_RETRIES: Final = 5
@@ -46,10 +46,10 @@ STALE_RETRIES: Final = 5
 attributed to a stale cache.
 """
 
-LONGEST_WAIT: Final = 600.0
+MAX_DELAY_SECONDS: Final = 600.0
 """The maximum delay, in seconds, before a waiting key is reconciled, in case the wall clock was changed."""
 
-Message = str | Synced | AddAfter | _Due
+Message = str | Synced | AddAfter | _DelayExpired
 """A plain string is a key to reconcile now."""
 
 Subscribe = Callable[[Ref[Message]], Iterable[str]]
@@ -69,14 +69,14 @@ def _is_from_stale_cache(key: str, error: BaseException) -> bool:
     return error.details is not None and error.details.name == key.rpartition("/")[2]
 
 
-async def _traced(
+async def _reconcile_with_span(
     tracer: Tracer, name: str, reconcile: Callable[[str], Awaitable[Result]], key: str
 ) -> Result:
     with tracer.span("kube-controller-manager", f"Reconcile {name}", {"key": key}):
         return await reconcile(key)
 
 
-def _itself(message: Message) -> Message:
+def _coalescing_key(message: Message) -> Message:
     return message
 
 
@@ -88,7 +88,7 @@ class Controller(Actor[Message]):
     restart the queue is empty, and the informers send all keys again.
     """
 
-    mailbox = MailboxSpec(capacity=1 << 20, overflow=Overflow.COALESCE, key=_itself)
+    mailbox = MailboxSpec(capacity=1 << 20, overflow=Overflow.COALESCE, key=_coalescing_key)
 
     def __init__(
         self,
@@ -115,7 +115,7 @@ class Controller(Actor[Message]):
         self._causes: dict[str, Cause] = {}
         """The most recent cause of each queued key."""
         self._unsynced: dict[str, None] = {}
-        self._quiet: dict[str, float] = {}
+        self._log_muted_until: dict[str, float] = {}
         """For each failing key, the time until which its failures are not logged."""
 
     def on_start(self) -> None:
@@ -127,7 +127,7 @@ class Controller(Actor[Message]):
         )
         tracer = self.context.system.causes.tracer
         if tracer is not None:
-            self._reconcile = partial(_traced, tracer, self._name, self._reconcile)
+            self._reconcile = partial(_reconcile_with_span, tracer, self._name, self._reconcile)
         if self._subscribe is not None:
             self._unsynced = dict.fromkeys(self._subscribe(self.context.self_ref))
 
@@ -157,14 +157,14 @@ class Controller(Actor[Message]):
         if self._unsynced:
             return
         queue = self._queue
-        queue.release()
+        queue.enqueue_due_items()
         for _ in range(min(self._workers - self._running, len(queue))):
             self._running += 1
-            self.context.tasks.start(self._work(), name=f"worker {self._running}")
+            self.context.tasks.start(self._run_worker(), name=f"worker {self._running}")
         self._set_timer()
 
     def _set_timer(self) -> None:
-        ready = self._queue.next_ready()
+        ready = self._queue.seconds_until_ready()
         if ready is None:
             return
         timer = self._timer
@@ -172,9 +172,9 @@ class Controller(Actor[Message]):
             if timer.deadline <= self.context.clock.monotonic() + ready:
                 return
             timer.cancel()
-        self._timer = self.context.after(ready, _Due())
+        self._timer = self.context.after(ready, _DelayExpired())
 
-    async def _work(self) -> None:
+    async def _run_worker(self) -> None:
         """Reconciles keys until the queue has no ready key."""
         queue, reconcile = self._queue, self._reconcile
         while len(queue):
@@ -190,35 +190,35 @@ class Controller(Actor[Message]):
                 task = asyncio.current_task()
                 if task is not None and task.cancelling():
                     raise
-                self._failed(key, error)
+                self._handle_failure(key, error)
             except Exception as error:  # noqa: BLE001  # logged and requeued
-                self._failed(key, error)
+                self._handle_failure(key, error)
             else:
-                self._succeeded(key, result)
+                self._handle_success(key, result)
             queue.done(key)
         self._running -= 1
 
-    def _succeeded(self, key: str, result: Result) -> None:
+    def _handle_success(self, key: str, result: Result) -> None:
         if not result.deferred:
             self._queue.forget(key)
-            self._quiet.pop(key, None)
+            self._log_muted_until.pop(key, None)
         if result.requeue_after is not None:
-            self._queue.add_after(key, min(result.requeue_after, LONGEST_WAIT))
+            self._queue.add_after(key, min(result.requeue_after, MAX_DELAY_SECONDS))
             self._keep_cause(key)
             self._set_timer()
 
-    def _failed(self, key: str, error: BaseException) -> None:
-        self._report(key, error, self._queue.add_rate_limited(key))
+    def _handle_failure(self, key: str, error: BaseException) -> None:
+        self._log_failure(key, error, self._queue.add_rate_limited(key))
         self._keep_cause(key)
         self._set_timer()
 
-    def _report(self, key: str, error: BaseException, seconds: float) -> None:
+    def _log_failure(self, key: str, error: BaseException, seconds: float) -> None:
         """Logs a reconcile failure, at most once per backoff period of the key."""
         now = self.context.clock.monotonic()
         may_be_stale = self._is_built_in or self._queue.num_requeues(key) <= STALE_RETRIES
-        if (may_be_stale and _is_from_stale_cache(key, error)) or now < self._quiet.get(key, now):
+        if (may_be_stale and _is_from_stale_cache(key, error)) or now < self._log_muted_until.get(key, now):
             return
-        self._quiet[key] = now + max(seconds, QUIET)
+        self._log_muted_until[key] = now + max(seconds, LOG_INTERVAL_SECONDS)
         log = self.context.log if self._is_built_in else get_logger(USER).bind(controller=self._name)
         line = log.bind(key=key, retries=self._queue.num_requeues(key) - 1)
         if isinstance(error, (ApiError, OSError, NotYetError, InvalidObjectError, SelectorError)):

@@ -24,7 +24,7 @@ from kube.base.callbacks import require_sync
 from kube.base.checkpoints import checkpoint
 from kube.base.logging import USER, get_logger
 from kube.base.offload import offload
-from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, NotingTransport
+from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, WriteRecordingTransport
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.custom_kinds import CustomKinds
@@ -33,12 +33,12 @@ from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.client.workqueue import RateLimiter
 from kube.controllers.activation import ACTIVATION
-from kube.controllers.cache_metrics import register_readings
+from kube.controllers.cache_metrics import register_cache_gauges
 from kube.controllers.framework.interface import Controller, Environment, Watch
-from kube.controllers.framework.metrics import stale_syncs
-from kube.controllers.framework.missed import MissedChanges
+from kube.controllers.framework.metrics import make_stale_sync_counter
+from kube.controllers.framework.missed import FailedChangeRetrier
 from kube.controllers.initializers import NewController, is_built_in
-from kube.controllers.names import EVENT_SOURCES, QUEUES, SERVICE_ACCOUNTS, enabled
+from kube.controllers.names import EVENT_SOURCES, QUEUES, SERVICE_ACCOUNTS, select_enabled_controllers
 
 R = TypeVar("R")
 
@@ -47,13 +47,13 @@ class WaitSynced(Request[None]):
     """A request that is answered once all informer caches have synced."""
 
 
-class Activate(Struct, frozen=True):
+class ActivateController(Struct, frozen=True):
     """Tells the manager to start the named controller, because an object that it handles now exists."""
 
     name: str
 
 
-class Compare(Request[dict[str, list[str]]]):
+class CheckConsistency(Request[dict[str, list[str]]]):
     """A request, for tests on an idle cluster, that returns how each controller's in-memory state differs
     from what a restart would rebuild.
     """
@@ -85,7 +85,7 @@ async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Except
     results: list[Any] = [None] * len(calls)
     pending = deque(enumerate(calls))
 
-    async def work() -> None:
+    async def run_worker() -> None:
         while pending:
             number, call = pending.popleft()
             await checkpoint(queue="controllers")
@@ -94,14 +94,14 @@ async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Except
             except Exception as error:  # noqa: BLE001  # it is returned or raised below
                 results[number] = error
 
-    workers = [work() for _ in range(min(len(calls), CONCURRENT_CALLS))]
+    workers = [run_worker() for _ in range(min(len(calls), CONCURRENT_CALLS))]
     for result in (*await asyncio.gather(*workers, return_exceptions=True), *results):
         if isinstance(result, BaseException) and not isinstance(result, (ApiError, OSError)):
             raise result
     return results
 
 
-class ControllerManager(Actor[WaitSynced | Activate]):
+class ControllerManager(Actor[WaitSynced | ActivateController]):
     """Starts the given controllers in order, sharing one transport. Controllers listed in ``ACTIVATION``
     start on demand.
     """
@@ -131,19 +131,19 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         for name, initializer in initializers.items():
             require_sync(f"the initializer of {name}", initializer)
         self._initializers = initializers
-        self._names = enabled(initializers, controllers)
+        self._names = select_enabled_controllers(initializers, controllers)
         self._detector = detector
         self._broadcaster: EventBroadcaster | None = None
         self._running: dict[str, tuple[Controller, ConsistencyStore]] = {}
-        self._followers: dict[str, Callable[[Resource], None]] = {}
+        self._on_kind_added: dict[str, Callable[[Resource], None]] = {}
         """For each controller that watches all kinds, the callback to run when a new kind is served."""
-        self._forgetters: dict[str, Callable[[Resource], None]] = {}
+        self._on_kind_removed: dict[str, Callable[[Resource], None]] = {}
         """For each controller that watches all kinds, the callback to run when a kind is removed."""
 
     def on_start(self) -> Awaitable[None] | None:
         context = self.context
         tasks = context.tasks  # closed before the controllers stop one after the other
-        self._writer = NotingTransport(self._transport, lambda: tasks.closed)
+        self._writer = WriteRecordingTransport(self._transport, lambda: tasks.closed)
         self._client = TypedClient(self._writer, resources=self._resources)
         self.informers = InformerFactory(
             context, self._transport, self._client.resources, detector=self._detector
@@ -154,7 +154,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             context.chance,
             metrics=context.metrics,
         )
-        self.context.metrics.reading(
+        self.context.metrics.register_callback(
             "running_managed_controllers",
             "1 for each running controller.",
             lambda: [((name, "kube-controller-manager"), 1) for name in self._running],
@@ -172,7 +172,7 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         """
         try:
             for crd in await TypedClient(self._transport).list(CustomResourceDefinition):
-                self._kinds.change(None, crd)
+                self._kinds.apply_crd_change(None, crd)
         except ApiError as error:  # controllers of built-in kinds don't need the CRDs
             get_logger(USER).warning("custom resources can't be watched without their CRDs", error=str(error))
         self._start_all()
@@ -181,23 +181,23 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         later = [name for name in self._names if name in ACTIVATION and name not in self._activated]
         for name in self._names:
             if name not in later:
-                self._start(name)
-        self._await_work(later)
+                self._start_controller(name)
+        self._start_on_demand(later)
         if self._watch_crds:
             self.informers.informer(CustomResourceDefinition).add_handler(
-                "custom kinds", self._definition_changed
+                "custom kinds", self._on_crd_changed
             )
 
-    def _definition_changed(
+    def _on_crd_changed(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
     ) -> tuple[()]:
-        gone, come = self._kinds.change(old, new)
+        gone, come = self._kinds.apply_crd_change(old, new)
         if gone is not None:
             self.informers.stop(gone, is_deleted=new is None)
-            for forget in self._forgetters.values():
+            for forget in self._on_kind_removed.values():
                 forget(gone)
         if come is not None:
-            for follow in self._followers.values():
+            for follow in self._on_kind_added.values():
                 follow(come)
         return ()
 
@@ -205,22 +205,24 @@ class ControllerManager(Actor[WaitSynced | Activate]):
         if self._broadcaster is not None:
             await self._broadcaster.aclose()
 
-    def receive(self, message: WaitSynced | Activate | Compare) -> Reply[None] | dict[str, list[str]] | None:
-        if isinstance(message, Activate):
+    def receive(
+        self, message: WaitSynced | ActivateController | CheckConsistency
+    ) -> Reply[None] | dict[str, list[str]] | None:
+        if isinstance(message, ActivateController):
             self._activated.add(message.name)
-            self._start(message.name)
+            self._start_controller(message.name)
             return None
-        if isinstance(message, Compare):
-            found = {name: self._compare(*running) for name, running in self._running.items()}
+        if isinstance(message, CheckConsistency):
+            found = {name: self._find_inconsistencies(*running) for name, running in self._running.items()}
             return {name: differences for name, differences in found.items() if differences}
         return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
 
     @staticmethod
-    def _compare(controller: Controller, store: ConsistencyStore) -> list[str]:
+    def _find_inconsistencies(controller: Controller, store: ConsistencyStore) -> list[str]:
         compare = getattr(controller, "differences", tuple)
-        return [*compare(), *(f"{key} waits for a cache" for key in store.waiting())]
+        return [*compare(), *(f"{key} waits for a cache" for key in store.waiting_keys())]
 
-    def _await_work(self, names: Iterable[str]) -> None:
+    def _start_on_demand(self, names: Iterable[str]) -> None:
         """Arranges for each named controller to start when the first object that it handles appears."""
         me = self.context.self_ref
         waiting: dict[Informer[Any], dict[str, Callable[[Any], bool]]] = {}
@@ -229,13 +231,15 @@ class ControllerManager(Actor[WaitSynced | Activate]):
                 if resource in self._client.resources:  # some API versions are disabled by default
                     waiting.setdefault(self.informers.informer(resource), {})[name] = is_work
 
-        def handler(tests: Mapping[str, Callable[[Any], bool]], _old: Any, new: Any) -> Sequence[Any]:
+        def activate_matching(
+            tests: Mapping[str, Callable[[Any], bool]], _old: Any, new: Any
+        ) -> Sequence[Any]:
             if new is None:
                 return ()
             found = [name for name, is_work in tests.items() if is_work(new)]
             for name in found:
                 stop_waiting(name)
-            return [(me, Activate(name)) for name in found]
+            return [(me, ActivateController(name)) for name in found]
 
         def stop_waiting(name: str) -> None:
             for informer, tests in waiting.items():
@@ -243,9 +247,9 @@ class ControllerManager(Actor[WaitSynced | Activate]):
                     informer.remove_handler("activation")
 
         for informer, tests in waiting.items():
-            informer.add_handler("activation", partial(handler, tests))
+            informer.add_handler("activation", partial(activate_matching, tests))
 
-    def _start(self, name: str) -> None:
+    def _start_controller(self, name: str) -> None:
         initializer, broadcaster = self._initializers[name], self._broadcaster
         assert broadcaster is not None
         recorder = broadcaster.recorder(EVENT_SOURCES.get(name, f"{name}-controller"))
@@ -280,15 +284,15 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             self._transport,
             caches,
             lambda key: enqueue_after(key, 0),
-            stale_syncs(self.context.metrics, name, self._client.resources),
+            make_stale_sync_counter(self.context.metrics, name, self._client.resources),
         )
 
-        def factory() -> ControllerActor:
+        def create_actor() -> ControllerActor:
             controller = initializer(environment)
             self._running[name] = controller, store
-            changes = MissedChanges(controller, self.informers, enqueue_after)
+            changes = FailedChangeRetrier(controller, self.informers, enqueue_after)
             # Requeue keys left over from a failed controller, because informers do not replay deletions.
-            first = (*store.waiting(), *getattr(controller, "first_keys", tuple)())
+            first = (*store.waiting_keys(), *getattr(controller, "first_keys", tuple)())
             return ControllerActor(
                 controller.name,
                 ConsistentReconciler(store, changes),
@@ -299,13 +303,13 @@ class ControllerManager(Actor[WaitSynced | Activate]):
                 is_built_in=is_built_in(name),
             )
 
-        ref = self.context.spawn(factory, name=name)
-        register_readings(self.context.metrics, name, self.informers)
+        ref = self.context.spawn(create_actor, name=name)
+        register_cache_gauges(self.context.metrics, name, self.informers)
 
     def _subscribe(
         self,
         name: str,
-        changes: MissedChanges,
+        changes: FailedChangeRetrier,
         ref: Ref[ControllerMessage],
         caches: dict[str, Lister[Any]],
         first: Iterable[str],
@@ -325,24 +329,24 @@ class ControllerManager(Actor[WaitSynced | Activate]):
             if watch.keys is None:
                 informer.add_handler(source, None, on_synced=((ref, synced),))
             else:
-                missed = partial(changes.note, number)
+                missed = partial(changes.record_failed_change, number)
                 informer.add_keys(source, watch.keys, ref, missed=missed, on_synced=synced)
             return source
 
-        def follow(row: Resource) -> None:
-            if (number := changes.add(row)) is not None:
+        def watch_resource(row: Resource) -> None:
+            if (number := changes.add_watch(row)) is not None:
                 subscribe(number, changes.watches[number])
 
-        def forget(row: Resource) -> None:
-            changes.forget(row)
+        def unwatch_resource(row: Resource) -> None:
+            changes.remove_watch(row)
             caches.pop(row.storage_prefix, None)
 
         sources = [subscribe(number, watch) for number, watch in changes.watches.items()]
         if changes.watches_all_kinds:
-            self._followers[name] = follow
-            self._forgetters[name] = forget
+            self._on_kind_added[name] = watch_resource
+            self._on_kind_removed[name] = unwatch_resource
             known = {watch.kind for watch in changes.watches.values()}
-            for row in self._kinds.rows():
+            for row in self._kinds.served_resources():
                 if row.gvr not in known:  # the CRD was created after the controller
-                    follow(row)
+                    watch_resource(row)
         return sources

@@ -12,8 +12,8 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.errors import ActorStoppedError
 from kube.actors.runtime.ref import Ref
 from kube.apimachinery.errors import ApiError
-from kube.base.chance import Chance
-from kube.base.clock import SystemClock, unguarded, without_jumps
+from kube.base.chance import SeededRandom
+from kube.base.clock import SystemClock, get_non_jumping_clock, unwrap_stall_guard
 from kube.base.logging import get_logger
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
@@ -27,7 +27,7 @@ log = get_logger(__name__)
 EVENT_SOURCES: Final = {"scheduler": "default-scheduler"}
 """The source of a component's events, if it differs from the Lease's name."""
 FLUSH_SECONDS: Final = 0.25
-LONGEST_PART: Final = 40
+MAX_PART_NAME_LENGTH: Final = 40
 
 
 class Candidacy(Struct, frozen=True, kw_only=True):
@@ -47,15 +47,15 @@ class Candidacy(Struct, frozen=True, kw_only=True):
     """
 
 
-def part(chosen: Collection[str], known: Collection[str]) -> str:
+def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> str:
     """Returns the ``Candidacy.part`` name for a subset of controllers, or an empty string if all are chosen."""
     if len(chosen) == len(known):
         return ""
     names = "-".join(sorted(chosen))
-    return names if len(names) <= LONGEST_PART else f"{crc32(names.encode()):08x}"
+    return names if len(names) <= MAX_PART_NAME_LENGTH else f"{crc32(names.encode()):08x}"
 
 
-def new_identity(chance: Chance) -> str:
+def new_identity(chance: SeededRandom) -> str:
     """Returns a leader election identity in upstream's ``HOST_UUID`` format."""
     return f"{socket.gethostname()}_{chance.uid()}"
 
@@ -84,25 +84,27 @@ class Elected(Actor[None]):
         self._make = make
         self._transport = transport
         self._candidacy = candidacy
-        self._over = False
-        self._made_room = False
+        self._finished = False
+        self._has_yielded = False
 
     async def on_start(self) -> None:
         context, candidacy = self.context, self._candidacy
-        clock = without_jumps(unguarded(context.clock))  # the other candidates use the host's clock
+        clock = get_non_jumping_clock(
+            unwrap_stall_guard(context.clock)
+        )  # the other candidates use the host's clock
         client = TypedClient(self._transport)
         # The event loop's cached time does not advance within an iteration, even if the process was
         # suspended.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))
-        self._whole = whole if lease == f"{whole}-{candidacy.part}" else ""
-        self._parts = f"{whole}-" if lease == whole else ""
+        self._full_lease = whole if lease == f"{whole}-{candidacy.part}" else ""
+        self._subset_lease_prefix = f"{whole}-" if lease == whole else ""
         self._observer = LeaseObserver(
             client, clock, elapsed, namespace=candidacy.namespace, config=candidacy.config
         )
         self._broadcaster = EventBroadcaster(client, context.clock, context.chance.fork("events"))
-        self._known = asyncio.get_running_loop().create_future()
+        self._started = asyncio.get_running_loop().create_future()
         self._elector = LeaderElector(
             client,
             clock,
@@ -112,7 +114,7 @@ class Elected(Actor[None]):
             identity=candidacy.identity,
             config=candidacy.config,
             recorder=self._broadcaster.recorder(EVENT_SOURCES.get(self._component, lease)),
-            on_new_leader=self._heard,
+            on_new_leader=self._on_new_leader,
             predecessors=candidacy.predecessors,
             elapsed=elapsed,
         )
@@ -120,9 +122,9 @@ class Elected(Actor[None]):
             "leader_election_master_status",
             "Whether this process leads (1) or is a candidate (0), by the name of the lease.",
             ("name",),
-        ).read_from(lambda: float(self._elector.may_act), lease)
-        context.tasks.start(self._stand(), name="stand")
-        await self._known
+        ).set_function(lambda: float(self._elector.holds_valid_lease), lease)
+        context.tasks.start(self._run_election_loop(), name="stand")
+        await self._started
 
     async def on_stop(self) -> None:
         try:
@@ -132,49 +134,55 @@ class Elected(Actor[None]):
             pass
         await self._broadcaster.aclose()
 
-    def _heard(self, leader: str) -> None:
+    def _on_new_leader(self, leader: str) -> None:
         if leader and leader != self._candidacy.identity:
-            self._settle()
+            self._mark_started()
 
-    def _settle(self) -> None:
-        if not self._known.done():
-            self._known.set_result(None)
+    def _mark_started(self) -> None:
+        if not self._started.done():
+            self._started.set_result(None)
 
-    async def _stand(self) -> None:
-        while not self._over:
-            if self._whole:
-                await self._observer.until(self._whole, held=False, meanwhile=self._settle)
-            await self._elector.run(self._lead)
+    async def _run_election_loop(self) -> None:
+        while not self._finished:
+            if self._full_lease:
+                await self._observer.wait_for_state(
+                    self._full_lease, held=False, meanwhile=self._mark_started
+                )
+            await self._elector.run(self._run_as_leader)
 
-    async def _lead(self) -> None:
+    async def _run_as_leader(self) -> None:
         """Run the component until the process stops or the Lease is lost."""
-        if self._parts:
-            for name in await self._parts_there():
-                await self._observer.until(name, held=False)
+        if self._subset_lease_prefix:
+            for name in await self._list_subset_leases():
+                await self._observer.wait_for_state(name, held=False)
         system = self.context.system
         transport = LeaderTransport(self._transport, self._elector)
         try:
             ref = await system.start(lambda: self._make(transport), name=self._component)
         except ActorStoppedError:
-            self._over = True
+            self._finished = True
             return
-        room = self.context.tasks.start(self._make_room(ref), name="make room") if self._whole else None
+        room = (
+            self.context.tasks.start(self._yield_to_full_component(ref), name="make room")
+            if self._full_lease
+            else None
+        )
         try:
-            self._settle()
+            self._mark_started()
             await ref.wait_stopped()
-            self._over = not self._made_room
+            self._finished = not self._has_yielded
         finally:
             if room is not None:
                 room.cancel()
             await system.stop_actor(ref)
 
-    async def _parts_there(self) -> list[str]:
+    async def _list_subset_leases(self) -> list[str]:
         """Returns the names of the Leases for controller subsets. Retries until the list succeeds or
         leadership is lost.
         """
         while True:
             try:
-                return await self._observer.names(self._parts)
+                return await self._observer.list_lease_names(self._subset_lease_prefix)
             except ApiError as error:
                 log.warning(
                     "cannot list the Leases of the other components",
@@ -183,9 +191,9 @@ class Elected(Actor[None]):
                 )
             await self.context.clock.sleep(self._candidacy.config.retry_period)
 
-    async def _make_room(self, ref: Ref[Any]) -> None:
+    async def _yield_to_full_component(self, ref: Ref[Any]) -> None:
         """Stops this subset of controllers when another process acquires the Lease for the full component."""
-        self._made_room = False
-        await self._observer.until(self._whole, held=True)
-        self._made_room = True
+        self._has_yielded = False
+        await self._observer.wait_for_state(self._full_lease, held=True)
+        self._has_yielded = True
         await self.context.system.stop_actor(ref)

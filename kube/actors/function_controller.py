@@ -12,23 +12,23 @@ from typing import Any
 from kube.actors.controller_manager import ControllerManager
 from kube.actors.elected import Candidacy, Elected, new_identity
 from kube.actors.runtime.system import ActorSystem
-from kube.apimachinery.arguments import checked
+from kube.apimachinery.arguments import check_argument_types
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.callbacks import require_sync
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.checkpoints import loop_scheduler
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.client.interface import Transport
 from kube.client.kinds import Kind
 from kube.client.leaderelection.elector import LeaderTransport
-from kube.client.reported import ReportingTransport
+from kube.client.reported import ErrorLoggingTransport
 from kube.sdk.client import Client
-from kube.sdk.reconciler import Concerns, FunctionReconciler, Reconcile
+from kube.sdk.reconciler import FunctionReconciler, Reconcile, WatchPredicate
 
 
-@checked()
+@check_argument_types()
 class Controller:
     """Calls ``await reconcile(obj, client)`` for each object of a kind: at startup, whenever the object or an
     object that it owns changes, and with backoff after an exception. The function may return the delay until
@@ -46,7 +46,7 @@ class Controller:
         reconcile: Reconcile,
         *,
         owns: Sequence[Kind[Any]] = (),
-        watches: Mapping[Kind[Any], Concerns] = EMPTY_MAP,
+        watches: Mapping[Kind[Any], WatchPredicate] = EMPTY_MAP,
         finalizers: Mapping[str, Reconcile] = EMPTY_MAP,
         workers: int = 1,
         name: str = "",
@@ -120,34 +120,36 @@ class Controller:
             name=name,
             workers=self._workers,
         )
-        reported = ReportingTransport(client.transport, get_logger(USER).bind(controller=name))
+        reported = ErrorLoggingTransport(client.transport, get_logger(USER).bind(controller=name))
 
-        def manager(transport: Transport) -> ControllerManager:
+        def create_manager(transport: Transport) -> ControllerManager:
             # The reconcile function handles its own request errors, so its client bypasses the reporting
             # transport.
             inner = (
-                transport.over(client.transport)
+                transport.wrap_transport(client.transport)
                 if isinstance(transport, LeaderTransport)
                 else client.transport
             )
-            own = client._for_controller(name, inner)  # noqa: SLF001  # internal API
+            own = client._copy_for_controller(name, inner)  # noqa: SLF001  # internal API
             initializers = {"function": partial(new_reconciler, client=own)}
             return ControllerManager(transport, initializers, resources=client.resources, watch_crds=False)
 
         if lease:
             candidacy = Candidacy(
-                identity=new_identity(Chance.system()), lease=lease, namespace=client.namespace
+                identity=new_identity(SeededRandom.system()), lease=lease, namespace=client.namespace
             )
-            await system.start(lambda: Elected("manager", manager, reported, candidacy), name="election")
+            await system.start(
+                lambda: Elected("manager", create_manager, reported, candidacy), name="election"
+            )
         else:
-            await system.start(lambda: manager(reported), name="manager")
+            await system.start(lambda: create_manager(reported), name="manager")
 
 
 def _new_system(client: Client) -> ActorSystem:
     """Creates an actor system with a fixed seed and the loop's stopwatch, so that runs on virtual time are
     deterministic.
     """
-    return ActorSystem(clock=client.clock, chance=Chance(0), stopwatch=loop_scheduler().stopwatch)
+    return ActorSystem(clock=client.clock, chance=SeededRandom(0), stopwatch=loop_scheduler().stopwatch)
 
 
 def _require_async(function: Any) -> None:

@@ -22,7 +22,7 @@ from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.cache.reflector import Reflector
 from kube.client.interface import Transport
 from kube.client.keys import meta_namespace_key
-from kube.client.kinds import Kind, T, resource_of
+from kube.client.kinds import Kind, T, resolve_resource
 
 __all__ = ["Handler", "Informer", "InformerFactory", "Selection", "StreamMessage", "Tell", "WatchStream"]
 
@@ -66,7 +66,7 @@ class WatchStream(ListWatch[T]):
         )
 
 
-def _sender(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> Listener[T]:
+def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> Listener[T]:
     """Returns a listener that sends the messages from ``handler``, and ``on_synced`` once after the initial
     list. If the handler raises, nothing is sent.
     """
@@ -74,23 +74,23 @@ def _sender(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> List
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
         obj = old if new is None else new
         if obj is None:
-            return _tell(on_synced)
+            return _send_messages(on_synced)
         try:
             tells = handler(old, new)
         except Exception:  # noqa: BLE001  # a failure affects only this handler
             _LOG.exception("handler failed", handler=name, key=meta_namespace_key(obj))
             return None
-        return _tell(tells) if tells else None
+        return _send_messages(tells) if tells else None
 
     return send
 
 
-def _key_sender(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
+def _make_key_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
     """Returns a listener that sends the result of ``keys`` to ``ref``, and ``synced`` once after the initial list."""
 
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
         if old is new is None:
-            return _tell(((ref, synced),))
+            return _send_messages(((ref, synced),))
         try:
             found = keys(old, new)
             if not found:  # the common case
@@ -98,23 +98,23 @@ def _key_sender(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) ->
             tells = [(ref, key) for key in found]
         except Exception:  # noqa: BLE001  # the receiver logs the error and retries
             tells = [(ref, missed(old, new))]
-        return _tell(tells)
+        return _send_messages(tells)
 
     return send
 
 
-def _tell(tells: Iterable[Tell]) -> Awaitable[None] | None:
+def _send_messages(tells: Iterable[Tell]) -> Awaitable[None] | None:
     """Sends messages in order. If a mailbox is full, returns an awaitable that sends the rest."""
     rest = iter(tells)
     for ref, message in rest:
         try:
             ref.tell(message)
         except MailboxFullError:
-            return _tell_all(((ref, message), *rest))
+            return _send_messages_waiting(((ref, message), *rest))
     return None
 
 
-async def _tell_all(tells: Iterable[Tell]) -> None:
+async def _send_messages_waiting(tells: Iterable[Tell]) -> None:
     """Sends messages in order, waiting whenever a mailbox is full."""
     for ref, message in tells:
         with contextlib.suppress(ActorStoppedError):  # an actor that has stopped needs no message
@@ -140,27 +140,27 @@ class Informer(SharedInformer[T]):
         """
         require_sync("a handler", handler)
         if handler is None:
-            self._add(name, self._until_synced(tuple(on_synced)))
+            self._set_listener(name, self._make_synced_listener(tuple(on_synced)))
         else:
-            self._add(name, _sender(name, handler, tuple(on_synced)))
+            self._set_listener(name, _make_message_listener(name, handler, tuple(on_synced)))
 
     def add_keys(self, name: str, keys: Keys[T], ref: Ref[Any], *, missed: Missed[T], on_synced: Any) -> None:
         """Like ``add_handler``, but all keys and ``on_synced`` go to one actor."""
-        self._add(name, _key_sender(ref, keys, missed, on_synced))
+        self._set_listener(name, _make_key_listener(ref, keys, missed, on_synced))
 
-    def _add(self, name: str, listener: Listener[T]) -> None:
+    def _set_listener(self, name: str, listener: Listener[T]) -> None:
         self.remove_handler(name)
         self._handlers[name] = listener
         self.listen(listener)
 
-    def _until_synced(self, on_synced: tuple[Tell, ...]) -> Listener[T]:
+    def _make_synced_listener(self, on_synced: tuple[Tell, ...]) -> Listener[T]:
         """Returns a listener that sends ``on_synced`` after the initial list and then unregisters itself."""
 
         def listener(old: T | None, new: T | None) -> Awaitable[None] | None:
             if old is not None or new is not None:
                 return None
-            self.ignore(listener)
-            return _tell_all(on_synced)
+            self.remove_listener(listener)
+            return _send_messages_waiting(on_synced)
 
         return listener
 
@@ -168,15 +168,15 @@ class Informer(SharedInformer[T]):
         """Remove the handler with this name. Unknown names are ignored."""
         listener = self._handlers.pop(name, None)
         if listener is not None:
-            self.ignore(listener)
+            self.remove_listener(listener)
 
     def remove_handlers(self, prefix: str) -> None:
         """Remove all handlers whose names begin with ``prefix``."""
         for name in [name for name in self._handlers if name.startswith(prefix)]:
             self.remove_handler(name)
 
-    def fell_behind(self) -> None:
-        super().fell_behind()
+    def on_inbox_overflow(self) -> None:
+        super().on_inbox_overflow()
         self._broken_streams.inc()
 
 
@@ -214,7 +214,7 @@ class InformerFactory:
         """Return the shared informer for a kind, starting it on the first call. Raises LookupError for an
         unknown kind.
         """
-        resource = resource_of(self._resources, kind)
+        resource = resolve_resource(self._resources, kind)
         informer = self._informers.get(resource.gvr)
         if informer is None:
             informer = self._informers[resource.gvr] = self._start(resource)
@@ -222,9 +222,9 @@ class InformerFactory:
 
     def _start(self, resource: Resource) -> Informer[Any]:
         informer: Informer[Any] = Informer(self._context, self._transport, Selection(resource))
-        labels = self._labels(resource)
-        self._queued.read_from(lambda: informer.queued, *labels)
-        self._versions.read_from(lambda: int(informer.lister.resource_version or 0) % 10**15, *labels)
+        labels = self._metric_labels(resource)
+        self._queued.set_function(lambda: informer.queued_messages, *labels)
+        self._versions.set_function(lambda: int(informer.lister.resource_version or 0) % 10**15, *labels)
         detector = self._detector
         if detector is not None:
             informer.listen(lambda _, new: None if new is None else detector.observe(new))
@@ -234,7 +234,7 @@ class InformerFactory:
         task = self._tasks[resource.gvr] = contextvars.Context().run(
             start, informer.run(), name=f"informer {resource.group_resource}"
         )
-        task.add_done_callback(lambda _: self._ended(resource, informer))
+        task.add_done_callback(lambda _: self._on_informer_done(resource, informer))
         return informer
 
     def stop(self, resource: Resource, *, is_deleted: bool = False) -> None:
@@ -248,9 +248,9 @@ class InformerFactory:
             self._tasks.pop(resource.gvr).cancel()
             self._remove_metrics(resource)
             if is_deleted:
-                self._context.tasks.start(informer.empty(), name=f"empty {resource.group_resource}")
+                self._context.tasks.start(informer.clear_cache(), name=f"empty {resource.group_resource}")
 
-    def _ended(self, resource: Resource, informer: Informer[Any]) -> None:
+    def _on_informer_done(self, resource: Resource, informer: Informer[Any]) -> None:
         """Removes an informer's metrics when the actor stops, for example after losing leadership, so that
         its cache doesn't look stuck.
         """
@@ -259,9 +259,9 @@ class InformerFactory:
 
     def _remove_metrics(self, resource: Resource) -> None:
         for gauge in (self._queued, self._versions):
-            gauge.remove(*self._labels(resource))
+            gauge.remove(*self._metric_labels(resource))
 
-    def _labels(self, resource: Resource) -> tuple[str, ...]:
+    def _metric_labels(self, resource: Resource) -> tuple[str, ...]:
         """Returns the metric labels for an informer: component, group, version and resource."""
         return f"kube-{self._context.self_ref.path.rpartition('/')[2]}", *resource.gvr
 

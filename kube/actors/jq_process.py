@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.base.offload import in_thread
+from kube.base.offload import run_in_thread
 
 TIMEOUT: Final = 5.0
 """The timeout in seconds for evaluating all expressions on one object."""
@@ -40,18 +40,18 @@ class JqProcess:
 
     def __init__(self) -> None:
         self._process: Popen[bytes] | None = None
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def evaluate(self, program: str, obj: bytes) -> Any:
         """Runs a jq program on a JSON object and returns the first result. Raises TimeoutError."""
         question = msgspec.json.encode((program, obj.decode())) + b"\n"
-        async with self._turn:
+        async with self._lock:
             is_new = self._process is None
-            process = self._process = self._process or _started()
-            ask = partial(_ask, process, question, is_new=is_new)
+            process = self._process = self._process or _start_subprocess()
+            ask = partial(_send_request, process, question, is_new=is_new)
             answer = b""
             try:
-                answer = await in_thread(ask)
+                answer = await run_in_thread(ask)
             finally:
                 if not answer:
                     await self.aclose()
@@ -66,7 +66,7 @@ class JqProcess:
                 process.kill()
 
 
-def _started() -> Popen[bytes]:
+def _start_subprocess() -> Popen[bytes]:
     return Popen(  # noqa: S603  # our own interpreter and program
         (sys.executable, *_OPTIONS, "-c", _PROGRAM),
         stdin=PIPE,
@@ -75,7 +75,7 @@ def _started() -> Popen[bytes]:
     )
 
 
-def _ask(process: Popen[bytes], question: bytes, *, is_new: bool) -> bytes:
+def _send_request(process: Popen[bytes], question: bytes, *, is_new: bool) -> bytes:
     """Sends a request and returns the response, or empty bytes if the subprocess died from a timeout or lack
     of memory.
     """

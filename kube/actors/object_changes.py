@@ -10,7 +10,7 @@ from kube.actors.runtime.actor import Actor
 from kube.client.typed import TypedClient
 
 
-class Changed(msgspec.Struct, frozen=True):
+class ObjectChanged(msgspec.Struct, frozen=True):
     """A change to an object. If both ``old`` and ``new`` are None, it signals that the initial list is
     complete.
 
@@ -24,17 +24,17 @@ class Changed(msgspec.Struct, frozen=True):
     new: Any
 
 
-def follow(actor: Actor[Any], client: TypedClient, kind: type[Any], **selectors: str) -> None:
-    """Starts an informer that sends the actor a ``Changed`` message for each change. ``selectors`` are passed
-    to ``Selection``.
+def watch_kind(actor: Actor[Any], client: TypedClient, kind: type[Any], **selectors: str) -> None:
+    """Starts an informer that sends the actor a ``ObjectChanged`` message for each change. ``selectors`` are
+    passed to ``Selection``.
     """
     context = actor.context
     informer: Informer[Any] = Informer(
         context, client.transport, Selection(client.resource(kind), **selectors)
     )
 
-    def changed(old: Any, new: Any) -> Sequence[Tell]:
-        return ((context.self_ref, Changed(actor, kind, old, new)),)
+    def on_change(old: Any, new: Any) -> Sequence[Tell]:
+        return ((context.self_ref, ObjectChanged(actor, kind, old, new)),)
 
-    informer.add_handler(context.path, changed, on_synced=changed(None, None))
+    informer.add_handler(context.path, on_change, on_synced=on_change(None, None))
     context.tasks.start(informer.run(), name=f"informer {kind.__name__}")

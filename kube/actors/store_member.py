@@ -6,11 +6,11 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from kube.actors.runtime.actor import Actor
-from kube.actors.runtime.errors import HopelessError, MailboxFullError
+from kube.actors.runtime.errors import MailboxFullError, UnrecoverableError
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.ref import Ref
 from kube.store.local import LocalStore
-from kube.store.member import Input, Member, Prune, Tick, settle
+from kube.store.member import Input, Member, Prune, Tick, sync_and_resume
 from kube.store.raft.messages import Snapshot
 from kube.store.wal.syncer import InlineSyncer, Syncer
 
@@ -47,11 +47,11 @@ class StoreMember(Actor[Input]):
 
     def on_start(self) -> Awaitable[None] | None:
         if self._store.front.directory is not None:
-            return self._begin_on_disk()
-        self._begin()
+            return self._start_member_from_disk()
+        self._start_member()
         return None
 
-    def _begin(self) -> None:
+    def _start_member(self) -> None:
         tell = self.context.self_ref.tell
 
         def submit(message: Input) -> bool:
@@ -61,21 +61,21 @@ class StoreMember(Actor[Input]):
                 return False
 
         self._member = self._store.front.start_member(self._id, submit)
-        self.context.tasks.start(self._tick(submit), name="tick")
+        self.context.tasks.start(self._run_ticker(submit), name="tick")
 
-    async def _begin_on_disk(self) -> None:
+    async def _start_member_from_disk(self) -> None:
         directory = self._store.front.directory
         assert directory is not None
-        await self._with_files(partial(self._store.front.prepare_member, self._id))
+        await self._run_disk_operation(partial(self._store.front.prepare_member, self._id))
         storage = self._storage = directory.storages[self._id]
         self._syncer = directory.syncers[self._id]
         write = partial(storage.write_snapshot, syncer=directory.snapshot_syncer)
 
-        def start(snapshot: Snapshot) -> None:
-            self.context.tasks.start(self._with_files(partial(write, snapshot)), name="snapshot")
+        def start_snapshot_write(snapshot: Snapshot) -> None:
+            self.context.tasks.start(self._run_disk_operation(partial(write, snapshot)), name="snapshot")
 
-        storage.on_snapshot_due(start)
-        self._begin()
+        storage.on_snapshot_due(start_snapshot_write)
+        self._start_member()
 
     def on_stop(self) -> None:
         if self._storage is not None:
@@ -93,39 +93,39 @@ class StoreMember(Actor[Input]):
         except Exception:
             self._store.front.member_stopped(member)  # before a client can read partially applied state
             raise
-        return self._finish(member) if settling else None
+        return self._finish_batch(member) if settling else None
 
-    async def _finish(self, member: Member) -> None:
+    async def _finish_batch(self, member: Member) -> None:
         try:
-            await self._with_files(partial(settle, member, self._syncer))
+            await self._run_disk_operation(partial(sync_and_resume, member, self._syncer))
         except Exception:
             self._store.front.member_stopped(member)  # before a client can read partially applied state
             raise
 
-    async def _with_files(self, work: Callable[[], Awaitable[None]]) -> None:
+    async def _run_disk_operation(self, work: Callable[[], Awaitable[None]]) -> None:
         """Runs ``work``. Raises HopelessError if data files are missing, because a restart can't restore them."""
         try:
             await work()
         except FileNotFoundError as error:
             directory = self._store.front.directory
-            raise HopelessError(
+            raise UnrecoverableError(
                 f"the data directory {directory.path if directory else ''} was removed, at least in part, "
                 f"while the store was running: {error.filename} is missing; put it back or restore a "
                 "backup, then start again"
             ) from error
 
-    async def _tick(self, submit: Callable[[Input], bool]) -> None:
+    async def _run_ticker(self, submit: Callable[[Input], bool]) -> None:
         """Sends periodic Raft ticks. Ticks missed during a loop stall or disk wait are dropped: the leader
         was stalled too, so they would cause a needless election.
         """
         front = self._store.front
         clock, seconds = self.context.clock, front.config.tick
         while True:
-            await front.ticks_wanted()
+            await front.wait_until_ticks_needed()
             await clock.sleep(seconds)
             assert self._member is not None
             if not (self._ticked and self._member.unsettled):
-                self._ticked = submit(_TICK if front.tick_counts(self._id) else _UNCOUNTED)
+                self._ticked = submit(_TICK if front.should_count_tick(self._id) else _UNCOUNTED)
             if self._member.pruning and (self._prunes is None or self._prunes.done()):
                 self._prunes = self.context.tasks.start(self._prune(self._member, submit), name="prune")
 
@@ -136,13 +136,13 @@ class StoreMember(Actor[Input]):
             await self.context.clock.sleep(_PRUNE_PAUSE)
 
 
-class Starter(Protocol):
+class ActorStarter(Protocol):
     """An actor's context, or the actor system."""
 
     async def start(self, factory: Callable[[], Actor[Input]], *, name: str) -> Ref[Input]: ...
 
 
-async def start_members(starter: Starter, store: LocalStore) -> tuple[Ref[Input], ...]:
+async def start_members(starter: ActorStarter, store: LocalStore) -> tuple[Ref[Input], ...]:
     """Starts every member of ``store``, named ``store-1`` and so on, and waits until the store is ready.
 
     Raises NoLeaderError.

@@ -6,14 +6,14 @@ have been retained or be newer than the backup that the cluster was restored fro
 
 from typing import Any, Final
 
-from kube.actors.object_changes import Changed, follow
+from kube.actors.object_changes import ObjectChanged, watch_kind
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.api.types.core_v1 import PersistentVolume
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
-from kube.kubelet.volumes.provisioned import ProvisionedVolumes, folder_name
+from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
 
 NAME: Final = "volume-reclaimer"
 
@@ -28,18 +28,18 @@ class VolumeReclaimer(Actor[Any]):
         """The directory names of the volumes seen during the initial list, or None once that list is complete."""
 
     def on_start(self) -> None:
-        follow(self, self._client, PersistentVolume)
+        watch_kind(self, self._client, PersistentVolume)
 
-    async def receive(self, message: Changed) -> None:
+    async def receive(self, message: ObjectChanged) -> None:
         if message.to is not self:
             return
         if message.new is not None:
             if self._listed is not None:
-                self._listed.add(folder_name(message.new))
+                self._listed.add(provisioned_directory_name(message.new))
         elif message.old is not None:
             await self._reclaim(message.old)
         elif self._listed is not None:
-            unused, self._listed = self._volumes.others(self._listed), None
+            unused, self._listed = self._volumes.list_orphaned_directories(self._listed), None
             if unused:
                 self.context.log.warning(
                     "data without a PersistentVolume is kept; remove it if it is no longer needed",

@@ -10,35 +10,35 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from kube.apimachinery.managedfields.elements import PART
+from kube.apimachinery.managedfields.elements import COST_PER_ITEM
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, key_element
 from kube.apimachinery.managedfields.schema import STRING, List, Map, Node
 from kube.base.cost import spend
 
 _SCALARS = frozenset((str, int, float, bool))
-_STRUCTS = type(Struct)
+_STRUCT_METACLASS = type(Struct)
 """The metaclass of Structs. Comparing against it is faster than `isinstance`."""
 _FEW = 64
 
 
-def _has_texts(node: Node) -> bool:
+def _is_string_map(node: Node) -> bool:
     return node.map is not None and node.map.element is STRING
 
 
-def replaced_values(node: Node, old: Struct, new: Struct) -> FieldSet | None:
+def find_replaced_values(node: Node, old: Struct, new: Struct) -> FieldSet | None:
     """Returns the paths of the fields whose values changed, or None if any field or item was added or removed."""
     found: list[Path] = []
-    if node.map is None or not _compare(node.map, old, new, (), found):
+    if node.map is None or not _compare_structs(node.map, old, new, (), found):
         return None
     return frozenset(found)
 
 
-def _compare(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path]) -> bool:
+def _compare_structs(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path]) -> bool:
     """Appends the paths of changed fields to ``found``. Returns False if a field or item was added or removed."""
     cls = old.__class__
     if new.__class__ is not cls:
         return False
-    fields = zip(_members_of(kind, cls), astuple(old), astuple(new))  # noqa: B905  # `strict` takes as long as the loop
+    fields = zip(_struct_field_nodes(kind, cls), astuple(old), astuple(new))  # noqa: B905  # `strict` takes as long as the loop
     for (element, node, is_whole), before, after in fields:
         if before is after or before == after:
             continue
@@ -47,39 +47,41 @@ def _compare(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path])
             return False  # a zero value may mean that the field was added or removed
         if is_whole or form in _SCALARS:
             found.append((*path, element))
-        elif form.__class__ is _STRUCTS:
-            if node.map is None or not _compare(node.map, before, after, (*path, element), found):
+        elif form.__class__ is _STRUCT_METACLASS:
+            if node.map is None or not _compare_structs(node.map, before, after, (*path, element), found):
                 return False
-        elif not _compare_parts(node, before, after, (*path, element), found):
+        elif not _compare_collections(node, before, after, (*path, element), found):
             return False
     return True
 
 
 @cache
-def _members_of(kind: Map, cls: type[Struct]) -> tuple[tuple[str, Node | None, bool], ...]:
+def _struct_field_nodes(kind: Map, cls: type[Struct]) -> tuple[tuple[str, Node | None, bool], ...]:
     """Returns each struct field's path element, its schema node (None if unknown) and whether it is atomic."""
     nodes = [(name, kind.fields.get(name)) for name in cls.__struct_encode_fields__]
     return tuple((f"f:{name}", node, node is not None and node.is_atomic) for name, node in nodes)
 
 
-def _compare_parts(node: Node, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
+def _compare_collections(node: Node, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
     """Compares two non-atomic maps or lists, appending changed paths to ``found``. Returns False if their
     keys differ.
     """
     if isinstance(old, dict):
-        return _compare_texts(old, new, path, found)
+        return _compare_string_maps(old, new, path, found)
     return (
-        isinstance(old, tuple) and node.list is not None and _compare_items(node.list, old, new, path, found)
+        isinstance(old, tuple)
+        and node.list is not None
+        and _compare_keyed_lists(node.list, old, new, path, found)
     )
 
 
-def _compare_texts(old: dict[str, Any], new: dict[str, Any], path: Path, found: list[Path]) -> bool:
+def _compare_string_maps(old: dict[str, Any], new: dict[str, Any], path: Path, found: list[Path]) -> bool:
     """Compares two string maps, such as labels, appending changed paths to ``found``. Returns False if their
     keys differ.
     """
     if old.keys() != new.keys():
         return False
-    spend(PART * len(new))
+    spend(COST_PER_ITEM * len(new))
     for key, value in new.items():
         if value.__class__ is not str:
             return False
@@ -88,7 +90,7 @@ def _compare_texts(old: dict[str, Any], new: dict[str, Any], path: Path, found: 
     return True
 
 
-def _compare_items(kind: List, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
+def _compare_keyed_lists(kind: List, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
     """Compares two keyed lists, appending changed paths to ``found``. Returns False unless they have the same
     keys in the same order.
     """
@@ -97,20 +99,20 @@ def _compare_items(kind: List, old: Any, new: Any, path: Path, found: list[Path]
     for before, after in zip(old, new, strict=True):
         if before == after:
             continue
-        key = {name: getattr(before, field, None) for name, field in _keys_of(kind, before.__class__)}
+        key = {name: getattr(before, field, None) for name, field in _list_key_fields(kind, before.__class__)}
         if not all(key.values()):
             return False
-        for name, field in _keys_of(kind, before.__class__):
+        for name, field in _list_key_fields(kind, before.__class__):
             if getattr(after, field, None) != key[name]:
                 return False
         element = key_element(key)
-        if not _compare(kind.element.map, before, after, (*path, element), found):
+        if not _compare_structs(kind.element.map, before, after, (*path, element), found):
             return False
     return True
 
 
 @cache
-def _keys_of(kind: List, cls: type[Struct]) -> tuple[tuple[str, str], ...]:
+def _list_key_fields(kind: List, cls: type[Struct]) -> tuple[tuple[str, str], ...]:
     """Returns the JSON name and Python name of each key field of a list's items."""
     fields = dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
     return tuple((name, fields.get(name, "")) for name, _ in kind.keys)

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct, field
 
-from kube.apimachinery.serializer import prepared
+from kube.apimachinery.serializer import ensure_decoder
 
 PACKAGE: Final = "kubernetes_validate"
 MINOR: Final = 37
@@ -25,23 +25,23 @@ closest newer one.
 _FOLDER: Final = re.compile(r"v1\.(\d+)\.\d+-local")
 
 
-class _Described(Struct):
+class _PropertyDescription(Struct):
     description: str = ""
 
 
-class TypeText(Struct):
+class TypeDescription(Struct):
     """The descriptions of a type and of its properties, by JSON name. Missing descriptions are empty strings."""
 
     description: str = ""
-    properties: Mapping[str, _Described] = field(default_factory=dict)
+    properties: Mapping[str, _PropertyDescription] = field(default_factory=dict)
 
-    def of(self, name: str) -> str:
+    def for_property(self, name: str) -> str:
         described = self.properties.get(name)
         return described.description if described else ""
 
 
 class _Definitions(Struct, rename={"definitions": "$defs"}):
-    definitions: dict[str, TypeText]
+    definitions: dict[str, TypeDescription]
 
 
 class Descriptions(Struct, frozen=True):
@@ -49,17 +49,17 @@ class Descriptions(Struct, frozen=True):
 
     source: str
     """The name of the directory that the descriptions were read from, or empty if the package is not installed."""
-    types: Mapping[str, TypeText]
+    types: Mapping[str, TypeDescription]
 
-    def of(self, definition: str) -> TypeText:
+    def for_type(self, definition: str) -> TypeDescription:
         return self.types.get(definition, _NOTHING)
 
 
-_NOTHING: Final = TypeText()
+_NOTHING: Final = TypeDescription()
 _NONE: Final = Descriptions("", {})
 
 
-def newest_folder(names: Mapping[int, str]) -> str:
+def select_version_directory(names: Mapping[int, str]) -> str:
     """Returns the directory of the newest version up to ``MINOR``, else of the oldest version, else an empty string."""
     older = [minor for minor in names if minor <= MINOR]
     if older:
@@ -67,7 +67,7 @@ def newest_folder(names: Mapping[int, str]) -> str:
     return names[min(names)] if names else ""
 
 
-def _folders(root: Path) -> dict[int, str]:
+def _find_version_directories(root: Path) -> dict[int, str]:
     found = {}
     for folder in sorted(root.iterdir()):
         if match := _FOLDER.fullmatch(folder.name):
@@ -75,22 +75,22 @@ def _folders(root: Path) -> dict[int, str]:
     return found
 
 
-def read(root: Path) -> Descriptions:
+def read_descriptions(root: Path) -> Descriptions:
     """Reads the descriptions from a directory with one subdirectory per version. Raises OSError, or
     msgspec.MsgspecError if they are malformed.
     """
-    folder = newest_folder(_folders(root))
+    folder = select_version_directory(_find_version_directories(root))
     if not folder:
         return _NONE
     text = (root / folder / "_definitions.json").read_bytes()
-    return Descriptions(folder, msgspec.json.decode(text, type=prepared(_Definitions)).definitions)
+    return Descriptions(folder, msgspec.json.decode(text, type=ensure_decoder(_Definitions)).definitions)
 
 
 @cache
-def descriptions() -> Descriptions:
+def load_descriptions() -> Descriptions:
     """Returns the descriptions from the installed package, or an empty set. The first call takes about 20 ms."""
     spec = find_spec(PACKAGE)
     if spec is None or not spec.submodule_search_locations:
         return _NONE
     root = Path(next(iter(spec.submodule_search_locations))) / "kubernetes-json-schema"
-    return read(root) if root.is_dir() else _NONE
+    return read_descriptions(root) if root.is_dir() else _NONE

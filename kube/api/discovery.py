@@ -31,7 +31,7 @@ class AggregatedDocument(Struct, frozen=True):
     etag: str
 
 
-class _Documents:
+class _DocumentCache:
     """The cached discovery documents for one revision of the resource table."""
 
     def __init__(self, revision: int) -> None:
@@ -46,12 +46,12 @@ class Discovery:
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
-        self._cached = _Documents(table.revision)
+        self._cached = _DocumentCache(table.revision)
         self.has_builtin_group = table.has_builtin_group
 
-    def _documents(self) -> _Documents:
+    def _current_cache(self) -> _DocumentCache:
         if self._cached.revision != self._table.revision:
-            self._cached = _Documents(self._table.revision)
+            self._cached = _DocumentCache(self._table.revision)
         return self._cached
 
     def api_versions(self, server_address: str) -> meta_v1.APIVersions:
@@ -64,7 +64,7 @@ class Discovery:
 
     def group_list(self) -> meta_v1.APIGroupList:
         """Returns the document for ``/apis``."""
-        documents = self._documents()
+        documents = self._current_cache()
         if documents.groups is None:
             named = (group for group in self._table.groups() if group.name)
             documents.groups = meta_v1.APIGroupList(groups=tuple(map(_api_group, named)))
@@ -79,9 +79,9 @@ class Discovery:
 
     def resource_list(self, group: str, version: str) -> meta_v1.APIResourceList | None:
         """Returns the document for ``/apis/GROUP/VERSION`` or ``/api/v1``, or None if the version is not served."""
-        cached = self._documents().resources
+        cached = self._current_cache().resources
         if (group, version) not in cached:
-            rows = self._rows(group, version)
+            rows = self._discoverable_resources(group, version)
             if not rows:
                 return None
             cached[group, version] = meta_v1.APIResourceList(
@@ -90,14 +90,14 @@ class Discovery:
             )
         return cached[group, version]
 
-    def _rows(self, group: str, version: str) -> tuple[Resource, ...]:
-        return tuple(row for row in self._table.in_group_version(group, version) if row.announced_verbs)
+    def _discoverable_resources(self, group: str, version: str) -> tuple[Resource, ...]:
+        return tuple(row for row in self._table.in_group_version(group, version) if row.discovery_verbs)
 
-    def aggregated(self, *, core: bool, version: str = "v2") -> AggregatedDocument:
+    def aggregated_document(self, *, core: bool, version: str = "v2") -> AggregatedDocument:
         """Returns the aggregated document for ``/api`` (if ``core``) or ``/apis``, as
         ``apidiscovery.k8s.io/VERSION``.
         """
-        cached = self._documents().aggregated
+        cached = self._current_cache().aggregated
         if (core, version) not in cached:
             api_version = f"{AGGREGATED_GROUP}/{version}"
             items = tuple(
@@ -124,7 +124,7 @@ class Discovery:
         """Returns the entry for a group version. It is ``Stale`` if the resources of its extension server are
         unknown.
         """
-        resources = tuple(map(_resource, self._rows(group, version)))
+        resources = tuple(map(_resource_discovery, self._discoverable_resources(group, version)))
         freshness = "Current" if resources else "Stale"
         return apidiscovery_v2.APIVersionDiscovery(version=version, resources=resources, freshness=freshness)
 
@@ -144,14 +144,14 @@ def _api_resources(row: Resource) -> list[meta_v1.APIResource]:
             singular_name=row.singular,
             namespaced=row.namespaced,
             kind=row.kind,
-            verbs=row.announced_verbs,
+            verbs=row.discovery_verbs,
             short_names=row.short_names,
             categories=row.categories,
             storage_version_hash=row.storage_version_hash,
         )
     ]
     for subresource in row.subresources:
-        group, version = _foreign(row, subresource)
+        group, version = _subresource_group_version(row, subresource)
         entries.append(
             meta_v1.APIResource(
                 name=f"{row.plural}/{subresource.name}",
@@ -165,22 +165,22 @@ def _api_resources(row: Resource) -> list[meta_v1.APIResource]:
     return entries
 
 
-def _foreign(row: Resource, subresource: Subresource) -> tuple[str, str]:
+def _subresource_group_version(row: Resource, subresource: Subresource) -> tuple[str, str]:
     """Returns the group and version of a subresource's kind, or empty strings if they match the parent resource."""
     home = (subresource.group, subresource.version)
     return ("", "") if home == row.group_version else home
 
 
-def _resource(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
+def _resource_discovery(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
     return apidiscovery_v2.APIResourceDiscovery(
         resource=row.plural,
         response_kind=_response_kind(row),
         scope="Namespaced" if row.namespaced else "Cluster",
         singular_resource=row.singular,
-        verbs=row.announced_verbs,
+        verbs=row.discovery_verbs,
         short_names=row.short_names,
         categories=row.categories,
-        subresources=tuple(_subresource(row, subresource) for subresource in row.subresources),
+        subresources=tuple(_subresource_discovery(row, subresource) for subresource in row.subresources),
     )
 
 
@@ -191,9 +191,11 @@ def _response_kind(row: Resource) -> meta_v1.GroupVersionKind:
     return meta_v1.GroupVersionKind(kind=row.kind)
 
 
-def _subresource(row: Resource, subresource: Subresource) -> apidiscovery_v2.APISubresourceDiscovery:
+def _subresource_discovery(
+    row: Resource, subresource: Subresource
+) -> apidiscovery_v2.APISubresourceDiscovery:
     home = (subresource.group, subresource.version)
-    group, version = home if row.is_custom and row.stored else _foreign(row, subresource)
+    group, version = home if row.is_custom and row.stored else _subresource_group_version(row, subresource)
     return apidiscovery_v2.APISubresourceDiscovery(
         subresource=subresource.name,
         response_kind=meta_v1.GroupVersionKind(group=group, version=version, kind=subresource.kind),

@@ -8,8 +8,8 @@ import re
 from typing import Final
 
 from kube.api.patch_schema import type_key
-from kube.api.schema import SCALARS, Field, fields_of, message_of, parse_go_type
-from kube.apimachinery.json.walk import Mismatch
+from kube.api.schema import SCALARS, Field, fields_of, parse_go_type, protobuf_fields
+from kube.apimachinery.json.walk import TypeMismatch
 
 _NAME: Final = re.compile(r"(?:(\w+)\.)?([A-Za-z]\w*)")
 _ALIAS: Final = re.compile(r"[a-z]+(?=v\d)")
@@ -17,31 +17,31 @@ _ALIAS: Final = re.compile(r"[a-z]+(?=v\d)")
 _ELEMENT: Final = re.compile(r"(?:.*=)?(?:\[\]|map\[[^\]]*\])(.*)")
 
 
-def message(mismatch: Mismatch) -> str:
-    names = (_embedded(*type_key(struct), field) for struct, field in mismatch.path)
+def format_type_mismatch(mismatch: TypeMismatch) -> str:
+    names = (_qualified_field_name(*type_key(struct), field) for struct, field in mismatch.path)
     last, _ = mismatch.path[-1]
     return mismatch.message(f"{last.__name__}.{'.'.join(names)}", declared_type(mismatch))
 
 
-def _embedded(package: str, name: str, field: str) -> str:
+def _qualified_field_name(package: str, name: str, field: str) -> str:
     """Returns ``field``, or ``Embedded.field`` if it belongs to an embedded struct."""
-    for part in message_of(package, name):
+    for part in protobuf_fields(package, name):
         home = (part.type.package, part.type.name)
         if not part.json and any(each.json == field for each in fields_of(*home)):
-            return f"{part.type.name}.{_embedded(*home, field)}"
-    return field if _declared(package, name, field) is not None else f"TypeMeta.{field}"
+            return f"{part.type.name}.{_qualified_field_name(*home, field)}"
+    return field if _find_field(package, name, field) is not None else f"TypeMeta.{field}"
 
 
-def _declared(package: str, name: str, field: str) -> Field | None:
+def _find_field(package: str, name: str, field: str) -> Field | None:
     """Returns the field's table entry, or None for ``apiVersion`` and ``kind``, which the table omits."""
     return next((each for each in fields_of(package, name) if each.json == field), None)
 
 
-def declared_type(mismatch: Mismatch) -> str:
+def declared_type(mismatch: TypeMismatch) -> str:
     """Returns the expected type as Go prints it: ``v1.RestartPolicy``, ``[]v1.Capability``, ``v1.ResourceList``."""
     struct, name = mismatch.path[-1]
     package, _ = type_key(struct)
-    field = _declared(*type_key(struct), name)
+    field = _find_field(*type_key(struct), name)
     if field is None:
         return mismatch.wanted
     inner, outer = (
@@ -58,10 +58,10 @@ def declared_type(mismatch: Mismatch) -> str:
         declared = found[1]
     version = package.rpartition("/")[2]
 
-    def printed(found: re.Match[str]) -> str:
+    def qualify_type_name(found: re.Match[str]) -> str:
         home, short = found.groups()
         if home is None:
             return short if short in SCALARS or short == "map" else f"{version}.{short}"
         return f"{_ALIAS.sub('', home)}.{short}"
 
-    return _NAME.sub(printed, declared.partition("=")[0])
+    return _NAME.sub(qualify_type_name, declared.partition("=")[0])

@@ -53,39 +53,41 @@ def merge_schema(package: str, name: str) -> Node:
     """Returns the merge schema of a built-in type, given its package and name, such as ``apps/v1`` and
     ``Deployment``.
     """
-    return _struct(package, name, f"{package}.{name}" in ATOMIC)
+    return _struct_schema(package, name, f"{package}.{name}" in ATOMIC)
 
 
 @cache
-def _struct(package: str, name: str, atomic: bool) -> Node:
-    def fields() -> dict[str, Node]:
-        found = {field.json: _field(field) for field in fields_of(package, name)}
+def _struct_schema(package: str, name: str, atomic: bool) -> Node:
+    def build_fields() -> dict[str, Node]:
+        found = {field.json: _field_schema(field) for field in fields_of(package, name)}
         return {"apiVersion": STRING, "kind": STRING, **found} if is_kind(package, name) else found
 
-    return Node(map=Map(fields, atomic=atomic))
+    return Node(map=Map(build_fields, atomic=atomic))
 
 
-def _field(field: Field) -> Node:
-    return _typed(field, field.type, field.type.wrappers, is_outermost=True)
+def _field_schema(field: Field) -> Node:
+    return _schema_for_go_type(field, field.type, field.type.wrappers, is_outermost=True)
 
 
-def _typed(field: Field, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False) -> Node:
+def _schema_for_go_type(
+    field: Field, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False
+) -> Node:
     """Returns the merge schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
     if not wrappers:
-        return _named(field, kind, is_outermost=is_outermost)
+        return _schema_for_named_type(field, kind, is_outermost=is_outermost)
     outer, rest = wrappers[0], wrappers[1:]
     if outer == "*":
-        return _typed(field, kind, rest, is_outermost=is_outermost)
+        return _schema_for_go_type(field, kind, rest, is_outermost=is_outermost)
     if outer == "[]" and kind.name == "byte" and not rest:
         return STRING
-    element = _typed(field, kind, rest)
+    element = _schema_for_go_type(field, kind, rest)
     if outer == "map":
         return Node(map=Map(element=element, atomic=is_outermost and field.map_type == "atomic"))
     relation = cast("Relation", field.list_type if is_outermost and field.list_type else "atomic")
-    return Node(list=List(element, relation, _keys(field, kind) if relation == "map" else ()))
+    return Node(list=List(element, relation, _list_map_keys(field, kind) if relation == "map" else ()))
 
 
-def _named(field: Field, kind: GoType, *, is_outermost: bool) -> Node:
+def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) -> Node:
     if not kind.is_struct:
         if kind.name == "Raw" and field.go_type.rpartition(".")[2].strip("*[]") in _FREE_FORM:
             return DEDUCED
@@ -95,16 +97,16 @@ def _named(field: Field, kind: GoType, *, is_outermost: bool) -> Node:
     atomic = f"{kind.package}.{kind.name}" in ATOMIC
     if is_outermost and field.map_type:
         atomic = field.map_type == "atomic"
-    return _struct(kind.package, kind.name, atomic)
+    return _struct_schema(kind.package, kind.name, atomic)
 
 
-def _keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
+def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
     """Returns a list's key fields with their defaults. A field that is always encoded defaults to its zero value."""
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
-    return tuple((name, _default(declared[name])) for name in field.list_keys)
+    return tuple((name, _key_default(declared[name])) for name in field.list_keys)
 
 
-def _default(field: Field) -> Any:
+def _key_default(field: Field) -> Any:
     if field.default:
         return msgspec.json.decode(field.default)
     return _ZEROS.get(field.type.name) if field.presence == "scalar-always" else None

@@ -26,7 +26,7 @@ class StructSchema:
         """The struct's fields by JSON name. They are loaded lazily, because types can be recursive."""
         return {field.json: field for field in fields_of(self._package, self._name)}
 
-    def _field(self, json_name: str) -> Field | None:
+    def _lookup_field(self, json_name: str) -> Field | None:
         """Returns the field, or None for kind and apiVersion. Raises UnknownFieldError."""
         field = self.fields.get(json_name)
         if field is None and not (json_name in _TYPE_META and is_kind(self._package, self._name)):
@@ -34,15 +34,15 @@ class StructSchema:
         return field
 
     def child(self, json_name: str) -> PatchSchema:
-        field = self._field(json_name)
-        return UNTYPED if field is None else _schema(field.type)
+        field = self._lookup_field(json_name)
+        return UNTYPED if field is None else _schema_for_go_type(field.type)
 
     def strategies(self, json_name: str) -> tuple[str, ...]:
-        field = self._field(json_name)
+        field = self._lookup_field(json_name)
         return tuple(field.patch_strategy.split(",")) if field is not None and field.patch_strategy else ()
 
     def merge_key(self, json_name: str) -> str:
-        field = self._field(json_name)
+        field = self._lookup_field(json_name)
         return "" if field is None else field.merge_key
 
 
@@ -65,15 +65,15 @@ class MapSchema:
 
 
 @cache
-def _struct(package: str, name: str) -> StructSchema:
+def _struct_schema(package: str, name: str) -> StructSchema:
     return StructSchema(package, name)
 
 
-def _schema(go_type: GoType) -> PatchSchema:
+def _schema_for_go_type(go_type: GoType) -> PatchSchema:
     """Returns the patch schema for a Go type, or for its elements if it is a list."""
     if not go_type.is_struct:
         return UNTYPED
-    struct = _struct(go_type.package, go_type.name)
+    struct = _struct_schema(go_type.package, go_type.name)
     return MapSchema(struct) if "map" in go_type.wrappers else struct
 
 
@@ -87,4 +87,4 @@ def type_key(cls: type) -> tuple[str, str]:
 
 
 def patch_schema(cls: type) -> PatchSchema:
-    return _struct(*type_key(cls))
+    return _struct_schema(*type_key(cls))

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from kube.api.apiextensions.objects import CustomObjects
-from kube.api.resources import Objects, Resource, Subresource
+from kube.api.apiextensions.objects import CustomObjectHandler
+from kube.api.resources import ObjectHandler, Resource, Subresource
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.meta.v1 import APIResource, APIResourceList
 from kube.apimachinery.serializer import encode
@@ -16,8 +16,8 @@ class RemoteResource(Resource, frozen=True, kw_only=True):
     entry: APIResource
 
     @property
-    def objects(self) -> Objects:
-        return _objects(self.api_version, self.kind)
+    def objects(self) -> ObjectHandler:
+        return _schemaless_objects(self.api_version, self.kind)
 
     @property
     def storage_version_hash(self) -> str:
@@ -29,11 +29,11 @@ class RemoteResource(Resource, frozen=True, kw_only=True):
 
 
 @memoize(256)
-def _objects(api_version: str, kind: str) -> Objects:
-    return CustomObjects(api_version, kind, JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True))
+def _schemaless_objects(api_version: str, kind: str) -> ObjectHandler:
+    return CustomObjectHandler(api_version, kind, JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True))
 
 
-def remote_rows(group: str, version: str, found: APIResourceList) -> Iterator[RemoteResource]:
+def resources_from_discovery(group: str, version: str, found: APIResourceList) -> Iterator[RemoteResource]:
     for entry in found.resources:
         if "/" in entry.name or not entry.kind:
             continue

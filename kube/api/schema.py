@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from kube.base.cache import memoize
 
-_TYPES = 4096
+_CACHE_SIZE = 4096
 """The cache size, larger than the number of types. The caches are bounded because clients can request
 arbitrary type names.
 """
@@ -172,33 +172,33 @@ def parse_go_type(package: str, text: str) -> GoType:
 
 
 @cache
-def _text() -> str:
+def _read_field_table() -> str:
     """Reads ``fields.tsv``, which has one line per field, grouped by type."""
     return Path(__file__).with_name("types").joinpath("fields.tsv").read_text(encoding="utf-8")
 
 
 @cache
-def _types() -> tuple[tuple[str, str], ...]:
+def _all_type_keys() -> tuple[tuple[str, str], ...]:
     """Returns the (package, name) of every type, in table order."""
     found: dict[tuple[str, str], None] = {}
-    for line in _text().splitlines()[1:]:
+    for line in _read_field_table().splitlines()[1:]:
         package, name, _ = line.split("\t", 2)
         found[package, name] = None
     return tuple(found)
 
 
-@memoize(_TYPES)
-def _lines(package: str) -> str:
+@memoize(_CACHE_SIZE)
+def _package_lines(package: str) -> str:
     """Returns the block of table lines for one package, each preceded by a newline."""
-    text, start = _text(), f"\n{package}\t"
+    text, start = _read_field_table(), f"\n{package}\t"
     first, last = text.find(start), text.rfind(start)
     return text[first : text.find("\n", last + 1)] if first >= 0 else ""
 
 
-@memoize(_TYPES)
-def _rows(package: str, name: str) -> tuple[list[str], ...]:
+@memoize(_CACHE_SIZE)
+def _type_rows(package: str, name: str) -> tuple[list[str], ...]:
     """Returns a type's table rows without the package and name columns, or an empty tuple for an unknown type."""
-    lines, start = _lines(package), f"\n{package}\t{name}\t"
+    lines, start = _package_lines(package), f"\n{package}\t{name}\t"
     rows = []
     at = lines.find(start)
     while at >= 0 and lines.startswith(start, at):
@@ -208,43 +208,43 @@ def _rows(package: str, name: str) -> tuple[list[str], ...]:
     return tuple(rows)
 
 
-def types_of(package: str) -> tuple[str, ...]:
+def type_names_in_package(package: str) -> tuple[str, ...]:
     """The names of the types declared in ``package``, in the table's order."""
-    return tuple(name for where, name in _types() if where == package)
+    return tuple(name for where, name in _all_type_keys() if where == package)
 
 
 def is_kind(package: str, name: str) -> bool:
     """Whether the type has ``kind`` and ``apiVersion``."""
-    return any(row[0] == "(inline)" and row[1].endswith("TypeMeta") for row in _rows(package, name))
+    return any(row[0] == "(inline)" and row[1].endswith("TypeMeta") for row in _type_rows(package, name))
 
 
-@memoize(_TYPES)
+@memoize(_CACHE_SIZE)
 def fields_of(package: str, name: str) -> tuple[Field, ...]:
     """The fields of one type, with inlined structs flattened in place, without kind and apiVersion.
 
     An empty tuple for a type that has no fields, or that the table does not declare.
     """
     fields: list[Field] = []
-    for row in _rows(package, name):
+    for row in _type_rows(package, name):
         if row[0] != "(inline)":
-            fields.append(_field(package, row))
+            fields.append(_parse_field_row(package, row))
         elif not row[1].endswith("TypeMeta"):
             inlined = parse_go_type(package, row[1])
             fields.extend(fields_of(inlined.package, inlined.name))
     return tuple(fields)
 
 
-@memoize(_TYPES)
-def message_of(package: str, name: str) -> tuple[Field, ...]:
+@memoize(_CACHE_SIZE)
+def protobuf_fields(package: str, name: str) -> tuple[Field, ...]:
     """Returns the fields of a type's protobuf message. An inlined struct is a single field with an empty name."""
     return tuple(
-        _field(package, ["" if row[0] == "(inline)" else row[0], *row[1:]])
-        for row in _rows(package, name)
+        _parse_field_row(package, ["" if row[0] == "(inline)" else row[0], *row[1:]])
+        for row in _type_rows(package, name)
         if row[4]
     )
 
 
-def _field(package: str, row: list[str]) -> Field:
+def _parse_field_row(package: str, row: list[str]) -> Field:
     json, go_type, presence, proto, proto_kind, patch, list_, default, enum = row
     strategy, _, merge_key = patch.partition(":")
     list_type, _, keys = list_.partition(":")

@@ -23,7 +23,7 @@ TypeError or ValueError.
 """
 
 _LISTS: Final = (Sequence, Collection, tuple)
-_WIDER: Final[Mapping[Any, type]] = {bool: int, int: Integral, float: Real, Path: os.PathLike}
+_ACCEPTED_SUPERTYPES: Final[Mapping[Any, type]] = {bool: int, int: Integral, float: Real, Path: os.PathLike}
 _NAMES: Final[Mapping[Any, str]] = {
     Callable: "a function",
     Mapping: "a dict",
@@ -34,7 +34,7 @@ _NAMES: Final[Mapping[Any, str]] = {
     Collection: "a list",
     tuple: "a tuple",
 }
-_MEANT: Final = {
+_ARGUMENT_ALIASES: Final = {
     "ignore_not_found": "missing_ok",
     "labels": "label_selector",
     "selector": "label_selector",
@@ -43,26 +43,26 @@ _MEANT: Final = {
 """Maps argument names used by other clients to the names used here."""
 
 
-def unknown_argument(owner: str, name: str, known: Collection[str]) -> TypeError:
+def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> TypeError:
     """Returns the TypeError for an unknown keyword argument, suggesting the closest known one."""
-    near = get_close_matches(_MEANT.get(name, name), known, 1)
+    near = get_close_matches(_ARGUMENT_ALIASES.get(name, name), known, 1)
     hint = f"did you mean {near[0]}?" if near else f"it takes {', '.join(known)}"
     return TypeError(f"{owner} got an unexpected keyword argument {name!r}: {hint}")
 
 
-def as_given(value: Any) -> Any:
+def no_conversion(value: Any) -> Any:
     """A no-op converter, for arguments that accept more than their annotation or are checked elsewhere."""
     return value
 
 
-def accepted(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
+def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
     """Return the value to use for an argument, or raise TypeError.
 
     If the parameter's default is falsy, then None, 0 and "" are replaced by that default.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
-    why = _complaint(name, value, parameter.annotation)
+    why = _type_error_message(name, value, parameter.annotation)
     if not why:
         return value
     if value in (None, 0, "") and not default:
@@ -73,7 +73,7 @@ def accepted(owner: str, parameter: inspect.Parameter, value: Any, conversions: 
     raise TypeError(f"{owner}: {why}")
 
 
-def checked(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
+def check_argument_types(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
     """A class decorator that adds argument checks to all public methods, including inherited ones. See
     ``Conversions``.
     """
@@ -81,18 +81,20 @@ def checked(**conversions: Callable[[Any], Any]) -> Callable[[C], C]:
     def decorate(cls: C) -> C:
         for name in dir(cls):
             if name[0] != "_" and inspect.isfunction(method := inspect.getattr_static(cls, name)):
-                setattr(cls, name, _checking(method, f"{cls.__name__}.{name}", conversions))
+                setattr(cls, name, _wrap_with_type_checks(method, f"{cls.__name__}.{name}", conversions))
         return cls
 
     return decorate
 
 
-def _checking(method: Callable[..., Any], owner: str, conversions: Conversions) -> Callable[..., Any]:
+def _wrap_with_type_checks(
+    method: Callable[..., Any], owner: str, conversions: Conversions
+) -> Callable[..., Any]:
     parameters = inspect.signature(method).parameters
     usual = {
-        name: {get_origin(form) or form for form in _members(each.annotation)} - {*_LISTS, Mapping}
+        name: {get_origin(form) or form for form in _union_members(each.annotation)} - {*_LISTS, Mapping}
         for name, each in parameters.items()
-        if each.annotation is not each.empty and all(map(_is_checkable, _members(each.annotation)))
+        if each.annotation is not each.empty and all(map(_is_checkable, _union_members(each.annotation)))
     }
     """Maps each checked argument to the types that are accepted without further inspection."""
     if not usual:
@@ -104,32 +106,36 @@ def _checking(method: Callable[..., Any], owner: str, conversions: Conversions) 
         if name in usual and each.kind is each.POSITIONAL_OR_KEYWORD
     ]
 
-    def call(*arguments: Any, **keywords: Any) -> Any:
+    def wrapper(*arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
         for index, name in places:
             if index < len(arguments) and type(arguments[index]) not in usual[name]:
-                value = accepted(owner, parameters[name], arguments[index], conversions)
+                value = coerce_argument(owner, parameters[name], arguments[index], conversions)
                 arguments = (*arguments[:index], value, *arguments[index + 1 :])
         for name, value in keywords.items():
             if name in usual and type(value) not in usual[name]:
-                keywords[name] = accepted(owner, parameters[name], value, conversions)
+                keywords[name] = coerce_argument(owner, parameters[name], value, conversions)
             elif name not in parameters and not takes_any:
-                raise unknown_argument(owner, name, [each for each in parameters if each != "self"])
+                raise unknown_argument_error(owner, name, [each for each in parameters if each != "self"])
         return method(*arguments, **keywords)
 
-    async def await_call(*arguments: Any, **keywords: Any) -> Any:
+    async def async_wrapper(*arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
-        return await call(*arguments, **keywords)
+        return await wrapper(*arguments, **keywords)
 
-    return wraps(method)(await_call if inspect.iscoroutinefunction(method) else call)
+    return wraps(method)(async_wrapper if inspect.iscoroutinefunction(method) else wrapper)
 
 
-def _complaint(path: str, value: Any, form: Any) -> str:
+def _type_error_message(path: str, value: Any, form: Any) -> str:
     """Returns an error message if the value or one of its items has the wrong type, or an empty string."""
-    forms = _members(form)
+    forms = _union_members(form)
     if not all(map(_is_checkable, forms)):
         return ""
-    inner = [_in_items(path, value, each) for each in forms if _is_instance(value, get_origin(each) or each)]
+    inner = [
+        _item_type_error_message(path, value, each)
+        for each in forms
+        if _is_instance(value, get_origin(each) or each)
+    ]
     if inner:
         return inner[0] if all(inner) else ""
     kinds = (get_origin(each) or each for each in forms if each is not NoneType)
@@ -137,11 +143,16 @@ def _complaint(path: str, value: Any, form: Any) -> str:
     return f"{path}: pass {' or '.join(wanted)}, not {type(value).__name__}"
 
 
-def _in_items(path: str, value: Any, form: Any) -> str:
+def _item_type_error_message(path: str, value: Any, form: Any) -> str:
     if get_origin(form) is Mapping:
-        found = (_complaint(f"the values of {path}", each, get_args(form)[1]) for each in value.values())
+        found = (
+            _type_error_message(f"the values of {path}", each, get_args(form)[1]) for each in value.values()
+        )
     elif get_origin(form) in (Sequence, Collection):
-        found = (_complaint(f"{path}[{index}]", each, get_args(form)[0]) for index, each in enumerate(value))
+        found = (
+            _type_error_message(f"{path}[{index}]", each, get_args(form)[0])
+            for index, each in enumerate(value)
+        )
     else:
         return ""
     return next(filter(None, found), "")
@@ -150,7 +161,7 @@ def _in_items(path: str, value: Any, form: Any) -> str:
 def _is_instance(value: Any, kind: type) -> bool:
     if kind in _LISTS:  # A string does not count as a list, except that "*" may stand for ["*"].
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
-    return isinstance(value, _WIDER.get(kind, kind))
+    return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))
 
 
 def _is_checkable(form: Any) -> bool:
@@ -158,10 +169,10 @@ def _is_checkable(form: Any) -> bool:
     return isinstance(kind, type) and kind not in (Any, type) and not getattr(kind, "_is_protocol", False)
 
 
-def _members(form: Any) -> list[Any]:
+def _union_members(form: Any) -> list[Any]:
     """Returns the member types of a union. For a Literal, only the type is checked, not the value."""
     if get_origin(form) is Literal:
         return [type(get_args(form)[0])]
     if get_origin(form) in (Union, UnionType):
-        return [member for each in get_args(form) for member in _members(each)]
+        return [member for each in get_args(form) for member in _union_members(each)]
     return [form]

@@ -13,9 +13,9 @@ from typing import Annotated, Any, Final, TypeVar, Union, get_args, get_origin
 import msgspec
 
 from kube.apimachinery import field as validation
-from kube.apimachinery.serializer import prepared
+from kube.apimachinery.serializer import ensure_decoder
 from kube.apimachinery.yaml import YamlError, yaml_to_json
-from kube.apimachinery.yaml.remedies import remedy
+from kube.apimachinery.yaml.remedies import syntax_error_hint
 from kube.base import text as texts
 from kube.base.errors import PicklableError
 
@@ -25,7 +25,7 @@ Path = tuple[str | int, ...]
 Decode = Callable[[type, Any], Any]
 """The ``dec_hook`` of msgspec."""
 
-_PLACE: Final = re.compile(r"(.*?)(?: - at `(?:key` in `)?\$(.*)`)?", re.DOTALL)
+_MESSAGE_AND_PATH: Final = re.compile(r"(.*?)(?: - at `(?:key` in `)?\$(.*)`)?", re.DOTALL)
 """Splits a msgspec error into the message and the path of the value."""
 _STEP: Final = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
 _MISSING: Final = re.compile(r"Object missing required field `(.*)`")
@@ -33,7 +33,7 @@ _WRONG_TYPE: Final = re.compile(r"Expected `(\w+)[^`]*`, got `(\w+)[^`]*`")
 _LIMIT: Final = re.compile(r"Expected `(\w+)` (?:of length )?([<>])= (\d+)")
 _NO_CHOICE: Final = "Invalid enum value "
 _LINE: Final = re.compile(r"yaml: (?:unmarshal errors:\s+)?line (\d+): ")
-_WORDS: Final = {
+_TYPE_DESCRIPTIONS: Final = {
     "int": "an integer",
     "float": "a number",
     "str": "a string",
@@ -63,7 +63,7 @@ class ConfigFileError(ConfigurationError, ValueError):
     """The message names the file, the line and the field, as far as they are known."""
 
     def __init__(self, source: str, line: int, field: str, why: str) -> None:
-        super().__init__(located(source, line, field, why))
+        super().__init__(format_with_location(source, line, field, why))
 
 
 class ConfigFile:
@@ -82,7 +82,7 @@ class ConfigFile:
         lenient: bool = False,
         verbatim: bool = False,
     ) -> None:
-        self._data = text_of(content, source).encode() if isinstance(content, bytes) else None
+        self._data = decode_text(content, source).encode() if isinstance(content, bytes) else None
         self._source = source
         self._lenient = lenient
         self._verbatim = verbatim
@@ -103,29 +103,31 @@ class ConfigFile:
             )
             expected = f"expected {versions[0]} {kind}"
             if not given:
-                raise self.fault((), f"Object 'Kind' is missing: {expected}")
+                raise self.error_at((), f"Object 'Kind' is missing: {expected}")
             if given != kind or version not in versions:
                 why = f'no kind "{given}" is registered for version "{version}": {expected}'
-                raise self.fault(("kind" if given != kind else "apiVersion",), why)
+                raise self.error_at(("kind" if given != kind else "apiVersion",), why)
         return self.decode(form)
 
     def decode_part(self, tree: Any, at: Path, form: type[F], decode: Decode | None = None) -> F:
         """Decodes the subtree at path ``at``. Use it when the subtree's type depends on other fields."""
-        tree = self._given_fields(tree, at, form)
+        tree = self._drop_null_fields(tree, at, form)
         try:
-            return msgspec.convert(tree, prepared(form), str_keys=True, dec_hook=decode)
+            return msgspec.convert(tree, ensure_decoder(form), str_keys=True, dec_hook=decode)
         except msgspec.ValidationError as error:
-            steps, why = _explain(error, form, tree, decode)
-            raise self.fault((*at, *steps), why) from None
+            steps, why = _explain_error(error, form, tree, decode)
+            raise self.error_at((*at, *steps), why) from None
 
-    def check(self, errors: Iterable[validation.FieldError]) -> None:
+    def raise_for_errors(self, errors: Iterable[validation.FieldError]) -> None:
         """Raises a single ConfigFileError for all of the validation errors, if there are any."""
-        if located := [self.fault(path(error.field), error.body, error.field) for error in errors]:
+        if located := [self.error_at(parse_path(error.field), error.body, error.field) for error in errors]:
             raise ConfigFileError("", 0, "", validation.aggregate(located))
 
-    def fault(self, steps: Path, why: str, field: str = "") -> ConfigFileError:
+    def error_at(self, steps: Path, why: str, field: str = "") -> ConfigFileError:
         """Returns the error for the value at a path. ``field`` overrides the field name in the message."""
-        return ConfigFileError(self._source, line_of(self._data or b"", steps), field or _name(steps), why)
+        return ConfigFileError(
+            self._source, find_line(self._data or b"", steps), field or _format_path(steps), why
+        )
 
     def _parse(self, data: bytes) -> Any:
         repeated: list[str] = []
@@ -139,143 +141,154 @@ class ConfigFile:
             line, why = (int(place[1]), str(error)[place.end() :]) if place else (0, str(error))
             why = why.partition("\n")[0]
             raise ConfigFileError(
-                self._source, line, "", why + remedy(f"line {line}: {why}" if line else why, data.decode())
+                self._source,
+                line,
+                "",
+                why + syntax_error_hint(f"line {line}: {why}" if line else why, data.decode()),
             ) from None
 
-    def _given_fields(self, tree: Any, at: Path, form: Any) -> Any:
+    def _drop_null_fields(self, tree: Any, at: Path, form: Any) -> Any:
         """Returns the tree without null fields, which occur when all entries of a section are commented out."""
-        form = _plain(form)
+        form = _unwrap_type(form)
         if self._verbatim and form is str and isinstance(tree, int | float):
-            return _find(self._data or b"", at)[1] or tree
+            return _locate_value(self._data or b"", at)[1] or tree
         if isinstance(tree, list | tuple) and get_origin(form) in (list, tuple):
             return [
-                self._given_fields(item, (*at, index), _inside(form, index))
+                self._drop_null_fields(item, (*at, index), _child_type(form, index))
                 for index, item in enumerate(tree)
             ]
         if isinstance(tree, dict) and get_origin(form) in (dict, Mapping):
             return {
-                key: self._given_fields(item, (*at, key), _inside(form, key)) for key, item in tree.items()
+                key: self._drop_null_fields(item, (*at, key), _child_type(form, key))
+                for key, item in tree.items()
             }
-        if not isinstance(tree, dict) or not (fields := _fields(form)):
+        if not isinstance(tree, dict) or not (fields := _struct_field_types(form)):
             return tree
         given = {}
         for name, item in tree.items():
             if item is not None and name in fields:
-                given[name] = self._given_fields(item, (*at, name), fields[name])
+                given[name] = self._drop_null_fields(item, (*at, name), fields[name])
             elif item is not None and not self._lenient:
-                raise self.fault(
-                    (*at, name), f"there is no such field: {hint(name, [*fields], 'fields here')}"
+                raise self.error_at(
+                    (*at, name), f"there is no such field: {suggest_name(name, [*fields], 'fields here')}"
                 )
         return given
 
 
-def read(data: bytes, source: str, form: type[F], decode: Decode | None = None) -> F:
+def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None = None) -> F:
     """Decodes the document in ``data``. Raises ConfigFileError."""
     return ConfigFile(data, source).decode(form, decode)
 
 
-def text_of(data: bytes, source: str, warnings: list[str] | None = None) -> str:
+def decode_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
     """Decodes a file's bytes, or raises ConfigFileError. Pass ``warnings`` for a table file, which may be in
     Windows-1252.
     """
     try:
         if warnings is None:
             return texts.decode(data)
-        text, line = texts.decode_table(data)
+        text, line = texts.decode_csv(data)
     except texts.EncodingError as error:
         raise ConfigFileError(source, error.line, "", error.why) from None
     if line:
-        warnings.append(located(source, line, "", "this is not UTF-8, so the file is read as Windows-1252"))
+        warnings.append(
+            format_with_location(source, line, "", "this is not UTF-8, so the file is read as Windows-1252")
+        )
     return text
 
 
-def located(source: str, line: int, field: str, why: str) -> str:
+def format_with_location(source: str, line: int, field: str, why: str) -> str:
     """Formats ``file:line: field: why``, omitting unknown parts."""
     place = source if not line else f"{source}:{line}" if source else f"line {line}"
     return ": ".join(part for part in (place, field, why) if part)
 
 
-def path(text: str) -> Path:
+def parse_path(text: str) -> Path:
     """Parses a field path such as ``nodes[0].count``."""
     return tuple(int(index) if index else key for key, index in _STEP.findall(text))
 
 
-def fault(data: bytes, source: str, steps: Path, why: str) -> ConfigFileError:
+def error_at(data: bytes, source: str, steps: Path, why: str) -> ConfigFileError:
     """Returns the error for the value at ``steps`` in ``data``, which must be valid YAML."""
-    return ConfigFileError(source, line_of(data, steps), _name(steps), why)
+    return ConfigFileError(source, find_line(data, steps), _format_path(steps), why)
 
 
-def _explain(error: msgspec.ValidationError, form: Any, tree: Any, decode: Decode | None) -> tuple[Path, str]:
+def _explain_error(
+    error: msgspec.ValidationError, form: Any, tree: Any, decode: Decode | None
+) -> tuple[Path, str]:
     """Returns the path of the invalid value in ``tree`` and a readable error message."""
-    parts = _PLACE.fullmatch(str(error))
+    parts = _MESSAGE_AND_PATH.fullmatch(str(error))
     assert parts is not None
     place, dots, _ = (parts[2] or "").partition("[...]")
-    why, steps = parts[1], path(place)
+    why, steps = parts[1], parse_path(place)
     for step in steps:
-        form, tree = _inside(form, step), tree[step]
+        form, tree = _child_type(form, step), tree[step]
     if dots:  # msgspec omits mapping keys from paths, so find the key by trial.
         for key, value in tree.items():
             try:
-                msgspec.convert(value, type=prepared(_inside(form, key)), dec_hook=decode)
+                msgspec.convert(value, type=ensure_decoder(_child_type(form, key)), dec_hook=decode)
             except msgspec.ValidationError as inner:
-                rest, why = _explain(inner, _inside(form, key), value, decode)
+                rest, why = _explain_error(inner, _child_type(form, key), value, decode)
                 return (*steps, key, *rest), why
     if isinstance(cause := error.__cause__, FieldError):
         return (*steps, *cause.path), cause.why
     if missing := _MISSING.fullmatch(why):
         return steps, f"{missing[1]} is missing"
     if wrong := _WRONG_TYPE.fullmatch(why):
-        wanted, given = (_WORDS.get(each, each) for each in wrong.groups())
+        wanted, given = (_TYPE_DESCRIPTIONS.get(each, each) for each in wrong.groups())
         remedy = ": write it in quotes" if wrong[1] == "str" and wrong[2] in ("int", "float", "bool") else ""
         return steps, f"{wanted} is expected, not {given}{remedy}"
     if limit := _LIMIT.fullmatch(why):
         entries = " entries" if limit[1] == "array" else ""
         bound = f"{limit[3]} or more" if limit[2] == ">" else f"at most {limit[3]}"
-        return steps, f"{_WORDS[limit[1]]} of {bound}{entries} is expected"
+        return steps, f"{_TYPE_DESCRIPTIONS[limit[1]]} of {bound}{entries} is expected"
     if why.startswith(_NO_CHOICE):
-        return steps, f"there is no such value: {hint(str(tree), get_args(_plain(form)), 'values')}"
+        return (
+            steps,
+            f"there is no such value: {suggest_name(str(tree), get_args(_unwrap_type(form)), 'values')}",
+        )
     return steps, f"{why[:1].lower()}{why[1:]}"
 
 
-def hint(given: str, allowed: Sequence[str], what: str) -> str:
+def suggest_name(given: str, allowed: Sequence[str], what: str) -> str:
     """Suggests the closest allowed name, or lists all of them if none is close."""
     near = difflib.get_close_matches(given.lower().replace("_", "-"), allowed, 1, 0.6)
     return f"did you mean {near[0]}?" if near else f"the {what} are {', '.join(allowed)}"
 
 
-def _plain(form: Any) -> Any:
+def _unwrap_type(form: Any) -> Any:
     """Returns ``T`` for ``T | None`` and ``Annotated[T, ...]``."""
     while get_origin(form) in (Annotated, Union, UnionType):
         form = next(each for each in get_args(form) if each is not NoneType)
     return form
 
 
-def _fields(form: Any) -> dict[str, Any]:
+def _struct_field_types(form: Any) -> dict[str, Any]:
     """Maps a Struct's serialized field names to their types. Returns an empty dict for other types."""
     is_struct = isinstance(form, type) and issubclass(form, msgspec.Struct)
     return {each.encode_name: each.type for each in msgspec.structs.fields(form)} if is_struct else {}
 
 
-def _inside(form: Any, step: str | int) -> Any:
+def _child_type(form: Any, step: str | int) -> Any:
     """Returns the type of a struct field, or the item type of a list or mapping."""
-    form = _plain(form)
-    if isinstance(step, str) and (fields := _fields(form)):
+    form = _unwrap_type(form)
+    if isinstance(step, str) and (fields := _struct_field_types(form)):
         return fields[step]
     arguments = get_args(form)
     return (arguments[0] if isinstance(step, int) else arguments[-1]) if arguments else Any
 
 
-def _name(steps: Path) -> str:
+def _format_path(steps: Path) -> str:
     """Formats a path as in ``nodes[0].count``."""
     return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps).lstrip(".")
 
 
-def line_of(data: bytes, steps: Path) -> int:
+def find_line(data: bytes, steps: Path) -> int:
     """Returns the line of a value in the first document, or of its closest existing parent, or 0 if unknown."""
-    return _find(data, steps)[0] if data else 0
+    return _locate_value(data, steps)[0] if data else 0
 
 
-def _find(data: bytes, steps: Path) -> tuple[int, str]:
+def _locate_value(data: bytes, steps: Path) -> tuple[int, str]:
     """Returns the line of a value, and its source text if it is a scalar."""
     import yaml  # noqa: PLC0415  # imported lazily, because it is rarely needed
 

@@ -62,7 +62,7 @@ _CODES: Final = {
     SERVICE_UNAVAILABLE: 503,
 }
 _KNOWN_REASONS: Final = frozenset((*_CODES, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR))
-_ERROR_WORK: Final = 50
+_COST_PER_ERROR: Final = 50
 """The cost of formatting one field error, in `kube.base.cost` units."""
 
 OBJECT_MODIFIED: Final = (
@@ -153,11 +153,11 @@ Resource = GroupResource | str
 """A GroupResource, or a string of the form `plural` or `plural.group`."""
 
 
-def _resource(resource: Resource) -> GroupResource:
+def _to_group_resource(resource: Resource) -> GroupResource:
     return GroupResource.parse(resource) if isinstance(resource, str) else resource
 
 
-def _of_object(
+def _object_error(
     code: int, reason: str, resource: GroupResource, name: str, message: str, *, retry: int = 0
 ) -> ApiError:
     details = StatusDetails(
@@ -167,20 +167,20 @@ def _of_object(
 
 
 def not_found(resource: Resource, name: str) -> ApiError:
-    resource = _resource(resource)
-    return _of_object(404, NOT_FOUND, resource, name, f"{resource} {quote(name)} not found")
+    resource = _to_group_resource(resource)
+    return _object_error(404, NOT_FOUND, resource, name, f"{resource} {quote(name)} not found")
 
 
 def already_exists(resource: Resource, name: str) -> ApiError:
-    resource = _resource(resource)
-    return _of_object(409, ALREADY_EXISTS, resource, name, f"{resource} {quote(name)} already exists")
+    resource = _to_group_resource(resource)
+    return _object_error(409, ALREADY_EXISTS, resource, name, f"{resource} {quote(name)} already exists")
 
 
 def generate_name_conflict(resource: Resource, name: str, retry_after_seconds: int) -> ApiError:
     """Returns the error for when no unused name was found for metadata.generateName."""
-    resource = _resource(resource)
+    resource = _to_group_resource(resource)
     message = f"{resource} {quote(name)} already exists, the server was not able to generate a unique name for the object"
-    return _of_object(409, ALREADY_EXISTS, resource, name, message, retry=retry_after_seconds)
+    return _object_error(409, ALREADY_EXISTS, resource, name, message, retry=retry_after_seconds)
 
 
 def unauthorized(message: str = "") -> ApiError:
@@ -188,26 +188,26 @@ def unauthorized(message: str = "") -> ApiError:
 
 
 def forbidden(resource: Resource, name: str, why: object) -> ApiError:
-    resource = _resource(resource)
+    resource = _to_group_resource(resource)
     if not resource.resource and not resource.group:
         message = f"forbidden: {why}"
     elif name:
         message = f"{resource} {quote(name)} is forbidden: {why}"
     else:
         message = f"{resource} is forbidden: {why}"
-    return _of_object(403, FORBIDDEN, resource, name, message)
+    return _object_error(403, FORBIDDEN, resource, name, message)
 
 
 def method_not_supported(resource: Resource, verb: str) -> ApiError:
-    resource = _resource(resource)
+    resource = _to_group_resource(resource)
     message = f"{verb} is not supported on resources of kind {quote(str(resource))}"
-    return _of_object(405, METHOD_NOT_ALLOWED, resource, "", message)
+    return _object_error(405, METHOD_NOT_ALLOWED, resource, "", message)
 
 
 def conflict(resource: Resource, name: str, why: object = OBJECT_MODIFIED) -> ApiError:
-    resource = _resource(resource)
+    resource = _to_group_resource(resource)
     message = f"Operation cannot be fulfilled on {resource} {quote(name)}: {why}"
-    return _of_object(409, CONFLICT, resource, name, message)
+    return _object_error(409, CONFLICT, resource, name, message)
 
 
 def gone(message: str) -> ApiError:
@@ -225,7 +225,7 @@ def too_old_resource_version(asked: int | str, oldest: int | str) -> ApiError:
 
 def invalid(kind: GroupKind | str, name: str, errors: Sequence[FieldError]) -> ApiError:
     """Returns the error for an invalid object. `kind` may be a string of the form `Kind` or `Kind.group`."""
-    spend(_ERROR_WORK * len(errors))
+    spend(_COST_PER_ERROR * len(errors))
     kind = GroupKind.parse(kind) if isinstance(kind, str) else kind
     message = f"{kind} {quote(name)} is invalid"
     causes = tuple(
@@ -252,11 +252,11 @@ def service_unavailable(message: str) -> ApiError:
 
 def server_timeout(resource: Resource, operation: str, retry_after_seconds: int) -> ApiError:
     """Returns the error for a temporary server problem, after which the client should retry."""
-    resource = _resource(resource)
+    resource = _to_group_resource(resource)
     message = (
         f"The {operation} operation against {resource} could not be completed at this time, please try again."
     )
-    return _of_object(500, SERVER_TIMEOUT, resource, operation, message, retry=retry_after_seconds)
+    return _object_error(500, SERVER_TIMEOUT, resource, operation, message, retry=retry_after_seconds)
 
 
 def internal_error(why: object) -> ApiError:
@@ -313,10 +313,10 @@ _GENERIC: Final = {
         "the server was unable to return a response in the time allotted, but may still be processing the request",
     ),
 }
-_SPOKEN_BY_SERVER: Final = {403: FORBIDDEN, 406: NOT_ACCEPTABLE, 415: UNSUPPORTED_MEDIA_TYPE}
+_CODES_WITH_SERVER_MESSAGE: Final = {403: FORBIDDEN, 406: NOT_ACCEPTABLE, 415: UNSUPPORTED_MEDIA_TYPE}
 
 
-def generic(
+def generic_server_response(
     code: int,
     verb: str,
     resource: Resource = "",
@@ -329,7 +329,7 @@ def generic(
     """Returns the error for a response without a Status. `verb` is the HTTP method; `unexpected` adds the
     body as a cause.
     """
-    resource = _resource(resource)
+    resource = _to_group_resource(resource)
     reason, message = _generic_reason(code, verb, server_message)
     if resource.resource or resource.group:
         what = f"{resource} {name}" if name else str(resource)
@@ -345,14 +345,14 @@ def generic(
     return ApiError(code, reason, message, details)
 
 
-def reason_of(code: int) -> str:
+def reason_for_code(code: int) -> str:
     """Returns the usual reason for an HTTP status, or an empty string."""
     return {number: reason for reason, number in _CODES.items()}.get(code, "")
 
 
 def method_not_allowed() -> ApiError:
     """Returns the 405 error for an HTTP method that has no handler."""
-    return generic(405, "")
+    return generic_server_response(405, "")
 
 
 def _generic_reason(code: int, verb: str, server_message: str) -> tuple[str, str]:
@@ -363,8 +363,8 @@ def _generic_reason(code: int, verb: str, server_message: str) -> tuple[str, str
             NOT_ACCEPTABLE,
             "the server was unable to respond with a content type that the client supports",
         )
-    if code in _SPOKEN_BY_SERVER:
-        return _SPOKEN_BY_SERVER[code], server_message
+    if code in _CODES_WITH_SERVER_MESSAGE:
+        return _CODES_WITH_SERVER_MESSAGE[code], server_message
     if code in _GENERIC:
         return _GENERIC[code]
     if code >= 500:
@@ -375,7 +375,7 @@ def _generic_reason(code: int, verb: str, server_message: str) -> tuple[str, str
     return "", f"the server responded with the status code {code} but did not return more information"
 
 
-def _is(error: BaseException | None, reason: str) -> bool:
+def _has_reason(error: BaseException | None, reason: str) -> bool:
     """Compares the reason, or the HTTP status if the reason is unknown."""
     if not isinstance(error, ApiError):
         return False
@@ -383,7 +383,7 @@ def _is(error: BaseException | None, reason: str) -> bool:
 
 
 def is_not_found(error: BaseException | None) -> bool:
-    return _is(error, NOT_FOUND)
+    return _has_reason(error, NOT_FOUND)
 
 
 def is_already_exists(error: BaseException | None) -> bool:
@@ -391,15 +391,15 @@ def is_already_exists(error: BaseException | None) -> bool:
 
 
 def is_conflict(error: BaseException | None) -> bool:
-    return _is(error, CONFLICT)
+    return _has_reason(error, CONFLICT)
 
 
 def is_invalid(error: BaseException | None) -> bool:
-    return _is(error, INVALID)
+    return _has_reason(error, INVALID)
 
 
 def is_gone(error: BaseException | None) -> bool:
-    return _is(error, GONE)
+    return _has_reason(error, GONE)
 
 
 def is_expired(error: BaseException | None) -> bool:
@@ -412,23 +412,23 @@ def is_resource_version_too_old(error: BaseException | None) -> bool:
 
 
 def is_forbidden(error: BaseException | None) -> bool:
-    return _is(error, FORBIDDEN)
+    return _has_reason(error, FORBIDDEN)
 
 
 def is_method_not_supported(error: BaseException | None) -> bool:
-    return _is(error, METHOD_NOT_ALLOWED)
+    return _has_reason(error, METHOD_NOT_ALLOWED)
 
 
 def is_timeout(error: BaseException | None) -> bool:
-    return _is(error, TIMEOUT)
+    return _has_reason(error, TIMEOUT)
 
 
 def is_internal_error(error: BaseException | None) -> bool:
-    return _is(error, INTERNAL_ERROR)
+    return _has_reason(error, INTERNAL_ERROR)
 
 
 def is_service_unavailable(error: BaseException | None) -> bool:
-    return _is(error, SERVICE_UNAVAILABLE)
+    return _has_reason(error, SERVICE_UNAVAILABLE)
 
 
 def is_too_many_requests(error: BaseException | None) -> bool:

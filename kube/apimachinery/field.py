@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.apimachinery.gofmt import json_text, quote
+from kube.apimachinery.gofmt import escape_json_like_go, quote
 from kube.apimachinery.time import ZERO_TIME
 
 
@@ -108,7 +108,7 @@ class NamedText(str):
 MAX_PRINTED: Final = 10_000
 """Longer values are truncated in messages, which could otherwise be many times as large as the request."""
 
-_SHOWN: Final = 1_000
+_TRUNCATED_LENGTH: Final = 1_000
 
 
 class FieldError(msgspec.Struct, frozen=True):
@@ -124,32 +124,34 @@ class FieldError(msgspec.Struct, frozen=True):
         """The message without the field: `Invalid value: "x": must be ...`."""
         text = _LABELS[self.type]
         if self.type not in _WITHOUT_VALUE and self.bad_value is not OMITTED:
-            text = f"{text}: {_printed(self.bad_value)}"
+            text = f"{text}: {_format_value(self.bad_value)}"
         return f"{text}: {self.detail}" if self.detail else text
 
     def __str__(self) -> str:
         return f"{self.field}: {self.body}"
 
 
-def _printed(value: object) -> str:
+def _format_value(value: object) -> str:
     if value is None or value is ZERO_TIME or value == ():  # Upstream prints an empty list as nil.
         return "null"
     if isinstance(value, NamedText):
         value = str(value)
     elif isinstance(value, str):
-        return quote(_cut(value))
+        return quote(_truncate(value))
     if isinstance(value, float) and value.is_integer() and abs(value) < 1e21:
         return str(int(value))
-    return json_text(_cut(msgspec.json.encode(value, enc_hook=_json_form, order="deterministic").decode()))
+    return escape_json_like_go(
+        _truncate(msgspec.json.encode(value, enc_hook=_json_encode_hook, order="deterministic").decode())
+    )
 
 
-def _json_form(value: Any) -> Any:
+def _json_encode_hook(value: Any) -> Any:
     """The JSON encoding hook for the zero time and for read-only maps."""
     return None if value is ZERO_TIME else dict(value)
 
 
-def _cut(text: str) -> str:
-    return text if len(text) <= MAX_PRINTED else f"{text[:_SHOWN]}... ({len(text)} characters)"
+def _truncate(text: str) -> str:
+    return text if len(text) <= MAX_PRINTED else f"{text[:_TRUNCATED_LENGTH]}... ({len(text)} characters)"
 
 
 def required(path: Path, detail: str = "") -> FieldError:
@@ -184,19 +186,21 @@ def internal_error(path: Path, error: Exception) -> FieldError:
     return FieldError(FieldErrorType.INTERNAL, str(path), OMITTED, str(error))
 
 
-def _counted(number: int, noun: str) -> str:
+def _pluralize(number: int, noun: str) -> str:
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def too_long(path: Path, max_bytes: int) -> FieldError:
     """Returns the error for a value longer than `max_bytes`. A negative limit is omitted from the message."""
-    detail = f"may not be more than {_counted(max_bytes, 'byte')}" if max_bytes >= 0 else "value is too long"
+    detail = (
+        f"may not be more than {_pluralize(max_bytes, 'byte')}" if max_bytes >= 0 else "value is too long"
+    )
     return FieldError(FieldErrorType.TOO_LONG, str(path), OMITTED, detail)
 
 
 def too_many(path: Path, actual: int, most: int) -> FieldError:
     """Returns the error for a list with too many items. Negative counts are omitted from the message."""
-    detail = f"must have at most {_counted(most, 'item')}" if most >= 0 else "has too many items"
+    detail = f"must have at most {_pluralize(most, 'item')}" if most >= 0 else "has too many items"
     return FieldError(FieldErrorType.TOO_MANY, str(path), actual if actual >= 0 else OMITTED, detail)
 
 

@@ -85,7 +85,7 @@ def escape_value(value: str) -> str:
     return value.translate(_ESCAPED)
 
 
-def equals(field: str, value: str) -> str:
+def equality_selector(field: str, value: str) -> str:
     """Returns the selector `field=value`. The value is escaped, because some names may contain commas and
     equals signs.
     """

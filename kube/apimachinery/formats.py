@@ -43,16 +43,18 @@ _DATE: Final = re.compile("([0-9]{4})(-[0-9]{2}-[0-9]{2})")
 _CLOCK: Final = re.compile(r"([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})")
 
 
-def _pattern(pattern: str) -> Callable[[str], bool]:
+def _regex_validator(pattern: str) -> Callable[[str], bool]:
     compiled = re.compile(pattern, re.ASCII)
     return lambda text: compiled.fullmatch(text) is not None
 
 
-def _uuid(version: str = _HEX, variant: str = _HEX) -> Callable[[str], bool]:
-    return _pattern(rf"{_HEX}{{8}}-?{_HEX}{{4}}-?{version}{_HEX}{{3}}-?{variant}{_HEX}{{3}}-?{_HEX}{{12}}")
+def _uuid_validator(version: str = _HEX, variant: str = _HEX) -> Callable[[str], bool]:
+    return _regex_validator(
+        rf"{_HEX}{{8}}-?{_HEX}{{4}}-?{version}{_HEX}{{3}}-?{variant}{_HEX}{{3}}-?{_HEX}{{12}}"
+    )
 
 
-def _parses(parse: Callable[[str], object], text: str) -> bool:
+def _is_parsable(parse: Callable[[str], object], text: str) -> bool:
     try:
         parse(text)
     except ValueError:
@@ -80,7 +82,7 @@ _HOSTNAME_CLASS: Final = {"L": "a", "S": "0"}
 def _is_address(text: str, mark: str, leading_zeros: bool) -> bool:
     if mark not in text or "%" in text:
         return False
-    return _parses(ip_address, _LEADING_ZEROS.sub("", text) if leading_zeros and "." in text else text)
+    return _is_parsable(ip_address, _LEADING_ZEROS.sub("", text) if leading_zeros and "." in text else text)
 
 
 def _is_cidr(text: str) -> bool:
@@ -131,7 +133,7 @@ def is_date(text: str) -> bool:
     if match is None:
         return False
     year = "2000" if match[1] == "0000" else match[1]  # Go accepts the year 0, but Python does not.
-    return _parses(date.fromisoformat, year + match[2])
+    return _is_parsable(date.fromisoformat, year + match[2])
 
 
 def _is_date_time(text: str) -> bool:
@@ -173,31 +175,35 @@ def parse_duration(text: str) -> int:
         return duration_nanoseconds(text)
     except TimeError:
         pass
-    known = [(int(count), unit) for count, name in _TERM.findall(text) if (unit := _unit(name.lower()))]
+    known = [
+        (int(count), unit) for count, name in _TERM.findall(text) if (unit := _unit_nanoseconds(name.lower()))
+    ]
     if not known:
         raise ValueError(f"unable to parse {text} as duration")
     return sum(count * unit for count, unit in known)
 
 
-def _unit(name: str) -> int:
+def _unit_nanoseconds(name: str) -> int:
     prefix = next((unit for start, unit in _UNIT_PREFIXES.items() if name.startswith(start)), name)
     return _UNITS.get(prefix, 0)
 
 
-_LONG_NAME: Final = _pattern(rf"{_SHORT_NAME}(?:\.{_SHORT_NAME})*")
-_SHORT_NAME_ONLY: Final = _pattern(_SHORT_NAME)
-_SSN: Final = _pattern("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}")
+_LONG_NAME: Final = _regex_validator(rf"{_SHORT_NAME}(?:\.{_SHORT_NAME})*")
+_SHORT_NAME_ONLY: Final = _regex_validator(_SHORT_NAME)
+_SSN: Final = _regex_validator("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}")
 
 FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
-    "bsonobjectid": _pattern(rf"{_HEX}{{24}}"),
-    "byte": _pattern("(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"),
+    "bsonobjectid": _regex_validator(rf"{_HEX}{{24}}"),
+    "byte": _regex_validator(
+        "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
+    ),
     "cidr": _is_cidr,
     "creditcard": _is_credit_card,
     "date": is_date,
     "datetime": _is_date_time,
-    "duration": partial(_parses, parse_duration),
+    "duration": partial(_is_parsable, parse_duration),
     "email": _is_email,
-    "hexcolor": _pattern(rf"#?(?:{_HEX}{{3}}|{_HEX}{{6}})"),
+    "hexcolor": _regex_validator(rf"#?(?:{_HEX}{{3}}|{_HEX}{{6}})"),
     "hostname": _is_hostname,
     "ipv4": lambda text: _is_address(text, ".", leading_zeros=True),
     "ipv6": lambda text: _is_address(text, ":", leading_zeros=False),
@@ -208,12 +214,12 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "k8sshortname": lambda text: len(text) <= 63 and _SHORT_NAME_ONLY(text),
     "mac": _is_mac,
     "password": lambda _: True,
-    "rgbcolor": _pattern(rf"rgb\({_BYTE},{_BYTE},{_BYTE}\)"),
+    "rgbcolor": _regex_validator(rf"rgb\({_BYTE},{_BYTE},{_BYTE}\)"),
     "ssn": lambda text: len(text) == 11 and _SSN(text),
-    "uri": partial(_parses, parse_request_uri),
-    "uuid": _uuid(),
-    "uuid3": _uuid("3"),
-    "uuid4": _uuid("4", "[89abAB]"),
-    "uuid5": _uuid("5", "[89abAB]"),
+    "uri": partial(_is_parsable, parse_request_uri),
+    "uuid": _uuid_validator(),
+    "uuid3": _uuid_validator("3"),
+    "uuid4": _uuid_validator("4", "[89abAB]"),
+    "uuid5": _uuid_validator("5", "[89abAB]"),
 }
 """Maps each format name, without dashes, to its validator."""

@@ -14,7 +14,7 @@ _ESCAPES: Final = str.maketrans(
 _UNUSUAL: Final = re.compile(r'["\\\x00-\x1f\x7f]+|[^\x00-\x7f]+')
 
 
-def json_text(text: str) -> str:
+def escape_json_like_go(text: str) -> str:
     """Escapes the HTML characters and line separators that Go's JSON encoder escapes."""
     for character in "<>&\u2028\u2029":
         text = text.replace(character, f"\\u{ord(character):04x}")
@@ -25,7 +25,7 @@ def quote(text: str) -> str:
     """Quotes a string like Go's `strconv.Quote` (`%q`)."""
     if text.isascii() and text.isprintable() and '"' not in text and "\\" not in text:
         return f'"{text}"'
-    return f'"{_UNUSUAL.sub(_escaped, text)}"'
+    return f'"{_UNUSUAL.sub(_escape_match, text)}"'
 
 
 def quote_all(values: Iterable[str]) -> str:
@@ -33,14 +33,14 @@ def quote_all(values: Iterable[str]) -> str:
     return f"[{' '.join(map(quote, values))}]"
 
 
-def _escaped(run: re.Match[str]) -> str:
+def _escape_match(run: re.Match[str]) -> str:
     text = run[0]
     if text.isascii():
         return text.translate(_ESCAPES)
-    return text if text.isprintable() else "".join(map(_quoted, text))
+    return text if text.isprintable() else "".join(map(_escape_char, text))
 
 
-def _quoted(char: str) -> str:
+def _escape_char(char: str) -> str:
     if char.isprintable():
         return char
     code = ord(char)
@@ -49,7 +49,7 @@ def _quoted(char: str) -> str:
     return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
-def plain(value: object) -> str:
+def format_value(value: object) -> str:
     """Formats a decoded JSON value like Go's `%v`: `map[a:1 b:[x y]]`, with sorted keys and `<nil>` for null."""
     match value:
         case None:
@@ -57,18 +57,18 @@ def plain(value: object) -> str:
         case bool():
             return "true" if value else "false"
         case Mapping():
-            return f"map[{' '.join(f'{key}:{plain(value[key])}' for key in sorted(value))}]"
+            return f"map[{' '.join(f'{key}:{format_value(value[key])}' for key in sorted(value))}]"
         case list() | tuple():
-            return f"[{' '.join(map(plain, value))}]"
+            return f"[{' '.join(map(format_value, value))}]"
         case int() if not -(2**63) <= value < 2**63:  # Go decodes such a number as a float64
-            return general(float(value))
+            return format_number(float(value))
         case float() if value.is_integer() and abs(value) < 1e21:
             return str(int(value))
         case _:
             return str(value)
 
 
-def general(number: float) -> str:
+def format_number(number: float) -> str:
     """Formats a number like Go's `%v`, using an exponent for floats at or above 1e6 and below 1e-4."""
     if isinstance(number, int):
         return str(number)

@@ -53,9 +53,9 @@ class JSONPath:
 
     def find(self, tree: JsonTree) -> list[JsonTree]:
         """Returns the values at the path. Raises JSONPathError."""
-        return self.find_in([tree])
+        return self.find_in_all([tree])
 
-    def find_in(self, found: list[JsonTree]) -> list[JsonTree]:
+    def find_in_all(self, found: list[JsonTree]) -> list[JsonTree]:
         """Returns the values at the path in each of the given trees."""
         for step in self._steps:
             found = list(islice(step(found), MAX_VALUES + 1))
@@ -67,20 +67,20 @@ class JSONPath:
 @memoize(1024)
 def parse(text: str) -> JSONPath:
     """Parses a JSONPath expression. Raises JSONPathError."""
-    return JSONPath(_steps(text))
+    return JSONPath(_parse_steps(text))
 
 
-def _steps(text: str) -> Iterator[Step]:
+def _parse_steps(text: str) -> Iterator[Step]:
     at = 0
     while at < len(text) and (char := text[at]) != "}":  # upstream puts the path between braces
         if text.startswith("[?(", at):
             end = _end_of_filter(text, at + 3)
-            yield _filter(text[at + 3 : end])
+            yield _parse_filter(text[at + 3 : end])
             at = end + 2
         elif text.startswith("....", at):
             raise JSONPathError("invalid multiple recursive descent")
         elif text.startswith("..", at):
-            yield _descend
+            yield _recursive_descent_step
             at += 1 if text[at + 2 : at + 3].isalnum() else 2
         elif char in " @$":
             at += 1
@@ -88,29 +88,33 @@ def _steps(text: str) -> Iterator[Step]:
             end = text.find("]", at)
             if end < 0:
                 raise JSONPathError("unterminated array")
-            yield _elements(text[at + 1 : end])
+            yield _parse_subscript(text[at + 1 : end])
             at = end + 1
         elif char in "\"'":
             end = _end_of_quote(text, at + 1, char)
-            yield _constant(_unquoted(text[at + 1 : end], char))
+            yield _constant_step(_unescape_string(text[at + 1 : end], char))
             at = end + 1
         elif char == ".":
             found = _FIELD.match(text, at + 1)
             assert found is not None
-            yield _wildcard if found[0] == "*" else _field(found[0].replace("\\", ""))
+            yield _wildcard_step if found[0] == "*" else _field_step(found[0].replace("\\", ""))
             at = found.end()
         elif (found := _NUMBER.match(text, at)) is not None:
-            yield _constant(_number(found[0]))
+            yield _constant_step(_parse_number(found[0]))
             at = found.end()
         elif (found := _WORD.match(text, at)) is not None and (char.isalnum() or char == "_"):
             word = found[0]
-            yield _constant(word == "true") if word in ("true", "false") else _unknown(f"identifier {word}")
+            yield (
+                _constant_step(word == "true")
+                if word in ("true", "false")
+                else _failing_step(f"identifier {word}")
+            )
             at = found.end()
         else:
             raise JSONPathError(f"unrecognized character in action: U+{ord(char):04X} '{char}'")
 
 
-def _number(text: str) -> float:
+def _parse_number(text: str) -> float:
     """Parses a number, as an int if it fits in 64 bits and otherwise as a float."""
     try:
         number = int(text) if "." not in text and int(text) in _INT64 else float(text)
@@ -121,19 +125,19 @@ def _number(text: str) -> float:
     return number
 
 
-def _index(text: str | None) -> int | None:
+def _parse_index(text: str | None) -> int | None:
     """Parses a slice bound. Returns None if it is omitted."""
     digits = (text or "").removeprefix(":")
-    number = _number(digits) if digits else None
+    number = _parse_number(digits) if digits else None
     if isinstance(number, float):
         raise JSONPathError(f"array index {digits} is not a number")
     return number
 
 
-def _unquoted(text: str, quote: str) -> str:
+def _unescape_string(text: str, quote: str) -> str:
     """Replace the escapes of a Go string."""
 
-    def character(escape: re.Match[str]) -> str:
+    def replace_escape(escape: re.Match[str]) -> str:
         name = escape[1]
         if name == quote or name in _ESCAPED:
             return _ESCAPED.get(name, quote)
@@ -143,7 +147,7 @@ def _unquoted(text: str, quote: str) -> str:
                 return chr(code)
         raise JSONPathError(f"unquote string {quote}{text}{quote} error invalid syntax")
 
-    return _ESCAPE.sub(character, text)
+    return _ESCAPE.sub(replace_escape, text)
 
 
 def _end_of_quote(text: str, start: int, quote: str) -> int:
@@ -166,11 +170,11 @@ def _end_of_filter(text: str, at: int) -> int:
     return at
 
 
-def _constant(value: JsonTree) -> Step:
+def _constant_step(value: JsonTree) -> Step:
     return lambda found: [value] * len(found)
 
 
-def _unknown(what: str) -> Step:
+def _failing_step(what: str) -> Step:
     """Returns a step that fails when evaluated. Upstream also reports these errors late, which leaves the
     column empty.
     """
@@ -181,7 +185,7 @@ def _unknown(what: str) -> Step:
     return fail
 
 
-def _field(name: str) -> Step:
+def _field_step(name: str) -> Step:
     return lambda found: [value[name] for value in found if isinstance(value, dict) and name in value]
 
 
@@ -191,11 +195,11 @@ def _children(value: JsonTree) -> Sequence[JsonTree]:
     return value if isinstance(value, list) else ()
 
 
-def _wildcard(found: list[JsonTree]) -> Iterator[JsonTree]:
+def _wildcard_step(found: list[JsonTree]) -> Iterator[JsonTree]:
     return (child for value in found for child in _children(value))
 
 
-def _descend(found: list[JsonTree]) -> Iterator[JsonTree]:
+def _recursive_descent_step(found: list[JsonTree]) -> Iterator[JsonTree]:
     """Yields all non-empty objects and lists, parents before their children."""
     stack = found[::-1]
     while stack:
@@ -205,21 +209,21 @@ def _descend(found: list[JsonTree]) -> Iterator[JsonTree]:
             stack += reversed(children)
 
 
-def _elements(text: str) -> Step:
+def _parse_subscript(text: str) -> Step:
     """Parses the content of brackets: an index, a slice, a quoted key, or a comma-separated union of them."""
     if "," in text:
         parts = [parse(f"[{part.strip(' ')}]") for part in text.split(",")]
-        return lambda found: (value for part in parts for value in part.find_in(found))
+        return lambda found: (value for part in parts for value in part.find_in_all(found))
     if key := _KEY.fullmatch(text):
-        return parse(f".{key[1]}").find_in
+        return parse(f".{key[1]}").find_in_all
     bounds = _SLICE.fullmatch(":" if text == "*" else text)
     if bounds is None:
         raise JSONPathError(f"invalid array index {text}")
-    first, last, step = map(_index, bounds.groups())
+    first, last, step = map(_parse_index, bounds.groups())
     if bounds[2] is None:
         last = (first or 0) + 1 or None
 
-    def slice_of(value: JsonTree) -> list[JsonTree]:
+    def apply_slice(value: JsonTree) -> list[JsonTree]:
         if value is None:
             return []
         if not isinstance(value, list):
@@ -232,20 +236,20 @@ def _elements(text: str) -> Step:
             raise JSONPathError("step must be > 0")
         return value[start:end:step]
 
-    return lambda found: (element for value in found for element in slice_of(value))
+    return lambda found: (element for value in found for element in apply_slice(value))
 
 
-def _filter(text: str) -> Step:
+def _parse_filter(text: str) -> Step:
     comparison = _COMPARISON.fullmatch(text)
     if comparison is None:
         exists = parse(text)
-        return lambda found: filter(exists.find, _listed(found))
+        return lambda found: filter(exists.find, _flatten_lists(found))
     left, right = parse(comparison[1]), parse(comparison[3])
     compare = _COMPARISONS.get(comparison[2])
     if compare is None:
-        return _unknown(f"filter operator {comparison[2]}")
+        return _failing_step(f"filter operator {comparison[2]}")
 
-    def holds(element: JsonTree) -> bool:
+    def matches(element: JsonTree) -> bool:
         sides = left.find(element), right.find(element)
         if not all(sides):
             return False
@@ -258,10 +262,10 @@ def _filter(text: str) -> Step:
             raise JSONPathError("invalid type for comparison")
         return compare(one, other)
 
-    return lambda found: filter(holds, _listed(found))
+    return lambda found: filter(matches, _flatten_lists(found))
 
 
-def _listed(found: list[JsonTree]) -> Iterator[JsonTree]:
+def _flatten_lists(found: list[JsonTree]) -> Iterator[JsonTree]:
     for value in found:
         if not isinstance(value, list):
             raise JSONPathError(f"{type(value).__name__} is not array or slice and cannot be filtered")

@@ -41,7 +41,7 @@ class SelectorError(ValueError):
 
 
 class Requirement(msgspec.Struct, frozen=True):
-    """One term of a label selector: a key, an operator and values. Create it with ``requirement``."""
+    """One term of a label selector: a key, an operator and values. Create it with ``new_requirement``."""
 
     key: str
     operator: str
@@ -58,7 +58,7 @@ class Requirement(msgspec.Struct, frozen=True):
             return held is not None
         if operator == DOES_NOT_EXIST:
             return held is None
-        number, bound = _integer(held), _integer(self.values[0])
+        number, bound = _parse_int64(held), _parse_int64(self.values[0])
         if number is None or bound is None:
             return False
         return number > bound if operator == GREATER_THAN else number < bound
@@ -77,7 +77,7 @@ class Requirement(msgspec.Struct, frozen=True):
 _INTEGER: Final = re.compile(r"[+-]?[0-9]{1,25}", re.ASCII)
 
 
-def _integer(text: str | None) -> int | None:
+def _parse_int64(text: str | None) -> int | None:
     """Parses a 64-bit integer. Returns None if the string is not one."""
     if text is None or not _INTEGER.fullmatch(text):
         return None
@@ -85,41 +85,43 @@ def _integer(text: str | None) -> int | None:
     return number if -(2**63) <= number < 2**63 else None
 
 
-def requirement(key: str, operator: str, values: Iterable[str] = (), path: Path | None = None) -> Requirement:
+def new_requirement(
+    key: str, operator: str, values: Iterable[str] = (), path: Path | None = None
+) -> Requirement:
     """Creates and validates a Requirement. Raises SelectorError, whose message starts with `path`."""
     made = Requirement(key, operator, tuple(values))
-    if errors := _faults(made, path):
+    if errors := _validate_requirement(made, path):
         raise SelectorError(field.aggregate(errors))
     return made
 
 
-def _at(path: Path | None, name: str) -> Path:
+def _child_path(path: Path | None, name: str) -> Path:
     return path.child(name) if path is not None else Path(name)
 
 
-def _faults(term: Requirement, path: Path | None) -> list[FieldError]:
+def _validate_requirement(term: Requirement, path: Path | None) -> list[FieldError]:
     errors: list[FieldError] = []
     values, operator = term.values, term.operator
-    if complaints := names.label_key(term.key):
-        errors.append(field.invalid(_at(path, "key"), term.key, "; ".join(complaints)))
-    at = _at(path, "values")
+    if complaints := names.check_label_key(term.key):
+        errors.append(field.invalid(_child_path(path, "key"), term.key, "; ".join(complaints)))
+    at = _child_path(path, "values")
     if operator not in _OPERATORS:
-        errors.append(field.not_supported(_at(path, "operator"), operator, _OPERATORS))
-    elif complaint := _count_complaint(operator, len(values)):
+        errors.append(field.not_supported(_child_path(path, "operator"), operator, _OPERATORS))
+    elif complaint := _value_count_error(operator, len(values)):
         errors.append(field.invalid(at, tuple(values), complaint))
     if operator in (GREATER_THAN, LESS_THAN):
         errors.extend(
             field.invalid(at.index(index), value, "for 'Gt', 'Lt' operators, the value must be an integer")
             for index, value in enumerate(values)
-            if _integer(value) is None
+            if _parse_int64(value) is None
         )
     for index, value in enumerate(values):
-        if complaints := names.label_value(value):
+        if complaints := names.check_label_value(value):
             errors.append(field.invalid(at.index(index).key(term.key), value, "; ".join(complaints)))
     return errors
 
 
-def _count_complaint(operator: str, count: int) -> str:
+def _value_count_error(operator: str, count: int) -> str:
     if operator in (IN, NOT_IN):
         return "" if count else "for 'in', 'notin' operators, values set can't be empty"
     if operator in (EXISTS, DOES_NOT_EXIST):
@@ -219,12 +221,12 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
     """Converts a LabelSelector. None matches nothing, and {} matches everything. Raises SelectorError."""
     if selector is None:
         return NOTHING
-    terms = [requirement(key, EQUALS, (value,)) for key, value in selector.match_labels.items()]
+    terms = [new_requirement(key, EQUALS, (value,)) for key, value in selector.match_labels.items()]
     for expression in selector.match_expressions:
         operator = _FROM_API.get(expression.operator)
         if operator is None:
             raise SelectorError(f'"{expression.operator}" is not a valid label selector operator')
-        terms.append(requirement(expression.key, operator, expression.values))
+        terms.append(new_requirement(expression.key, operator, expression.values))
     return Selector(terms) if terms else EVERYTHING
 
 
@@ -288,7 +290,7 @@ Token = tuple[str, str]
 """The kind of a token (a symbol, a keyword, `identifier`, or '' at the end) and its text."""
 
 
-def _tokens(text: str) -> list[Token]:
+def _tokenize(text: str) -> list[Token]:
     words: list[str] = _TOKEN.findall(text)
     return [(word if word in _NO_IDENTIFIERS else _IDENTIFIER, word) for word in words] + [(_END, "")]
 
@@ -297,15 +299,15 @@ class _Parser:
     """A recursive descent parser. `in` and `notin` are keywords only where an operator is expected."""
 
     def __init__(self, text: str) -> None:
-        self._tokens = _tokens(text)
+        self._tokens = _tokenize(text)
         self._position = 0
 
-    def _look(self) -> Token:
+    def _peek(self) -> Token:
         kind, text = self._tokens[self._position]
         return (_IDENTIFIER if kind in _KEYWORDS else kind), text
 
-    def _take(self) -> Token:
-        token = self._look()
+    def _consume(self) -> Token:
+        token = self._peek()
         if self._position < len(self._tokens) - 1:
             self._position += 1
         return token
@@ -313,73 +315,73 @@ class _Parser:
     def parse(self) -> list[Requirement]:
         terms: list[Requirement] = []
         while True:
-            kind, text = self._look()
+            kind, text = self._peek()
             if kind == _END:
                 return terms
             if kind not in (_IDENTIFIER, "!"):
                 raise SelectorError(f"found '{text}', expected: !, identifier, or 'end of string'")
             try:
-                terms.append(self._requirement())
+                terms.append(self._parse_requirement())
             except SelectorError as error:
                 raise SelectorError(f"unable to parse requirement: {error}") from None
-            kind, text = self._take()
+            kind, text = self._consume()
             if kind == _END:
                 return terms
             if kind != ",":
                 raise SelectorError(f"found '{text}', expected: ',' or 'end of string'")
-            kind, text = self._look()
+            kind, text = self._peek()
             if kind not in (_IDENTIFIER, "!"):
                 raise SelectorError(f"found '{text}', expected: identifier after ','")
 
-    def _requirement(self) -> Requirement:
-        kind, key = self._take()
+    def _parse_requirement(self) -> Requirement:
+        kind, key = self._consume()
         negated = kind == "!"
         if negated:
-            kind, key = self._take()
+            kind, key = self._consume()
         if kind != _IDENTIFIER:
             raise SelectorError(f"found '{key}', expected: identifier")
-        if complaints := names.label_key(key):
+        if complaints := names.check_label_key(key):
             raise SelectorError(f"<nil>: {field.invalid(Path(''), key, '; '.join(complaints)).body}")
         if negated:
-            return requirement(key, DOES_NOT_EXIST)
-        if self._look()[0] in (_END, ","):
-            return requirement(key, EXISTS)
-        operator = self._operator()
-        values = self._set() if operator in (IN, NOT_IN) else self._exact()
-        return requirement(key, operator, sorted(set(values)))
+            return new_requirement(key, DOES_NOT_EXIST)
+        if self._peek()[0] in (_END, ","):
+            return new_requirement(key, EXISTS)
+        operator = self._parse_operator()
+        values = self._parse_value_set() if operator in (IN, NOT_IN) else self._parse_exact_value()
+        return new_requirement(key, operator, sorted(set(values)))
 
-    def _operator(self) -> str:
+    def _parse_operator(self) -> str:
         kind, text = self._tokens[self._position]
-        self._take()
+        self._consume()
         if kind not in _FROM_SYMBOL:
             raise SelectorError(f"found '{text}', expected: {', '.join(_BINARY)}")
         return _FROM_SYMBOL[kind]
 
-    def _exact(self) -> list[str]:
-        if self._look()[0] in (_END, ","):
+    def _parse_exact_value(self) -> list[str]:
+        if self._peek()[0] in (_END, ","):
             return [""]
-        kind, text = self._take()
+        kind, text = self._consume()
         if kind != _IDENTIFIER:
             raise SelectorError(f"found '{text}', expected: identifier")
         return [text]
 
-    def _set(self) -> list[str]:
-        kind, text = self._take()
+    def _parse_value_set(self) -> list[str]:
+        kind, text = self._consume()
         if kind != "(":
             raise SelectorError(f"found '{text}' expected: '('")
-        kind, text = self._look()
+        kind, text = self._peek()
         if kind not in (_IDENTIFIER, ",", ")"):
             raise SelectorError(f"found '{text}', expected: ',', ')' or identifier")
         values: list[str] = []
         while True:
-            if self._look()[0] == _IDENTIFIER:
-                values.append(self._take()[1])
-                kind, text = self._look()
+            if self._peek()[0] == _IDENTIFIER:
+                values.append(self._consume()[1])
+                kind, text = self._peek()
                 if kind not in (",", ")"):
                     raise SelectorError(f"found '{text}', expected: ',' or ')'")
             else:
                 values.append("")
-            kind, text = self._take()
+            kind, text = self._consume()
             if kind == ")":
                 return values
             if kind != ",":

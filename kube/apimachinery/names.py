@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final, TypeVar
 
 from kube.base.cache import memoize
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 Complaints = tuple[str, ...]
 Check = TypeVar("Check", bound=Callable[..., Complaints])
@@ -44,7 +44,7 @@ _WILDCARD_RE: Final = re.compile(r"\*\." + _SUBDOMAIN)
 _DNS1035_RE: Final = re.compile(_DNS1035)
 _NAME_PART_RE: Final = re.compile(_NAME_PART)
 _VALUE_RE: Final = re.compile(_VALUE)
-_SOUND_KEY_RE: Final = re.compile(rf"(?:(?=[^/]{{1,253}}/){_SUBDOMAIN}/)?(?=[^/]{{1,63}}\Z){_NAME_PART}")
+_VALID_KEY_RE: Final = re.compile(rf"(?:(?=[^/]{{1,253}}/){_SUBDOMAIN}/)?(?=[^/]{{1,63}}\Z){_NAME_PART}")
 _RELAXED_ENV_NAME_RE: Final = re.compile(r"[ -<>-~]+")
 _CONFIG_KEY_RE: Final = re.compile(_CONFIG_KEY)
 _PERCENT_RE: Final = re.compile(_PERCENT)
@@ -59,7 +59,7 @@ MUST_BE_NON_EMPTY: Final = "must be non-empty"
 _memoized: Final = memoize(1024)
 
 
-def regex_complaint(message: str, pattern: str, *examples: str) -> str:
+def regex_error(message: str, pattern: str, *examples: str) -> str:
     """Returns upstream's error message for a value that does not match a pattern."""
     if not examples:
         return f"{message} (regex used for validation is '{pattern}')"
@@ -67,58 +67,58 @@ def regex_complaint(message: str, pattern: str, *examples: str) -> str:
     return f"{message} (e.g. {listed}regex used for validation is '{pattern}')"
 
 
-def max_length_complaint(length: int) -> str:
+def max_length_error(length: int) -> str:
     return f"must be no more than {length} characters"
 
 
-def _max_bytes_complaint(length: int) -> str:
+def _max_bytes_error(length: int) -> str:
     return f"must be no more than {length} bytes"
 
 
-def range_complaint(low: int, high: int) -> str:
+def range_error(low: int, high: int) -> str:
     return f"must be between {low} and {high}, inclusive"
 
 
-_LABEL_COMPLAINT: Final = regex_complaint(
+_LABEL_COMPLAINT: Final = regex_error(
     "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with"
     " an alphanumeric character",
     _LABEL,
     "my-name",
     "123-abc",
 )
-_SUBDOMAIN_COMPLAINT: Final = regex_complaint(
+_SUBDOMAIN_COMPLAINT: Final = regex_error(
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and"
     " end with an alphanumeric character",
     _SUBDOMAIN,
     "example.com",
 )
-_UNDERSCORE_SUBDOMAIN_COMPLAINT: Final = regex_complaint(
+_UNDERSCORE_SUBDOMAIN_COMPLAINT: Final = regex_error(
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' or '.', and must start"
     " and end with an alphanumeric character",
     _UNDERSCORE_SUBDOMAIN,
     "example.com",
 )
-_WILDCARD_COMPLAINT: Final = regex_complaint(
+_WILDCARD_COMPLAINT: Final = regex_error(
     "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of lower"
     " case alphanumeric characters, '-' or '.' and end with an alphanumeric character",
     r"\*\." + _SUBDOMAIN,
     "*.example.com",
 )
-_DNS1035_COMPLAINT: Final = regex_complaint(
+_DNS1035_COMPLAINT: Final = regex_error(
     "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and"
     " end with an alphanumeric character",
     _DNS1035,
     "my-name",
     "abc-123",
 )
-_KEY_COMPLAINT: Final = regex_complaint(
+_KEY_COMPLAINT: Final = regex_error(
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
     _NAME_PART,
     "MyName",
     "my.name",
     "123-abc",
 )
-_VALUE_COMPLAINT: Final = regex_complaint(
+_VALUE_COMPLAINT: Final = regex_error(
     "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and"
     " end with an alphanumeric character",
     _VALUE,
@@ -126,73 +126,75 @@ _VALUE_COMPLAINT: Final = regex_complaint(
     "my_value",
     "12345",
 )
-_CONFIG_KEY_COMPLAINT: Final = regex_complaint(
+_CONFIG_KEY_COMPLAINT: Final = regex_error(
     "a valid config key must consist of alphanumeric characters, '-', '_' or '.'",
     _CONFIG_KEY,
     "key.name",
     "KEY_NAME",
     "key-name",
 )
-_PERCENT_COMPLAINT: Final = regex_complaint(
+_PERCENT_COMPLAINT: Final = regex_error(
     "a valid percent string must be a numeric string followed by an ending '%'", _PERCENT, "1%", "93%"
 )
-_HEADER_COMPLAINT: Final = regex_complaint(
+_HEADER_COMPLAINT: Final = regex_error(
     "a valid HTTP header must consist of alphanumeric characters or '-'", _HEADER, "X-Header-Name"
 )
 
 
-def longer_than(value: str, limit: int) -> bool:
+def exceeds_bytes(value: str, limit: int) -> bool:
     """Returns whether the value has more than `limit` bytes in UTF-8, since Go measures strings in bytes."""
     if len(value) > limit:
         return True
     return not value.isascii() and len(value.encode(errors="surrogatepass")) > limit
 
 
-def _check(value: str, pattern: re.Pattern[str], complaint: str, limit: int) -> Complaints:
-    too_long = longer_than(value, limit)
+def _check_pattern_and_length(value: str, pattern: re.Pattern[str], complaint: str, limit: int) -> Complaints:
+    too_long = exceeds_bytes(value, limit)
     if pattern.fullmatch(value):
-        return (max_length_complaint(limit),) if too_long else ()
-    return (max_length_complaint(limit), complaint) if too_long else (complaint,)
+        return (max_length_error(limit),) if too_long else ()
+    return (max_length_error(limit), complaint) if too_long else (complaint,)
 
 
 @_memoized
-def dns1123_label(value: str) -> Complaints:
+def check_dns1123_label(value: str) -> Complaints:
     """Validates an RFC 1123 DNS label: at most 63 characters from `a-z0-9-`."""
     complaint = (
         "must not contain dots" if "." in value and SUBDOMAIN_RE.fullmatch(value) else _LABEL_COMPLAINT
     )
-    return _check(value, _LABEL_RE, complaint, DNS1123_LABEL_MAX)
+    return _check_pattern_and_length(value, _LABEL_RE, complaint, DNS1123_LABEL_MAX)
 
 
-def _dns1123_subdomain(value: str) -> Complaints:
+def _check_dns1123_subdomain(value: str) -> Complaints:
     """The uncached variant, for object names, most of which are validated only once."""
-    return _check(value, SUBDOMAIN_RE, _SUBDOMAIN_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
+    return _check_pattern_and_length(value, SUBDOMAIN_RE, _SUBDOMAIN_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
 
 
 @_memoized
-def dns1123_subdomain(value: str) -> Complaints:
+def check_dns1123_subdomain(value: str) -> Complaints:
     """Validates an RFC 1123 subdomain: dot-separated labels, at most 253 characters."""
-    return _dns1123_subdomain(value)
+    return _check_dns1123_subdomain(value)
 
 
-def dns1123_subdomain_with_underscore(value: str) -> Complaints:
-    return _check(value, _UNDERSCORE_SUBDOMAIN_RE, _UNDERSCORE_SUBDOMAIN_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
+def check_subdomain_with_underscore(value: str) -> Complaints:
+    return _check_pattern_and_length(
+        value, _UNDERSCORE_SUBDOMAIN_RE, _UNDERSCORE_SUBDOMAIN_COMPLAINT, DNS1123_SUBDOMAIN_MAX
+    )
 
 
-def wildcard_dns1123_subdomain(value: str) -> Complaints:
+def check_wildcard_subdomain(value: str) -> Complaints:
     """Validates `*.` followed by a subdomain (RFC 1034 section 4.3.3)."""
-    return _check(value, _WILDCARD_RE, _WILDCARD_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
+    return _check_pattern_and_length(value, _WILDCARD_RE, _WILDCARD_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
 
 
-def dns1035_label(value: str) -> Complaints:
+def check_dns1035_label(value: str) -> Complaints:
     """Validates an RFC 1035 DNS label, which must start with a letter."""
-    return _check(value, _DNS1035_RE, _DNS1035_COMPLAINT, DNS1035_LABEL_MAX)
+    return _check_pattern_and_length(value, _DNS1035_RE, _DNS1035_COMPLAINT, DNS1035_LABEL_MAX)
 
 
 @_memoized
-def label_key(value: str) -> Complaints:
+def check_label_key(value: str) -> Complaints:
     """Validates a qualified name: an optional `subdomain/` prefix, then at most 63 characters from `A-Za-z0-9-_.`."""
-    if _SOUND_KEY_RE.fullmatch(value):
+    if _VALID_KEY_RE.fullmatch(value):
         return ()
     prefix, slash, name = value.partition("/")
     if not slash:
@@ -206,34 +208,34 @@ def label_key(value: str) -> Complaints:
     if slash and not prefix:
         complaints.append(f"prefix part {MUST_BE_NON_EMPTY}")
     elif slash:
-        if longer_than(prefix, DNS1123_SUBDOMAIN_MAX):
-            complaints.append(f"prefix part {_max_bytes_complaint(DNS1123_SUBDOMAIN_MAX)}")
+        if exceeds_bytes(prefix, DNS1123_SUBDOMAIN_MAX):
+            complaints.append(f"prefix part {_max_bytes_error(DNS1123_SUBDOMAIN_MAX)}")
         if not SUBDOMAIN_RE.fullmatch(prefix):
             complaints.append(f"prefix part {_SUBDOMAIN_COMPLAINT}")
     if not name:
         complaints.append(f"name part {MUST_BE_NON_EMPTY}")
-    elif longer_than(name, LABEL_VALUE_MAX):
-        complaints.append(f"name part {_max_bytes_complaint(LABEL_VALUE_MAX)}")
+    elif exceeds_bytes(name, LABEL_VALUE_MAX):
+        complaints.append(f"name part {_max_bytes_error(LABEL_VALUE_MAX)}")
     if not _NAME_PART_RE.fullmatch(name):
         complaints.append(f"name part {_KEY_COMPLAINT}")
     return tuple(complaints)
 
 
 @_memoized
-def label_value(value: str) -> Complaints:
+def check_label_value(value: str) -> Complaints:
     """Validates a label value: empty, or at most 63 characters from `A-Za-z0-9-_.`."""
-    too_long = (_max_bytes_complaint(LABEL_VALUE_MAX),) if longer_than(value, LABEL_VALUE_MAX) else ()
+    too_long = (_max_bytes_error(LABEL_VALUE_MAX),) if exceeds_bytes(value, LABEL_VALUE_MAX) else ()
     return too_long if _VALUE_RE.fullmatch(value) else (*too_long, _VALUE_COMPLAINT)
 
 
-def _dot_dot(value: str) -> Complaints:
+def _check_no_dot_segments(value: str) -> Complaints:
     if value in (".", ".."):
         return (f"must not be '{value}'",)
     return ("must not start with '..'",) if value.startswith("..") else ()
 
 
 @_memoized
-def env_var_name(value: str) -> Complaints:
+def check_env_var_name(value: str) -> Complaints:
     """Validates an environment variable name: printable ASCII except `=`."""
     if not value:
         return (f"environment variable name {MUST_BE_NON_EMPTY}",)
@@ -245,33 +247,36 @@ def env_var_name(value: str) -> Complaints:
 
 
 @_memoized
-def config_map_key(value: str) -> Complaints:
+def check_config_map_key(value: str) -> Complaints:
     """Validates a ConfigMap or Secret key."""
-    return (*_check(value, _CONFIG_KEY_RE, _CONFIG_KEY_COMPLAINT, DNS1123_SUBDOMAIN_MAX), *_dot_dot(value))
+    return (
+        *_check_pattern_and_length(value, _CONFIG_KEY_RE, _CONFIG_KEY_COMPLAINT, DNS1123_SUBDOMAIN_MAX),
+        *_check_no_dot_segments(value),
+    )
 
 
-def in_range(value: int, low: int, high: int) -> Complaints:
-    return () if low <= value <= high else (range_complaint(low, high),)
+def check_in_range(value: int, low: int, high: int) -> Complaints:
+    return () if low <= value <= high else (range_error(low, high),)
 
 
-def port_number(value: int) -> Complaints:
-    return in_range(value, 1, 65535)
+def check_port_number(value: int) -> Complaints:
+    return check_in_range(value, 1, 65535)
 
 
-def user_id(value: int) -> Complaints:
+def check_user_id(value: int) -> Complaints:
     """The API limits IDs to the int32 range, although Linux allows uint32."""
-    return in_range(value, 0, 2**31 - 1)
+    return check_in_range(value, 0, 2**31 - 1)
 
 
-group_id = user_id
+check_group_id = check_user_id
 
 
 @_memoized
-def port_name(value: str) -> Complaints:
+def check_port_name(value: str) -> Complaints:
     """Validates an IANA service name (RFC 6335): at most 15 characters from `a-z0-9-`, including a letter."""
     complaints: list[str] = []
-    if longer_than(value, PORT_NAME_MAX):
-        complaints.append(max_length_complaint(PORT_NAME_MAX))
+    if exceeds_bytes(value, PORT_NAME_MAX):
+        complaints.append(max_length_error(PORT_NAME_MAX))
     if not _PORT_NAME_RE.fullmatch(value):
         complaints.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
     if not _LETTER_RE.search(value):
@@ -283,16 +288,16 @@ def port_name(value: str) -> Complaints:
     return tuple(complaints)
 
 
-def percent(value: str) -> Complaints:
+def check_percent(value: str) -> Complaints:
     return () if _PERCENT_RE.fullmatch(value) else (_PERCENT_COMPLAINT,)
 
 
-def http_header_name(value: str) -> Complaints:
+def check_http_header_name(value: str) -> Complaints:
     return () if _HEADER_RE.fullmatch(value) else (_HEADER_COMPLAINT,)
 
 
-def http_path(value: str) -> Complaints:
-    return () if _HTTP_PATH_RE.fullmatch(value) else (regex_complaint("Invalid path", _HTTP_PATH),)
+def check_http_path(value: str) -> Complaints:
+    return () if _HTTP_PATH_RE.fullmatch(value) else (regex_error("Invalid path", _HTTP_PATH),)
 
 
 # Validators for object names. `prefix` is true for metadata.generateName, which may end with a dash.
@@ -303,23 +308,23 @@ def _mask_trailing_dash(name: str) -> str:
 
 
 def name_is_dns_subdomain(name: str, prefix: bool = False) -> Complaints:
-    return _dns1123_subdomain(_mask_trailing_dash(name) if prefix else name)
+    return _check_dns1123_subdomain(_mask_trailing_dash(name) if prefix else name)
 
 
-def long_name(name: str, prefix: bool = False) -> Complaints:
+def check_long_name(name: str, prefix: bool = False) -> Complaints:
     """Validates a DNS subdomain name, but accepts any generateName prefix."""
-    return () if prefix else _dns1123_subdomain(name)
+    return () if prefix else _check_dns1123_subdomain(name)
 
 
 def name_is_dns_label(name: str, prefix: bool = False) -> Complaints:
-    return dns1123_label(_mask_trailing_dash(name) if prefix else name)
+    return check_dns1123_label(_mask_trailing_dash(name) if prefix else name)
 
 
 def name_is_dns1035_label(name: str, prefix: bool = False) -> Complaints:
-    return dns1035_label(_mask_trailing_dash(name) if prefix else name)
+    return check_dns1035_label(_mask_trailing_dash(name) if prefix else name)
 
 
-def path_segment_name(name: str, prefix: bool = False) -> Complaints:
+def check_path_segment_name(name: str, prefix: bool = False) -> Complaints:
     """Validates a name that only has to be a valid URL path segment, such as the name of an RBAC object."""
     if not prefix and name in (".", ".."):
         return (f"may not be '{name}'",)
@@ -332,6 +337,6 @@ GENERATED_SUFFIX_LENGTH: Final = 5
 GENERATED_PREFIX_MAX: Final = 63 - GENERATED_SUFFIX_LENGTH
 
 
-def generate_name(prefix: str, chance: Chance) -> str:
+def generate_name(prefix: str, chance: SeededRandom) -> str:
     """Returns a name for metadata.generateName: up to 58 characters of the prefix plus five random characters."""
     return prefix[:GENERATED_PREFIX_MAX] + chance.suffix(GENERATED_SUFFIX_LENGTH)

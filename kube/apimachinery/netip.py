@@ -55,7 +55,7 @@ def parse_address(text: str) -> Address:
     except ValueError:
         parsed = None
     if parsed is None or (percent and (not zone or parsed.version == 4)):
-        raise AddressError(_explained(text))
+        raise AddressError(_address_error_message(text))
     return parsed
 
 
@@ -82,54 +82,54 @@ def _prefix_error(text: str, message: str) -> AddressError:
     return AddressError(f"netip.ParsePrefix({quote(text)}): {message}")
 
 
-def _explained(text: str) -> str:
+def _address_error_message(text: str) -> str:
     """Returns Go's error message for an invalid address, which describes the leftmost problem."""
     first = next((char for char in text if char in ".:%"), "")
-    fault = _FAULTS[first](text)
+    fault = _DIAGNOSERS[first](text)
     where = f" (at {quote(fault.at)})" if fault.at else ""
     return f"ParseAddr({quote(text)}): {fault.message}{where}"
 
 
-class _Fault(NamedTuple):
+class _ParseProblem(NamedTuple):
     message: str
     at: str = ""
     """The rest of the input, starting at the error."""
 
 
-def _ipv4_fault(text: str) -> _Fault:
+def _diagnose_ipv4(text: str) -> _ParseProblem:
     fields, digits = 0, ""
     for index, char in enumerate(text):
         if "0" <= char <= "9":
             if digits == "0":
-                return _Fault("IPv4 field has octet with leading zero")
+                return _ParseProblem("IPv4 field has octet with leading zero")
             digits += char
             if int(digits) > 255:
-                return _Fault("IPv4 field has value >255")
+                return _ParseProblem("IPv4 field has value >255")
         elif char != ".":
-            return _Fault("unexpected character", text[index:])
+            return _ParseProblem("unexpected character", text[index:])
         elif not digits or index == len(text) - 1:
-            return _Fault("IPv4 field must have at least one digit", text[index:])
+            return _ParseProblem("IPv4 field must have at least one digit", text[index:])
         elif fields == 3:
-            return _Fault("IPv4 address too long")
+            return _ParseProblem("IPv4 address too long")
         else:
             fields, digits = fields + 1, ""
-    return _Fault("IPv4 address too short") if fields < 3 else _SOUND
+    return _ParseProblem("IPv4 address too short") if fields < 3 else _NO_PROBLEM
 
 
-def _ipv6_fault(text: str) -> _Fault:
+def _diagnose_ipv6(text: str) -> _ParseProblem:
     rest, percent, zone = text.partition("%")
     if percent and not zone:
-        return _Fault("zone must be a non-empty string")
+        return _ParseProblem("zone must be a non-empty string")
     groups, ellipsis = 0, rest.startswith("::")
     rest = rest[2:] if ellipsis else rest
     while groups < _GROUPS:
         digits = len(rest) - len(rest.lstrip(hexdigits))
         if digits > 4:
-            return _Fault("each group must have 4 or less digits", rest)
+            return _ParseProblem("each group must have 4 or less digits", rest)
         if not digits:
-            return _Fault("each colon-separated field must have at least one digit", rest)
+            return _ParseProblem("each colon-separated field must have at least one digit", rest)
         if rest[digits : digits + 1] == ".":
-            if (fault := _embedded_fault(rest, groups, ellipsis)) is not _SOUND:
+            if (fault := _diagnose_embedded_ipv4(rest, groups, ellipsis)) is not _NO_PROBLEM:
                 return fault
             groups, rest = groups + 2, ""
             break
@@ -137,38 +137,38 @@ def _ipv6_fault(text: str) -> _Fault:
         if not rest:
             break
         if rest[0] != ":":
-            return _Fault("unexpected character, want colon", rest)
+            return _ParseProblem("unexpected character, want colon", rest)
         if len(rest) == 1:
-            return _Fault("colon must be followed by more characters", rest)
+            return _ParseProblem("colon must be followed by more characters", rest)
         rest = rest[1:]
         if rest[0] == ":":
             if ellipsis:
-                return _Fault("multiple :: in address", rest)
+                return _ParseProblem("multiple :: in address", rest)
             ellipsis, rest = True, rest[1:]
             if not rest:
                 break
     if rest:
-        return _Fault("trailing garbage after address", rest)
+        return _ParseProblem("trailing garbage after address", rest)
     if groups < _GROUPS:
-        return _Fault("address string too short")
-    return _Fault("the :: must expand to at least one field of zeros")
+        return _ParseProblem("address string too short")
+    return _ParseProblem("the :: must expand to at least one field of zeros")
 
 
-def _embedded_fault(rest: str, groups: int, ellipsis: bool) -> _Fault:
+def _diagnose_embedded_ipv4(rest: str, groups: int, ellipsis: bool) -> _ParseProblem:
     """Returns the problem with `rest`, the IPv4 address embedded at the end of an IPv6 address."""
     if not ellipsis and groups != _GROUPS - 2:
-        return _Fault("embedded IPv4 address must replace the final 2 fields of the address", rest)
+        return _ParseProblem("embedded IPv4 address must replace the final 2 fields of the address", rest)
     if groups + 2 > _GROUPS:
-        return _Fault("too many hex fields to fit an embedded IPv4 at the end of the address", rest)
-    return _ipv4_fault(rest)
+        return _ParseProblem("too many hex fields to fit an embedded IPv4 at the end of the address", rest)
+    return _diagnose_ipv4(rest)
 
 
-_SOUND: Final = _Fault("")
-_FAULTS: Final[dict[str, Callable[[str], _Fault]]] = {
-    ".": _ipv4_fault,
-    ":": _ipv6_fault,
-    "%": lambda _: _Fault("missing IPv6 address"),
-    "": lambda _: _Fault("unable to parse IP"),
+_NO_PROBLEM: Final = _ParseProblem("")
+_DIAGNOSERS: Final[dict[str, Callable[[str], _ParseProblem]]] = {
+    ".": _diagnose_ipv4,
+    ":": _diagnose_ipv6,
+    "%": lambda _: _ParseProblem("missing IPv6 address"),
+    "": lambda _: _ParseProblem("unable to parse IP"),
 }
 """Maps the first punctuation mark of an address to the function that diagnoses it."""
 

@@ -63,11 +63,11 @@ class Quantity(str, metaclass=PlainStr):
 
     def __new__(cls, value: str | float) -> Self:
         if type(value) is str:
-            return cast("Self", canonical(value))
+            return cast("Self", canonicalize(value))
         if isinstance(value, bool) or not isinstance(value, int | float | str):
             raise QuantityError(_FORMAT_WRONG)
         text = format(Decimal(repr(value)), "f") if isinstance(value, float) else str(value)
-        return cast("Self", canonical(text))
+        return cast("Self", canonicalize(text))
 
 
 _FORMAT_WRONG: Final = f"quantities must match the regular expression '{_SPLIT}'"
@@ -76,15 +76,15 @@ _SUFFIX: Final = "unable to parse quantity's suffix"
 
 
 @memoize(_CACHED)
-def canonical(text: str) -> str:
+def canonicalize(text: str) -> str:
     """Returns the canonical form of a quantity, as `resource.Quantity.String()` prints it."""
     written = text.strip()
     nano, style = _parse(written)
-    result = written if _keeps(written) else format_quantity(nano, style)
-    return text if result == text else canonical(result)
+    result = written if _keeps_original_spelling(written) else format_quantity(nano, style)
+    return text if result == text else canonicalize(result)
 
 
-def _keeps(text: str) -> bool:
+def _keeps_original_spelling(text: str) -> bool:
     """Returns whether upstream keeps the quantity as written, including its sign and leading zeros."""
     _, whole, fraction, suffix = cast("re.Match[str]", _SCAN.fullmatch(text)).groups(default="")
     digits = (whole.lstrip("0") or "0") + fraction
@@ -106,7 +106,7 @@ def parse_quantity(text: str) -> int:
     return _parse(text)[0]
 
 
-def small_amount(text: str) -> tuple[int, int] | None:
+def as_scaled_int64(text: str) -> tuple[int, int] | None:
     """Returns `(number, scale)` for `number * 10**scale`, or None if upstream would use a big decimal."""
     _, whole, fraction, suffix = cast("re.Match[str]", _SCAN.fullmatch(text)).groups(default="")
     whole = whole.lstrip("0") or "0"
@@ -192,13 +192,13 @@ def format_quantity(nano: int, style: Format = Format.DECIMAL_SI) -> str:
     return f"{sign}{number}{suffix}"
 
 
-def _round_away(nano: int, unit: int) -> int:
+def _round_away_from_zero(nano: int, unit: int) -> int:
     return -(-nano // unit) if nano >= 0 else nano // unit
 
 
 def value(quantity: Quantity) -> int:
     """Returns the amount as an integer, rounded away from zero."""
-    return _round_away(parse_quantity(quantity), NANO)
+    return _round_away_from_zero(parse_quantity(quantity), NANO)
 
 
 def is_zero(quantity: Quantity) -> bool:
@@ -232,5 +232,5 @@ def from_nano(nano: int, style: Format = Format.DECIMAL_SI) -> Quantity:
 def round_up(quantity: Quantity, unit_nano: int) -> Quantity:
     """Rounds the quantity away from zero to a multiple of `unit_nano`, keeping its suffix style."""
     nano = parse_quantity(quantity)
-    rounded = _round_away(nano, unit_nano) * unit_nano
+    rounded = _round_away_from_zero(nano, unit_nano) * unit_nano
     return quantity if rounded == nano else from_nano(rounded, quantity_format(quantity))

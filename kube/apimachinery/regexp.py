@@ -15,14 +15,14 @@ from kube.apimachinery.regexp_classes import (
     REPETITION,
     Alphabet,
     TooLargeError,
-    reduced,
-    tokens,
-    with_names_of_re2,
+    reduce_pattern,
+    tokenize,
+    translate_class_names,
 )
 from kube.base.cache import memoize
-from kube.base.cost import SHORT, spend
+from kube.base.cost import LOOP_BUDGET, spend
 
-_BUDGETS: Final = (256 << 10, 4 << 20)
+_MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
 """The RE2 memory limits to try for a pattern, in bytes. RE2 uses whatever the program leaves for its state cache."""
 _MAX_LENGTH: Final = 250_000
 """The maximum pattern length plus repeat counts for RE2, which expands all repetitions before it checks its
@@ -34,7 +34,7 @@ _MAX_JOINED: Final = 2_000
 """The maximum number of optional repetitions that RE2 is allowed to coalesce."""
 _OPTIONAL: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
-_IN_GOS_WORDS: Final[Mapping[str, str]] = {
+_GO_ERROR_MESSAGES: Final[Mapping[str, str]] = {
     "bad repetition operator": "invalid nested repetition operator",
     "invalid named capture group": "invalid named capture",
     "invalid perl operator": "invalid or unsupported Perl syntax",
@@ -72,9 +72,9 @@ class Regexp:
 
     def find_all(self, text: str) -> Iterator[str]:
         """Yields all matches from left to right, skipping an empty match that directly follows another match."""
-        octets, end = self._subject(text), -1
+        octets, end = self._encode_input(text), -1
         offset = index = 0
-        for start, stop in self._spans(octets):
+        for start, stop in self._match_spans(octets):
             is_within_character = octets[start : start + 1] and octets[start] & 0xC0 == 0x80
             if start < stop or not (start == end or is_within_character):
                 first = index + len(octets[offset:start].decode())
@@ -82,21 +82,21 @@ class Regexp:
                 offset = end = stop
                 yield text[first:index]
 
-    def _spans(self, octets: bytes) -> Iterator[tuple[int, int]]:
+    def _match_spans(self, octets: bytes) -> Iterator[tuple[int, int]]:
         return (match.span() for match in self._program.finditer(octets))
 
-    def _subject(self, text: str) -> bytes:
+    def _encode_input(self, text: str) -> bytes:
         """Encodes the input as bytes, which saves the RE2 wrapper from converting offsets to characters."""
         if self._alphabet is not None and not text.isascii():
             spend(5 * len(text))
-            text = self._alphabet.reduce(text)
+            text = self._alphabet.reduce_string(text)
         return text.encode()
 
 
-class _Interpreted(Regexp):
+class _InterpretedRegexp(Regexp):
     def __init__(self, pattern: str) -> None:
         """Raises RegexpError and TooLargeError."""
-        parts = list(tokens(pattern))
+        parts = list(tokenize(pattern))
         _check_syntax(parts)
         self._program, self._alphabet = interpreter.parse(parts), None
         self.size = len(self._program)
@@ -105,20 +105,20 @@ class _Interpreted(Regexp):
     def matches(self, text: str) -> bool:
         return next(self.find_all(text), None) is not None
 
-    def _spans(self, octets: bytes) -> Iterator[tuple[int, int]]:
-        spend(SHORT)
-        return interpreter.spans(self._program, octets, _part)
+    def _match_spans(self, octets: bytes) -> Iterator[tuple[int, int]]:
+        spend(LOOP_BUDGET)
+        return interpreter.find_match_spans(self._program, octets, _compile_token)
 
 
-@memoize(512, 512 * _BUDGETS[0], lambda program: program.options.max_mem)
-def _part(step: str) -> Any:
+@memoize(512, 512 * _MEMORY_LIMITS[0], lambda program: program.options.max_mem)
+def _compile_token(step: str) -> Any:
     flags, _, token = step.partition(":")
-    return _program(with_names_of_re2(token, flags, _class))
+    return _compile_re2_program(translate_class_names(token, flags, _compile_char_class))
 
 
 @memoize(64)
-def _class(pattern: str) -> Any:
-    return _program(pattern)
+def _compile_char_class(pattern: str) -> Any:
+    return _compile_re2_program(pattern)
 
 
 def _check_syntax(parts: list[tuple[str, str]]) -> None:
@@ -127,9 +127,9 @@ def _check_syntax(parts: list[tuple[str, str]]) -> None:
     """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)
-    for pattern in chain([rest], (with_names_of_re2(*key, _class) for key in classes)):
+    for pattern in chain([rest], (translate_class_names(*key, _compile_char_class) for key in classes)):
         try:
-            _program(f"(?:{pattern}")
+            _compile_re2_program(f"(?:{pattern}")
         except RegexpError as error:
             if error.problem != _UNCLOSED:
                 raise
@@ -141,7 +141,7 @@ def _check_syntax(parts: list[tuple[str, str]]) -> None:
 _IN_USE: Final[WeakValueDictionary[str, Regexp]] = WeakValueDictionary()
 
 
-@memoize(512, 512 * _BUDGETS[0] + (1 << 20), lambda compiled: compiled.max_bytes)
+@memoize(512, 512 * _MEMORY_LIMITS[0] + (1 << 20), lambda compiled: compiled.max_bytes)
 def compile_regexp(text: str) -> Regexp:
     """Compiles a pattern, reusing the result as long as it is referenced anywhere. Raises RegexpError."""
     found = _IN_USE.get(text)
@@ -155,31 +155,31 @@ def _compile(text: str) -> Regexp:
     pattern = text
     if "\\C" in text or "<" in text:
         spend(30 * len(text))
-        pattern = "".join(_as_in_go(part) for part, _ in tokens(text))
+        pattern = "".join(_restrict_to_go_syntax(part) for part, _ in tokenize(text))
     try:
         if len(text) + sum(map(int, _COUNT.findall(text))) <= _MAX_LENGTH:
             with suppress(TooLargeError):
-                return _for_re2(pattern)
-        spend(SHORT)
-        return _Interpreted(pattern)
+                return _compile_with_re2(pattern)
+        spend(LOOP_BUDGET)
+        return _InterpretedRegexp(pattern)
     except TooLargeError:
         raise RegexpError("expression too large", text) from None
     except RegexpError as error:  # the error may quote the rewritten pattern
         raise RegexpError(error.problem, error.where if error.where in text else text) from None
 
 
-def _for_re2(text: str) -> Regexp:
+def _compile_with_re2(text: str) -> Regexp:
     pattern, alphabet = text, None
     if "\\p" in text or "\\P" in text:
-        spend(SHORT)
-        pattern, alphabet = reduced(pattern, _program)
+        spend(LOOP_BUDGET)
+        pattern, alphabet = reduce_pattern(pattern, _compile_re2_program)
     if sum(int(count or 1) for count in _OPTIONAL.findall(text)) > _MAX_JOINED:
-        spend(SHORT)
-        pattern = _with_repetitions_apart(pattern)
-    return Regexp(_program(pattern), alphabet)
+        spend(LOOP_BUDGET)
+        pattern = _separate_repetitions(pattern)
+    return Regexp(_compile_re2_program(pattern), alphabet)
 
 
-def _as_in_go(part: str) -> str:
+def _restrict_to_go_syntax(part: str) -> str:
     """Raises RegexpError for RE2 syntax that Go lacks, and makes named groups non-capturing."""
     if part == "\\C":
         raise RegexpError("invalid escape sequence", part)
@@ -188,23 +188,23 @@ def _as_in_go(part: str) -> str:
     return "(?:" if _NAMED_GROUP.fullmatch(part) else part
 
 
-def _with_repetitions_apart(pattern: str) -> str:
+def _separate_repetitions(pattern: str) -> str:
     """Inserts empty groups so that RE2 does not merge ``a{0,9}a{0,9}`` into ``a{0,18}``, which compiles in
     quadratic time.
     """
     parts, is_repeated = [], False
-    for part, _ in tokens(pattern):
+    for part, _ in tokenize(pattern):
         is_operator = REPETITION.fullmatch(part) is not None
         parts.append("()" + part if is_repeated and not is_operator else part)
         is_repeated = is_operator
     return "".join(parts)
 
 
-def _program(pattern: str) -> Any:
+def _compile_re2_program(pattern: str) -> Any:
     """Compiles the pattern with RE2. Raises RegexpError or TooLargeError."""
     import re2  # noqa: PLC0415  # 2 MB, which most clusters don't need
 
-    for max_bytes in _BUDGETS:
+    for max_bytes in _MEMORY_LIMITS:
         options = re2.Options()
         options.log_errors = False
         options.never_capture = True  # captures would be tracked for every search state
@@ -217,6 +217,6 @@ def _program(pattern: str) -> Any:
             re2.purge()  # re2's own cache would keep 128 programs of any size
         problem, _, where = detail.partition(": ")
         if not problem.startswith("pattern too large"):
-            raise RegexpError(_IN_GOS_WORDS.get(problem, problem), where)
-        spend(SHORT)
+            raise RegexpError(_GO_ERROR_MESSAGES.get(problem, problem), where)
+        spend(LOOP_BUDGET)
     raise TooLargeError

@@ -38,8 +38,8 @@ _TOKEN: Final = re.compile(
     re.DOTALL,
 )
 _PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
-_BEYOND_ASCII: Final = re.compile(r"[^\0-\x7f]")
-_MAY_NAME_ONE: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
+_NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
+_UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
 """Matches tokens that may distinguish non-ASCII characters. Other tokens treat them all alike, except for
 ``_FOLD_TO_ASCII``.
 """
@@ -89,21 +89,21 @@ class Alphabet:
             self._stand_ins.append(chr(start if is_alone else firsts.setdefault(inside, start)))
         self._letters = (*range(0x80), *firsts.values())
 
-    def reduce(self, text: str) -> str:
+    def reduce_string(self, text: str) -> str:
         """Replaces each non-ASCII character with the representative of its group."""
-        return _BEYOND_ASCII.sub(self._stand_in, text)
+        return _NON_ASCII.sub(self._representative_for, text)
 
-    def _stand_in(self, character: re.Match[str]) -> str:
+    def _representative_for(self, character: re.Match[str]) -> str:
         return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
 
-    def write(self, bounds: _Bounds) -> str:
+    def format_class(self, bounds: _Bounds) -> str:
         """Returns a character class that matches the representatives of the code points in ``bounds``."""
         members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
-        ranges = _ranges(sorted(members ^ {letter + 1 for letter in members}))
+        ranges = _format_ranges(sorted(members ^ {letter + 1 for letter in members}))
         return f"(?-i:[{ranges}])" if ranges else r"[^\x00-\x{10ffff}]"
 
 
-def tokens(pattern: str) -> Iterator[tuple[str, str]]:
+def tokenize(pattern: str) -> Iterator[tuple[str, str]]:
     """Yields each token of a pattern (an escape, a class or another character) with the flags in effect there."""
     active = [""]
     for match in _TOKEN.finditer(pattern):
@@ -122,22 +122,27 @@ def tokens(pattern: str) -> Iterator[tuple[str, str]]:
         yield token, active[-1]
 
 
-def reduced(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
+def reduce_pattern(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
     """Rewrites the pattern for a reduced alphabet. Raises TooLargeError, or the error of ``compile_class``
     for a bad class.
     """
-    counts = Counter(key for key in tokens(pattern) if _MAY_NAME_ONE.search(key[0]) and key[0][0] != "(")
+    counts = Counter(
+        key for key in tokenize(pattern) if _UNICODE_SENSITIVE_TOKEN.search(key[0]) and key[0][0] != "("
+    )
     if len(counts) > MAX_CLASSES:
         raise TooLargeError
-    classes = {key: _members(with_names_of_re2(*key, compile_class), compile_class) for key in counts}
+    classes = {
+        key: _matching_code_points(translate_class_names(*key, compile_class), compile_class)
+        for key in counts
+    }
     alphabet = Alphabet(tuple(classes.values()))
-    written = {key: alphabet.write(bounds) for key, bounds in classes.items()}
+    written = {key: alphabet.format_class(bounds) for key, bounds in classes.items()}
     if sum(len(written[key]) * count for key, count in counts.items()) > _MAX_WRITTEN:
         raise TooLargeError
-    return "".join(written.get(key, key[0]) for key in tokens(pattern)), alphabet
+    return "".join(written.get(key, key[0]) for key in tokenize(pattern)), alphabet
 
 
-def with_names_of_re2(token: str, flags: str, compile_class: _Compile) -> str:
+def translate_class_names(token: str, flags: str, compile_class: _Compile) -> str:
     """Returns a standalone pattern for one token, with Go's Unicode class names translated for RE2."""
     flags = f"(?{flags})" if flags else ""
     seen: set[tuple[str, bool]] = set()
@@ -163,26 +168,26 @@ def with_names_of_re2(token: str, flags: str, compile_class: _Compile) -> str:
             except ValueError:
                 return written  # so that the error quotes the original spelling
             return known
-        ranges = _ranges(_members(_NOT_IN_RE2[name], compile_class))
-        ranges = _ranges(_members(f"{flags}[{'^' * is_negated}{ranges}]", compile_class))
+        ranges = _format_ranges(_matching_code_points(_NOT_IN_RE2[name], compile_class))
+        ranges = _format_ranges(_matching_code_points(f"{flags}[{'^' * is_negated}{ranges}]", compile_class))
         return rf"\P{{Any}}{ranges}\P{{Any}}"  # the empty classes stop an adjacent dash from forming a range
 
     replaced = _PART.sub(replace, token)
     return flags + (f"[{replaced}]" if seen and token[0] != "[" else replaced)
 
 
-def _ranges(bounds: Sequence[int]) -> str:
+def _format_ranges(bounds: Sequence[int]) -> str:
     pairs = zip(bounds[::2], bounds[1::2], strict=True)
     return "".join(rf"\x{{{start:x}}}-\x{{{stop - 1:x}}}" for start, stop in pairs)
 
 
 @memoize(256, 4 << 20, lambda bounds: 36 * len(bounds))
-def _members(pattern: str, compile_class: _Compile) -> _Bounds:
+def _matching_code_points(pattern: str, compile_class: _Compile) -> _Bounds:
     """Returns the code points that a single-character pattern matches."""
     compile_class(pattern)
     runs = compile_class(f"(?:{pattern})+")
     bounds: list[int] = []
-    for block in map(_encoded, _BLOCKS):
+    for block in map(_encode_block, _BLOCKS):
         for run in runs.finditer(block):
             start, stop = run.span()
             first = block[start : start + 4].decode(errors="ignore")[0]
@@ -202,5 +207,5 @@ _BLOCKS: Final = (
 
 
 @memoize(len(_BLOCKS))
-def _encoded(block: tuple[int, int]) -> bytes:
+def _encode_block(block: tuple[int, int]) -> bytes:
     return array("I", range(*block)).tobytes().decode(f"utf-32-{byteorder[0]}e").encode()

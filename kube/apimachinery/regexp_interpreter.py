@@ -89,7 +89,9 @@ def _check_size(program: Program) -> None:
             raise TooLargeError
 
 
-def spans(program: Program, text: bytes, compile_part: Callable[[str], Any]) -> Iterator[tuple[int, int]]:
+def find_match_spans(
+    program: Program, text: bytes, compile_part: Callable[[str], Any]
+) -> Iterator[tuple[int, int]]:
     """Yields the UTF-8 byte offsets of all matches, from left to right."""
     at = 0
     while at <= len(text) and (found := _search(program, text, at, compile_part)):
@@ -126,11 +128,13 @@ def _search(
                 if ends[step] >= at:
                     (threads if ends[step] > at else stack).append((here + 1, counters, start))
             else:
-                stack += [(here + by, then, start) for by, then in reversed(_jumps(program, here, counters))]
+                stack += [
+                    (here + by, then, start) for by, then in reversed(_next_jumps(program, here, counters))
+                ]
     return found
 
 
-def _jumps(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
+def _next_jumps(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
     """Returns the (jump offset, counters) pairs that can follow an instruction, in order of preference."""
     step: Any = program[here]
     if step is None:

@@ -20,10 +20,10 @@ from kube.apimachinery.json import exact_decoder
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.scalar_shapes import KEPT_ZERO
 from kube.apimachinery.json.text import JsonSyntaxError, JsonTree
-from kube.apimachinery.json.walk import BadValueError, Mismatch, Walk
+from kube.apimachinery.json.walk import BadValueError, DecodeContext, TypeMismatch
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import ZERO_TIME, Duration, MicroTime, Time
-from kube.base.cache import OneAtATime
+from kube.base.cache import LockedLazyDict
 
 IGNORE: Final = "Ignore"
 WARN: Final = "Warn"
@@ -35,7 +35,7 @@ T = TypeVar("T")
 class DecodeError(ValueError):
     """Raised if the bytes cannot be decoded as the requested type. The message matches that of Go's decoder."""
 
-    def __init__(self, message: str, mismatch: Mismatch | None = None) -> None:
+    def __init__(self, message: str, mismatch: TypeMismatch | None = None) -> None:
         super().__init__(message)
         self.mismatch = mismatch
 
@@ -48,9 +48,9 @@ class Decoded(msgspec.Struct, Generic[T], frozen=True):
 
 
 _SCALARS: Final[dict[type, Callable[[str], str]]] = {
-    Quantity: quantity.canonical,
-    Time: time.decoded_time,
-    MicroTime: time.decoded_micro_time,
+    Quantity: quantity.canonicalize,
+    Time: time.decode_time,
+    MicroTime: time.decode_micro_time,
     Duration: time.canonical_duration,
 }
 
@@ -73,7 +73,7 @@ def enc_hook(value: Any) -> Any:
     raise TypeError(f"{type(value).__name__} has no JSON form")
 
 
-_DECODERS: Final = OneAtATime[type[Any], msgspec.json.Decoder[Any]](
+_DECODERS: Final = LockedLazyDict[type[Any], msgspec.json.Decoder[Any]](
     partial(msgspec.json.Decoder, dec_hook=dec_hook)
 )
 """One decoder per type, created on first use and one at a time.
@@ -90,7 +90,7 @@ encode_into: Final = _ENCODER.encode_into
 """Encodes JSON into a bytearray at an offset."""
 
 
-def prepared(kind: type[T]) -> type[T]:
+def ensure_decoder(kind: type[T]) -> type[T]:
     """Builds the type's decoder and returns the type. Call this before passing msgspec a type that contains
     API types or is used from threads.
     """
@@ -115,7 +115,7 @@ def decode(kind: type[T], data: bytes) -> T:
     try:
         found: T = _DECODERS[kind].decode(data)
     except _FAILURES:
-        found = _decode_exactly(kind, data, Walk(cuts_numbers=True)).object
+        found = _decode_exactly(kind, data, DecodeContext(cuts_numbers=True)).object
     return found
 
 
@@ -126,27 +126,30 @@ def decode_strict(
     DecodeError.
 
     ``encoded`` means that this process encoded the data, so it has no duplicate fields. ``converts`` means
-    that upstream converts this data from an unstructured object instead of decoding JSON (see ``Walk``).
+    that upstream converts this data from an unstructured object instead of decoding JSON (see
+    ``DecodeContext``).
 
-    The caller turns the reported fields into warnings in Warn mode, or into ``strict_failure`` in Strict
-    mode.
+    The caller turns the reported fields into warnings in Warn mode, or into ``strict_decoding_message`` in
+    Strict mode.
     """
     try:
         found: T = _DECODERS[kind].decode(data)
     except _FAILURES:
-        decoded = _decode_exactly(kind, data, Walk(converts=converts))
+        decoded = _decode_exactly(kind, data, DecodeContext(converts=converts))
         return Decoded(decoded.object) if mode == IGNORE else decoded
     # The fast decoder detects neither duplicate fields nor invalid data inside free-form values.
-    if encoded or (jsontext.is_regular(data) if mode == IGNORE else not jsontext.may_repeat_keys(data)):
+    if encoded or (
+        jsontext.is_well_formed(data) if mode == IGNORE else not jsontext.may_have_duplicate_keys(data)
+    ):
         return Decoded(found)
-    decoded = _decode_exactly(kind, data, Walk())
+    decoded = _decode_exactly(kind, data, DecodeContext())
     return Decoded(decoded.object) if mode == IGNORE else decoded
 
 
-def _decode_exactly(kind: type, data: bytes, walk: Walk) -> Decoded[Any]:
+def _decode_exactly(kind: type, data: bytes, walk: DecodeContext) -> Decoded[Any]:
     """Decodes the object as Go would, reporting unknown and duplicate fields. Raises DecodeError."""
     try:
-        found = _decoder_of_cleaned(kind).decode(encode(exact_decoder.clean(kind, data, walk)))
+        found = _normalized_body_decoder(kind).decode(encode(exact_decoder.normalize_body(kind, data, walk)))
     except RecursionError:
         raise DecodeError(jsontext.MAX_DEPTH_EXCEEDED) from None
     except BadValueError as error:
@@ -157,9 +160,9 @@ def _decode_exactly(kind: type, data: bytes, walk: Walk) -> Decoded[Any]:
 
 
 @cache
-def _decoder_of_cleaned(kind: type) -> msgspec.json.Decoder[Any]:
+def _normalized_body_decoder(kind: type) -> msgspec.json.Decoder[Any]:
     return msgspec.json.Decoder(
-        prepared(kind),
+        ensure_decoder(kind),
         dec_hook=lambda scalar, value: ZERO_TIME if value == KEPT_ZERO else dec_hook(scalar, value),
     )
 
@@ -174,9 +177,9 @@ def decode_tree(
     """
     try:
         tree = jsontext.parse(data, verbatim=verbatim, in_range=True)
-        if encoded or mode == IGNORE or not jsontext.may_repeat_keys(data):
+        if encoded or mode == IGNORE or not jsontext.may_have_duplicate_keys(data):
             return Decoded(tree)
-        return Decoded(tree, exact_decoder.repeated_fields(data))
+        return Decoded(tree, exact_decoder.find_duplicate_fields(data))
     except JsonSyntaxError as error:
         raise DecodeError(str(error)) from None
 
@@ -191,24 +194,24 @@ class TypeMeta(msgspec.Struct, frozen=True, rename={"api_version": "apiVersion"}
 _TYPE_META: Final = msgspec.json.Decoder(TypeMeta)
 
 
-def peek(data: bytes) -> TypeMeta:
+def peek_type_meta(data: bytes) -> TypeMeta:
     """Returns the apiVersion and kind of a body without decoding the rest. Raises DecodeError."""
     try:
         found = _TYPE_META.decode(data)
     except _FAILURES:
         try:
-            return TypeMeta(*exact_decoder.peek(data))
+            return TypeMeta(*exact_decoder.peek_type_meta(data))
         except (JsonSyntaxError, BadValueError) as error:
             raise DecodeError(f"couldn't get version/kind; json parse error: {error}") from None
     return TypeMeta(found.api_version or "", found.kind or "")
 
 
-def strict_failure(problems: tuple[str, ...]) -> str:
+def strict_decoding_message(problems: tuple[str, ...]) -> str:
     """Returns the error message for a body that Strict mode rejects."""
     return f"strict decoding error: {', '.join(problems)}"
 
 
-def cannot_be_handled(kind: str, version: str, as_kind: str, why: object) -> ApiError:
+def undecodable_body_error(kind: str, version: str, as_kind: str, why: object) -> ApiError:
     """Returns the 400 error for an undecodable body of a known kind. `version` excludes the group."""
     return errors.bad_request(f"{kind} in version {quote(version)} cannot be handled as a {as_kind}: {why}")
 
@@ -217,7 +220,7 @@ _SUMMARY: Final = 30
 """The number of bytes of an unrecognized body that messages show."""
 
 
-def is_unrecognized(as_kind: str, why: object, data: bytes) -> ApiError:
+def unrecognized_body_error(as_kind: str, why: object, data: bytes) -> ApiError:
     """Returns the 400 error for a body of an unknown kind."""
     head = data[:_SUMMARY].decode("utf-8", "replace") if data.startswith(b"{") else data[:_SUMMARY].hex()
     summary = f"{head or '<empty>'}{' ...' if len(data) > _SUMMARY else ''}"

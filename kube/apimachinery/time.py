@@ -25,7 +25,7 @@ _PARTS: Final = re.compile(
     re.ASCII,
 )
 _CACHED: Final = 512
-_SET_BACK: Final = 600.0
+_MAX_CLOCK_SKEW: Final = 600.0
 """The assumed maximum clock skew between the machines of a cluster, in seconds."""
 _EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001  # naive UTC, so that isoformat() omits the offset
 _FIRST: Final = -62_135_596_800
@@ -98,18 +98,18 @@ def canonical_micro_time(text: str) -> str:
 
 
 @memoize(_CACHED)
-def decoded_time(text: str) -> str:
+def decode_time(text: str) -> str:
     """Returns the canonical form of a Time field. Raises TimeError if it is invalid or the zero time."""
-    return _unless_zero(canonical_time(text))
+    return _require_non_zero(canonical_time(text))
 
 
 @memoize(_CACHED)
-def decoded_micro_time(text: str) -> str:
+def decode_micro_time(text: str) -> str:
     """Returns the canonical form of a MicroTime field. Raises TimeError if it is invalid or the zero time."""
-    return _unless_zero(canonical_micro_time(text))
+    return _require_non_zero(canonical_micro_time(text))
 
 
-def _unless_zero(moment: str) -> str:
+def _require_non_zero(moment: str) -> str:
     if is_zero(moment):
         raise TimeError("the time is not set")
     return moment
@@ -123,19 +123,19 @@ def is_zero(moment: str) -> bool:
 def _parse(text: str, layout: str) -> datetime:
     match = _PARTS.fullmatch(text)
     if match is None or (layout is _RFC3339_MICRO and len(match[7] or "") != 6):
-        raise _unparsable(text, layout)
+        raise _parse_error(text, layout)
     year, month, day, hour, minute, second, fraction, zone = match.groups()
     micro = int((fraction or "0")[:6].ljust(6, "0"))
     try:
         local = datetime(
             int(year), int(month), int(day), int(hour), int(minute), int(second), micro, tzinfo=UTC
         )
-        return local - _offset(zone)
+        return local - _parse_zone_offset(zone)
     except (ValueError, OverflowError):
-        raise _out_of_range(text, match) from None
+        raise _out_of_range_error(text, match) from None
 
 
-def _offset(zone: str) -> timedelta:
+def _parse_zone_offset(zone: str) -> timedelta:
     if zone == "Z":
         return timedelta()
     hours, minutes = int(zone[1:3]), int(zone[4:6])
@@ -148,7 +148,7 @@ def _offset(zone: str) -> timedelta:
 _RANGES: Final = (("month", 2, 1, 12), ("hour", 4, 0, 23), ("minute", 5, 0, 59), ("second", 6, 0, 59))
 
 
-def _out_of_range(text: str, match: re.Match[str]) -> TimeError:
+def _out_of_range_error(text: str, match: re.Match[str]) -> TimeError:
     for name, group, low, high in _RANGES:
         if not low <= int(match[group]) <= high:
             return TimeError(f"parsing time {quote(text)}: {name} out of range")
@@ -169,7 +169,7 @@ _TWO_DIGITS: Final = re.compile(r"[0-9]{2}", re.ASCII)
 _ANY_FRACTION: Final = re.compile(r"\.[0-9]+", re.ASCII)
 
 
-def _unparsable(text: str, layout: str) -> TimeError:
+def _parse_error(text: str, layout: str) -> TimeError:
     """Returns Go's parse error, which names the first layout element that the input does not match."""
     rest = text
     for element in _ELEMENT.findall(layout):
@@ -198,7 +198,7 @@ def elapsed(since: float, now: float) -> float:
     the clock must have been set back. The result is then infinite, so that nothing waits for the clock to
     catch up.
     """
-    return inf if since > now + _SET_BACK else now - since
+    return inf if since > now + _MAX_CLOCK_SKEW else now - since
 
 
 @memoize(_CACHED)
@@ -285,10 +285,10 @@ def format_duration(nanoseconds: int) -> str:
         unit, size = next(
             (unit, size) for unit, size in (("ns", 1000), ("\u00b5s", 10**6), ("ms", 10**9)) if span < size
         )
-        return f"{sign}{_decimal(span, size // 1000)}{unit}"
+        return f"{sign}{_format_decimal(span, size // 1000)}{unit}"
     minutes, rest = divmod(span, 60 * 10**9)
     hours, minutes = divmod(minutes, 60)
-    text = f"{_decimal(rest, 10**9)}s"
+    text = f"{_format_decimal(rest, 10**9)}s"
     if minutes or hours:
         text = f"{minutes}m{text}"
     if hours:
@@ -296,7 +296,7 @@ def format_duration(nanoseconds: int) -> str:
     return sign + text
 
 
-def _decimal(amount: int, unit: int) -> str:
+def _format_decimal(amount: int, unit: int) -> str:
     whole, fraction = divmod(amount, unit)
     if not fraction:
         return str(whole)

@@ -60,7 +60,7 @@ class Url(NamedTuple):
 
     @property
     def escaped_path(self) -> str:
-        return self.path if self.path == "*" else _escaped_as_written(self.path, _PATH)
+        return self.path if self.path == "*" else _escape_if_needed(self.path, _PATH)
 
     def parameters(self) -> dict[str, list[str]]:
         """Returns the values of each parameter of the query. Malformed parameters are left out."""
@@ -69,10 +69,10 @@ class Url(NamedTuple):
         if len(pairs) > _MAX_PARAMETERS:
             return found
         for pair in pairs:
-            if not pair or ";" in pair or _bad_escape(pair):
+            if not pair or ";" in pair or _find_invalid_escape(pair):
                 continue
             name, _, value = pair.replace("+", " ").partition("=")
-            found.setdefault(_unescaped(name), []).append(_unescaped(value))
+            found.setdefault(_unescape(name), []).append(_unescape(value))
         return found
 
     def __str__(self) -> str:
@@ -81,7 +81,7 @@ class Url(NamedTuple):
             text += self.opaque
         else:
             if self.host or self.user is not None or (self.has_authority and self.scheme and self.path):
-                text += f"//{self._printed_user()}{_escaped(self.host, _HOST)}"
+                text += f"//{self._format_userinfo()}{_escape(self.host, _HOST)}"
             path = self.escaped_path
             if path and path[0] != "/" and self.host:
                 path = f"/{path}"
@@ -89,19 +89,19 @@ class Url(NamedTuple):
                 path = f"./{path}"
             text += path
         query = "" if self.query is None else f"?{self.query}"
-        fragment = f"#{_escaped_as_written(self.fragment, _FRAGMENT)}" if self.fragment else ""
+        fragment = f"#{_escape_if_needed(self.fragment, _FRAGMENT)}" if self.fragment else ""
         return text + query + fragment
 
-    def _printed_user(self) -> str:
-        return "" if self.user is None else ":".join(_escaped(part, _USER) for part in self.user) + "@"
+    def _format_userinfo(self) -> str:
+        return "" if self.user is None else ":".join(_escape(part, _USER) for part in self.user) + "@"
 
 
 def parse(text: str) -> Url:
     """Parses like `url.Parse`, which allows relative references and fragments. Raises UrlError."""
     before, _, fragment = text.partition("#")
     parsed = _parse(before, in_request=False)
-    if wrong := _bad_escape(fragment):
-        _fail(text, f"invalid URL escape {quoted(wrong)}")
+    if wrong := _find_invalid_escape(fragment):
+        _raise_parse_error(text, f"invalid URL escape {quoted(wrong)}")
     return parsed._replace(fragment=fragment)
 
 
@@ -110,21 +110,21 @@ def parse_request_uri(text: str) -> Url:
     return _parse(text, in_request=True)
 
 
-def _fail(text: str, message: str) -> NoReturn:
+def _raise_parse_error(text: str, message: str) -> NoReturn:
     raise UrlError(f"parse {quoted(text)}: {message}")
 
 
 def _parse(text: str, in_request: bool) -> Url:
     if _CONTROL.search(text):
-        _fail(text, "net/url: invalid control character in URL")
+        _raise_parse_error(text, "net/url: invalid control character in URL")
     if not text and in_request:
-        _fail(text, "empty url")
+        _raise_parse_error(text, "empty url")
     if text == "*":
         return Url(path="*")
     scheme, rest = "", text
     if match := _SCHEME.match(text):
         if match[1] is None:
-            _fail(text, "missing protocol scheme")
+            _raise_parse_error(text, "missing protocol scheme")
         scheme, rest = match[1].lower(), text[match.end() :]
     rest, mark, written_query = rest.partition("?")
     query = written_query if mark else None
@@ -132,55 +132,55 @@ def _parse(text: str, in_request: bool) -> Url:
         if scheme:
             return Url(scheme, opaque=rest, query=query)
         if in_request:
-            _fail(text, "invalid URI for request")
+            _raise_parse_error(text, "invalid URI for request")
         if ":" in rest.split("/", 1)[0]:
-            _fail(text, "first path segment in URL cannot contain colon")
+            _raise_parse_error(text, "first path segment in URL cannot contain colon")
     parsed = Url(scheme, query=query)
     if rest.startswith("//") and (scheme or not (in_request or rest.startswith("///"))):
         authority, slash, path = rest[2:].partition("/")
         rest = slash + path
         try:
-            parsed = _with_authority(parsed, authority)
+            parsed = _parse_authority(parsed, authority)
         except UrlError as error:
-            _fail(text, str(error))
-    if wrong := _bad_escape(rest):
-        _fail(text, f"invalid URL escape {quoted(wrong)}")
+            _raise_parse_error(text, str(error))
+    if wrong := _find_invalid_escape(rest):
+        _raise_parse_error(text, f"invalid URL escape {quoted(wrong)}")
     return parsed._replace(path=rest)
 
 
-def _with_authority(url: Url, authority: str) -> Url:
+def _parse_authority(url: Url, authority: str) -> Url:
     userinfo, at, host = authority.rpartition("@")
-    host = _host(url.scheme, host)
+    host = _parse_host(url.scheme, host)
     if not at:
         return url._replace(host=host, has_authority=True)
     if not _USERINFO.fullmatch(userinfo):
         raise UrlError("net/url: invalid userinfo")
     user = userinfo.split(":", 1)
     for part in user:
-        if wrong := _bad_escape(part):
+        if wrong := _find_invalid_escape(part):
             raise UrlError(f"invalid URL escape {quoted(wrong)}")
-    return url._replace(user=tuple(map(_unescaped, user)), host=host, has_authority=True)
+    return url._replace(user=tuple(map(_unescape, user)), host=host, has_authority=True)
 
 
-def _host(scheme: str, host: str) -> str:
+def _parse_host(scheme: str, host: str) -> str:
     bracket = host.rfind("[")
     if bracket > 0:
         raise UrlError("invalid IP-literal")
     if bracket == 0:
-        return _ip_literal(host)
+        return _parse_ip_literal(host)
     colon = host.find(":")
     if colon != -1:
         _check_port(host[colon if scheme in {"http", "https"} else host.rfind(":") :])
-    return _unescaped_host(host)
+    return _unescape_host(host)
 
 
-def _ip_literal(host: str) -> str:
+def _parse_ip_literal(host: str) -> str:
     end = host.rfind("]")
     if end < 0:
         raise UrlError("missing ']' in host")
     _check_port(host[end + 1 :])
     address, percent, zone = host[1:end].partition("%25")
-    name = _unescaped_host(address) + _unescaped_host(percent + zone, in_zone=True)
+    name = _unescape_host(address) + _unescape_host(percent + zone, in_zone=True)
     try:
         parsed = parse_address(name)
     except AddressError as error:
@@ -200,7 +200,7 @@ def _split_port(host: str) -> tuple[str, str]:
     return (name, port) if colon and _PORT.fullmatch(f":{port}") else (host, "")
 
 
-def _unescaped_host(text: str, in_zone: bool = False) -> str:
+def _unescape_host(text: str, in_zone: bool = False) -> str:
     """Unescapes a host, in which only non-ASCII bytes may be escaped. A zone may also escape valid host characters."""
     for match in re.finditer(r"%.{0,2}|[\x00-\x7f]", text, re.DOTALL):
         found = match[0]
@@ -208,8 +208,8 @@ def _unescaped_host(text: str, in_zone: bool = False) -> str:
             if _HOST.match(found):
                 raise UrlError(f"invalid character {quoted(found)} in host name")
         elif not _ESCAPE.fullmatch(found) or len(found) < 3 or not _may_be_escaped(found, in_zone):
-            raise UrlError(f"invalid URL escape {quoted(_three_bytes(found))}")
-    return _unescaped(text)
+            raise UrlError(f"invalid URL escape {quoted(_first_three_bytes(found))}")
+    return _unescape(text)
 
 
 def _may_be_escaped(escape: str, in_zone: bool) -> bool:
@@ -219,33 +219,33 @@ def _may_be_escaped(escape: str, in_zone: bool) -> bool:
     return char == " " or not _HOST.match(char) if in_zone else char >= "\x80"
 
 
-def _bad_escape(text: str) -> str:
+def _find_invalid_escape(text: str) -> str:
     """Returns the first invalid escape sequence: a percent sign without two hexadecimal digits."""
     if "%" not in text:
         return ""
     wrong = next((match for match in _ESCAPE.finditer(text) if len(match[0]) == 1), None)
-    return _three_bytes(text[wrong.start() :]) if wrong else ""
+    return _first_three_bytes(text[wrong.start() :]) if wrong else ""
 
 
-def _three_bytes(text: str) -> str:
+def _first_three_bytes(text: str) -> str:
     """Returns the first three bytes, even if that splits a character, as Go does when it quotes a bad escape."""
     return text[:3].encode("utf-8", "surrogateescape")[:3].decode("utf-8", "surrogateescape")
 
 
-def _unescaped(text: str) -> str:
+def _unescape(text: str) -> str:
     return unquote(text, errors="surrogateescape")
 
 
-def _escaped(text: str, forbidden: re.Pattern[str]) -> str:
-    return forbidden.sub(_percent, text)
+def _escape(text: str, forbidden: re.Pattern[str]) -> str:
+    return forbidden.sub(_percent_encode, text)
 
 
-def _percent(match: re.Match[str]) -> str:
+def _percent_encode(match: re.Match[str]) -> str:
     return "".join(f"%{byte:02X}" for byte in match[0].encode("utf-8", "surrogateescape"))
 
 
-def _escaped_as_written(text: str, forbidden: re.Pattern[str]) -> str:
+def _escape_if_needed(text: str, forbidden: re.Pattern[str]) -> str:
     """Returns the string unchanged if it is validly escaped, and otherwise re-escapes it in the standard way."""
     if not forbidden.search(_KEPT.sub("", text)):
         return text
-    return _escaped(_unescaped(text), forbidden)
+    return _escape(_unescape(text), forbidden)

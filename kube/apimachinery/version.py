@@ -71,7 +71,7 @@ class GroupVersionKind(msgspec.Struct, frozen=True, order=True):
     kind: str
 
     @classmethod
-    def of(cls, api_version: str, kind: str) -> Self:
+    def from_api_version(cls, api_version: str, kind: str) -> Self:
         group_version = GroupVersion.parse(api_version)
         return cls(group_version.group, group_version.version, kind)
 

@@ -12,20 +12,20 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import aggregate
 from kube.apiserver.admission.plugins.lookup import Lookup, Stores
-from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokens
+from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokenAuthenticator
 from kube.apiserver.authentication.configuration import ANYONE, AuthenticationConfiguration
 from kube.apiserver.authentication.interface import MASTERS, Authenticator, TokenAuthenticator
 from kube.apiserver.authentication.jwt import SigningKey
-from kube.apiserver.authentication.legacy_tokens import LegacyTokens
+from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authentication.request_header import ProxyAuthenticator
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
-from kube.apiserver.authentication.service_account_tokens import ServiceAccountTokens
-from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokens
+from kube.apiserver.authentication.service_account_tokens import ServiceAccountAuthenticator
+from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
-from kube.apiserver.authorization.default_roles import default_objects
+from kube.apiserver.authorization.default_roles import default_rbac_objects
 from kube.apiserver.authorization.interface import (
     ALLOW_ALL,
     DENY_ALL,
@@ -33,13 +33,13 @@ from kube.apiserver.authorization.interface import (
     PrivilegedGroups,
     UnionAuthorizer,
 )
-from kube.apiserver.authorization.node import Cache, NodeAuthorizer, node_of
+from kube.apiserver.authorization.node import Cache, NodeAuthorizer, node_name_from_user
 from kube.apiserver.authorization.options import AuthorizationOptions, WebhookAuthorization
 from kube.apiserver.authorization.rbac import Policy
-from kube.apiserver.registry.auth.access_reviews import access_reviews
+from kube.apiserver.registry.auth.access_reviews import access_review_handlers
 from kube.apiserver.registry.auth.escalation import EscalationGuard
-from kube.apiserver.registry.auth.identity_reviews import identity_reviews
-from kube.base.clock import Clock, without_jumps
+from kube.apiserver.registry.auth.identity_reviews import identity_review_handlers
+from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.offload import offload
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from kube.apiserver.webhook.client import WebhookClient
 
 
-class Access:
+class AccessControl:
     """Holds the API server's authenticators and authorizers.
 
     ``service_account_key`` (PEM) signs service account tokens, and ``tokens`` are the static tokens.
@@ -76,9 +76,9 @@ class Access:
         self._client = client
         self._clock = clock
         self._metrics = metrics
-        self.policy = Policy(default_objects(has_gangs, aggregated=aggregates_roles))
+        self.policy = Policy(default_rbac_objects(has_gangs, aggregated=aggregates_roles))
         self._authorization = authorization
-        self.authorizer = UnionAuthorizer(*self._authorizers(authorization))
+        self.authorizer = UnionAuthorizer(*self._build_authorizers(authorization))
         self.guard = EscalationGuard(self.authorizer, self.policy)
         self.issuer = TokenIssuer(
             authentication.signing_key or SigningKey(service_account_key),
@@ -90,66 +90,75 @@ class Access:
         )
         token_metrics = TokenMetrics(metrics)
         self._authentication = authentication
-        self._inside: tuple[TokenAuthenticator, ...] = (
-            StaticTokens(tokens),
-            LegacyTokens(self.issuer.keys, self._find, clock, self._note_use, token_metrics),
+        self._local_authenticators: tuple[TokenAuthenticator, ...] = (
+            StaticTokenAuthenticator(tokens),
+            LegacyTokenAuthenticator(
+                self.issuer.keys, self._find_object, clock, self._record_token_use, token_metrics
+            ),
             *(
-                ServiceAccountTokens(self.issuer, self._find, clock, token_metrics, name)
+                ServiceAccountAuthenticator(self.issuer, self._find_object, clock, token_metrics, name)
                 for name in ("", *authentication.other_issuers)
             ),
-            BootstrapTokens(self._peek, clock),
+            BootstrapTokenAuthenticator(self._find_cached_object, clock),
         )
         self._bearer = bearer = BearerAuthenticator(
-            *self._inside, *self._outside(authentication), audiences=self.issuer.audiences
+            *self._local_authenticators,
+            *self._external_authenticators(authentication),
+            audiences=self.issuer.audiences,
         )
         anonymous = authentication.configuration.anonymous or ANYONE
-        certificates: Authenticator = CertificateAuthenticator(without_jumps(clock), metrics)
+        certificates: Authenticator = CertificateAuthenticator(get_non_jumping_clock(clock), metrics)
         if authentication.request_header is not None:
             certificates = ProxyAuthenticator(authentication.request_header, certificates, client_ca)
         self.authenticator = RequestAuthenticator(certificates, bearer, anonymous=anonymous)
-        self.reviews = access_reviews(
-            self.authorizer, self.policy, self._gap, offload=offload
-        ) | identity_reviews(bearer)
+        self.reviews = access_review_handlers(
+            self.authorizer, self.policy, self._rule_resolution_error, offload=offload
+        ) | identity_review_handlers(bearer)
         """The REST handlers for the review kinds, such as TokenReview and SubjectAccessReview."""
         self._stores: Stores = {}
         self._api: TypedClient | None = None
         self._lookups: dict[str, Lookup] = {}
         self._log = get_logger(__name__)
 
-    def follow_files(self, tasks: TaskOwner) -> None:
+    def watch_config_files(self, tasks: TaskOwner) -> None:
         """Starts tasks that reload the authentication and authorization configuration files when they change."""
         if self._authentication.changes is None and self._authorization.changes is None:
             return
-        from kube.apiserver.followed_file import follow  # noqa: PLC0415  # most servers have no such files
+        from kube.apiserver.followed_file import reload_on_change  # noqa: PLC0415  # most servers have no such files
 
         clock, metrics = self._clock, self._metrics
         if (issuers := self._authentication.changes) is not None:
-            following = follow("authentication", issuers, self._use_issuers, clock, metrics)
+            following = reload_on_change(
+                "authentication", issuers, self._reload_authentication, clock, metrics
+            )
             tasks.start(following, name="authentication configuration")
         if (modes := self._authorization.changes) is not None:
-            following = follow("authorization", modes, self._use_modes, clock, metrics)
+            following = reload_on_change("authorization", modes, self._reload_authorization, clock, metrics)
             tasks.start(following, name="authorization configuration")
 
-    def _use_issuers(self, found: AuthenticationConfiguration) -> None:
+    def _reload_authentication(self, found: AuthenticationConfiguration) -> None:
         if found.anonymous != self._authentication.configuration.anonymous:
             raise ConfigurationError("anonymous: Forbidden: changed from initial configuration file")
         self._authentication = replace(self._authentication, configuration=found)
-        self._bearer.tokens = (*self._inside, *self._outside(self._authentication))
+        self._bearer.tokens = (
+            *self._local_authenticators,
+            *self._external_authenticators(self._authentication),
+        )
 
-    def _use_modes(self, found: AuthorizationOptions) -> None:
+    def _reload_authorization(self, found: AuthorizationOptions) -> None:
         """Applies a reloaded authorization configuration, in which Webhook is the only mode that may be removed."""
         if missing := set(self._authorization.modes) - set(found.modes) - {"Webhook"}:
             raise ConfigurationError(f"missing required types: {sorted(missing)}")
         self._authorization = found
-        self.authorizer.authorizers = tuple(self._authorizers(found))
+        self.authorizer.authorizers = tuple(self._build_authorizers(found))
 
-    def _authorizers(self, options: AuthorizationOptions) -> Iterator[Authorizer]:
+    def _build_authorizers(self, options: AuthorizationOptions) -> Iterator[Authorizer]:
         yield PrivilegedGroups(MASTERS)
         webhooks = iter(options.webhooks)
         for mode in options.modes:
-            yield self._authorizer(mode, webhooks)
+            yield self._build_authorizer(mode, webhooks)
 
-    def _authorizer(self, mode: str, webhooks: Iterator[WebhookAuthorization]) -> Authorizer:
+    def _build_authorizer(self, mode: str, webhooks: Iterator[WebhookAuthorization]) -> Authorizer:
         if mode == "Webhook":
             from kube.apiserver.authorization.webhook import WebhookAuthorizer  # noqa: PLC0415  # rarely needed
             from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # rarely needed
@@ -162,58 +171,58 @@ class Access:
         known: Mapping[str, Authorizer] = {
             "AlwaysAllow": ALLOW_ALL,
             "AlwaysDeny": DENY_ALL,
-            "Node": NodeAuthorizer(self._cache),
+            "Node": NodeAuthorizer(self._get_cache),
             "RBAC": self.policy,
         }
         return known[mode]
 
-    def _gap(self, user: UserInfo) -> str:
+    def _rule_resolution_error(self, user: UserInfo) -> str:
         """Returns an error message naming the authorizers that can't list the user's permissions, or ""."""
-        gaps = {"Node": node_of(user) is not None, "Webhook": True}
+        gaps = {"Node": node_name_from_user(user) is not None, "Webhook": True}
         found = (mode.lower() for mode in self._authorization.modes if gaps.get(mode))
         return aggregate(f"{mode} authorizer does not support user rule resolution" for mode in found)
 
-    def _outside(self, options: AuthenticationOptions) -> Iterator[TokenAuthenticator]:
+    def _external_authenticators(self, options: AuthenticationOptions) -> Iterator[TokenAuthenticator]:
         """Yields the authenticators that call external servers. The webhook comes last, because it gets every
         unknown token.
         """
         for config in options.configuration.jwt:
-            from kube.apiserver.authentication.oidc import OpenIDTokens  # noqa: PLC0415  # imports CEL
+            from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # imports CEL
 
-            yield OpenIDTokens(
-                config, options.oidc_signing_algorithms, self._client, without_jumps(self._clock)
+            yield OidcAuthenticator(
+                config, options.oidc_signing_algorithms, self._client, get_non_jumping_clock(self._clock)
             )
         if options.webhook is not None:
-            from kube.apiserver.authentication.webhook_tokens import WebhookTokens  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator  # noqa: PLC0415  # rarely needed
             from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # rarely needed
 
             reviewer = Reviewer(
                 options.webhook, "authentication.k8s.io", "TokenReview", self._client, self._clock
             )
-            yield WebhookTokens(reviewer, options.webhook_seconds, self._clock)
+            yield WebhookTokenAuthenticator(reviewer, options.webhook_seconds, self._clock)
 
-    def follow(self, stores: Stores, client: TypedClient) -> None:
+    def attach_stores(self, stores: Stores, client: TypedClient) -> None:
         """Sets the stores that tokens are checked against. ``client`` is the server's loopback client."""
         self._stores = stores
         self._api = client
 
-    def _cache(self, group: str, plural: str) -> Cache:
+    def _get_cache(self, group: str, plural: str) -> Cache:
         return cast("Cache", self._stores[group, plural].storage)
 
-    async def _find(self, plural: str, namespace: str, name: str) -> Any:
+    async def _find_object(self, plural: str, namespace: str, name: str) -> Any:
         """Returns a core object, or None. The store is only queried on a cache miss."""
-        return await self._lookup(plural).find(namespace, name)
+        return await self._get_lookup(plural).find(namespace, name)
 
-    async def _peek(self, plural: str, namespace: str, name: str) -> Any:
+    async def _find_cached_object(self, plural: str, namespace: str, name: str) -> Any:
         """Returns a core object from the cache only, so a newly created object may be missed."""
-        return await self._lookup(plural).get(namespace, name)
+        return await self._get_lookup(plural).get(namespace, name)
 
-    def _lookup(self, plural: str) -> Lookup:
+    def _get_lookup(self, plural: str) -> Lookup:
         if plural not in self._lookups:
             self._lookups[plural] = Lookup(self._stores["", plural])
         return self._lookups[plural]
 
-    async def _note_use(self, secret: Secret, day: str) -> None:
+    async def _record_token_use(self, secret: Secret, day: str) -> None:
         meta = secret.metadata
         patch = {"metadata": {"uid": meta.uid, "labels": {LAST_USED: day}}}
         assert self._api is not None

@@ -13,22 +13,22 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.backend.interface import DirectBackend
 from kube.apiserver.backend.watch import ConvertingWatch
-from kube.apiserver.endpoints.encoding import audited_document
-from kube.apiserver.endpoints.filters import attributes_of
+from kube.apiserver.endpoints.encoding import encode_for_audit
+from kube.apiserver.endpoints.filters import build_request_attributes
 from kube.apiserver.endpoints.requestinfo import request_info
-from kube.apiserver.endpoints.resources import status_of
+from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.local import field_manager
-from kube.apiserver.registry.context import Observation
+from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.version import KUBERNETES_GIT_VERSION
-from kube.client.http.codec import METHODS, query_of
+from kube.client.http.codec import METHODS, encode_query
 from kube.client.interface import Patch, Request, WatchHandle
 
 if TYPE_CHECKING:
-    from kube.apiserver.audit.events import Auditor, Record
+    from kube.apiserver.audit.events import Auditor, AuditRecord
 
 _ADDRESS: Final = "127.0.0.1"
 
@@ -36,47 +36,49 @@ _ADDRESS: Final = "127.0.0.1"
 class AuditedBackend:
     """A Backend wrapper that writes each request to the audit log."""
 
-    def __init__(self, backend: DirectBackend, auditor: "Auditor", chance: Chance) -> None:
+    def __init__(self, backend: DirectBackend, auditor: "Auditor", chance: SeededRandom) -> None:
         self._backend = backend
         self._auditor = auditor
-        self._chance = chance
+        self._rng = chance
 
     async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
-        record = self._begin(request, user, manager)
+        record = self._begin_audit_record(request, user, manager)
         if record is None:
             return await self._backend.call(request, user, warnings, manager)
-        _note_body(record, request)
-        with self._logged(record) as observation:
+        _record_request_body(record, request)
+        with self._audit_errors(record) as observation:
             result = await self._backend.call(request, user, warnings, manager, observation=observation)
-            document = await audited_document(record, result, request.resource)
-        self._auditor.answered(record, status_of(result), document)
+            document = await encode_for_audit(record, result, request.resource)
+        self._auditor.log_response(record, success_status_code(result), document)
         return result
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink) -> WatchHandle:
-        record = self._begin(request, user)
+        record = self._begin_audit_record(request, user)
         if record is None:
             return await self._backend.watch(request, user, sink)
         watch = ConvertingWatch(sink, None)
-        with self._logged(record) as observation:
+        with self._audit_errors(record) as observation:
             handle = await self._backend.watch(request, user, watch, observation=observation)
-        self._auditor.started(record, 200)
-        watch.begin(handle, partial(self._auditor.ended, record))
+        self._auditor.log_response_started(record, 200)
+        watch.attach(handle, partial(self._auditor.log_response_complete, record))
         return watch
 
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
-        record = self._begin(request, user)
+        record = self._begin_audit_record(request, user)
         if record is None:
             return await self._backend.connect(request, user, path)
-        with self._logged(record) as observation:
+        with self._audit_errors(record) as observation:
             stream = await self._backend.connect(request, user, path, observation=observation)
-        self._auditor.answered(record, 200)
+        self._auditor.log_response(record, 200)
         return stream
 
-    def _begin(self, request: Request, user: UserInfo, manager: str = "") -> "Record | None":
+    def _begin_audit_record(
+        self, request: Request, user: UserInfo, manager: str = ""
+    ) -> "AuditRecord | None":
         agent = f"{manager or field_manager(user)}/{KUBERNETES_GIT_VERSION}"
         posted = request.verb == "create" and not request.subresource
         path = request.resource.path(request.namespace, "" if posted else request.name, request.subresource)
-        query = urlencode(tuple(query_of(request)), errors="backslashreplace")
+        query = urlencode(tuple(encode_query(request)), errors="backslashreplace")
         sent = HttpRequest(
             METHODS[request.verb],
             quote(path, errors="backslashreplace") + (f"?{query}" if query else ""),
@@ -84,33 +86,35 @@ class AuditedBackend:
             remote=_ADDRESS,
         )
         info = request_info(sent.method, sent.path, sent.query)
-        record = self._auditor.begin(sent, attributes_of(user, info), self._chance.uid())
+        record = self._auditor.log_request_received(
+            sent, build_request_attributes(user, info), self._rng.uid()
+        )
         if record is not None:
             record.is_decided, record.is_deprecated = True, bool(request.resource.deprecation)
         return record
 
     @contextmanager
-    def _logged(self, record: "Record") -> Iterator[Observation]:
+    def _audit_errors(self, record: "AuditRecord") -> Iterator[RequestTelemetry]:
         """Collects admission annotations in the audit record, and logs any exception as the response."""
         try:
-            yield Observation(record.annotations)
+            yield RequestTelemetry(record.annotations)
         except ApiError as error:
-            self._auditor.answered(record, error.code, error.to_status())
+            self._auditor.log_response(record, error.code, error.to_status())
             raise
         except asyncio.CancelledError:
-            self._auditor.interrupted(record)
+            self._auditor.log_interrupted(record)
             raise
         except Exception:
-            self._auditor.answered(record, 500)
+            self._auditor.log_response(record, 500)
             raise
 
 
-def _note_body(record: "Record", request: Request) -> None:
+def _record_request_body(record: "AuditRecord", request: Request) -> None:
     body = request.body
     if isinstance(body, Patch):
-        record.sends_patch(body)
+        record.set_request_patch(body)
     elif body is not None:
         row = request.resource.subresource(request.subresource) if request.subresource else None
-        record.sends((row or request.resource).objects, body)
+        record.set_request_object((row or request.resource).objects, body)
     elif request.options.delete is not None:
-        record.sends_options(request.options.delete)
+        record.set_delete_options(request.options.delete)

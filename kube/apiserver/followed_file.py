@@ -15,17 +15,17 @@ T = TypeVar("T")
 Changes = Callable[[], T | None]
 """Returns a file's newly parsed content, or None if it has not changed. Raises ConfigurationError or OSError."""
 
-_SECONDS: Final = 1.0
+_POLL_SECONDS: Final = 1.0
 """The interval at which a file is polled."""
 
 
-def changes_of(path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T]:
+def make_file_poller(path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T]:
     """Returns a function that polls a file. ``data`` is its initial content. ``read`` parses each new version
     and may raise ConfigurationError.
     """
     known = data
 
-    def changes() -> T | None:
+    def poll_file() -> T | None:
         nonlocal known
         found = path.read_bytes()
         if found == known:
@@ -33,10 +33,10 @@ def changes_of(path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T
         known = found
         return read(found)
 
-    return changes
+    return poll_file
 
 
-async def follow(
+async def reload_on_change(
     name: str, changes: Changes[T], use: Callable[[T], None], clock: Clock, metrics: Metrics
 ) -> None:
     """Polls a file and applies each new version. An invalid version is logged and ignored.
@@ -45,16 +45,16 @@ async def follow(
     """
     log, known, reloads = get_logger(__name__), "", ReloadMetrics(metrics, name, clock)
     while True:
-        await clock.sleep(_SECONDS)
+        await clock.sleep(_POLL_SECONDS)
         problem = ""
         try:
             if (found := changes()) is not None:
                 use(found)
                 log.info("configuration has changed", configuration=name)
-                reloads.note(failed=False)
+                reloads.record_reload(failed=False)
         except (ConfigurationError, OSError) as error:
             problem = str(error)
         if problem and problem != known:
             log.error("failed to reload configuration", configuration=name, error=problem)
-            reloads.note(failed=True)
+            reloads.record_reload(failed=True)
         known = problem

@@ -35,12 +35,12 @@ def rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRule]:
             # A user may only grant permissions it holds; `escalate` would be far broader.
             yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
-            yield _named("bind", GROUP, f"{obj.role_ref.kind.lower()}s", obj.role_ref.name)
+            yield _rule_for_name("bind", GROUP, f"{obj.role_ref.kind.lower()}s", obj.role_ref.name)
         case "CertificateSigningRequest", "approval":
-            yield _named("approve", CERTIFICATES, "signers", obj.spec.signer_name)
+            yield _rule_for_name("approve", CERTIFICATES, "signers", obj.spec.signer_name)
         case "CertificateSigningRequest", "status":
-            yield _named("sign", CERTIFICATES, "signers", obj.spec.signer_name)
+            yield _rule_for_name("sign", CERTIFICATES, "signers", obj.spec.signer_name)
 
 
-def _named(verb: str, group: str, resource: str, name: str) -> PolicyRule:
+def _rule_for_name(verb: str, group: str, resource: str, name: str) -> PolicyRule:
     return PolicyRule(verbs=(verb,), api_groups=(group,), resources=(resource,), resource_names=(name,))

@@ -16,38 +16,31 @@ from typing import TYPE_CHECKING
 from kube.api.discovery import Discovery
 from kube.api.releases.features import LATEST
 from kube.api.resources import POD_GROUPS
-from kube.api.resources.extension import (
-    METRICS,
-    NODE_METRICS,
-    NODE_METRICS_V1,
-    POD_METRICS,
-    POD_METRICS_V1,
-    RESOURCE_LIST,
-)
-from kube.api.resources.table import complete_table
-from kube.api.resources.table import serving as served_paths
+from kube.api.resources.extension import METRICS, RESOURCE_LIST, RESOURCE_METRICS
+from kube.api.resources.table import make_served_predicate as served_paths
+from kube.api.resources.table import stored_resources_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver import server, server_metrics
-from kube.apiserver.access import Access
+from kube.apiserver.access import AccessControl
 from kube.apiserver.admission.chain import Chain
-from kube.apiserver.admission.dynamic import Parts, dynamic_plugins
+from kube.apiserver.admission.dynamic import AdmissionDependencies, dynamic_plugins
 from kube.apiserver.admission.plugins.chain import default_chain, optional_plugins
 from kube.apiserver.admission.plugins.lookup import Lookup
 from kube.apiserver.admission.plugins.simulated_tests import SimulatedTests
 from kube.apiserver.aggregator.controller import Aggregator
 from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
-from kube.apiserver.apiextensions.controller import DefinitionController
-from kube.apiserver.authentication.interface import loopback
+from kube.apiserver.apiextensions.controller import CrdController
+from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.authentication.request_header import RequestHeader
-from kube.apiserver.authorization.follower import PolicyFollower
+from kube.apiserver.authorization.follower import PolicyWatcher
 from kube.apiserver.backend.interface import Backend
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.bootstrap.kubernetes_service import Address
 from kube.apiserver.bootstrap.master_leases import MasterLeases
 from kube.apiserver.bootstrap.objects import Add, Bootstrap
-from kube.apiserver.bootstrap.service_addresses import ServiceAddresses
+from kube.apiserver.bootstrap.service_addresses import IPAddressRepairController
 from kube.apiserver.bootstrap.system_objects import NO_SERVER, SystemObjects
-from kube.apiserver.coordination.session import GOODBYE_SECONDS, Session
+from kube.apiserver.coordination.session import REVOKE_TIMEOUT_SECONDS, Session
 from kube.apiserver.endpoints.access_metrics import AccessMetrics
 from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
@@ -55,33 +48,39 @@ from kube.apiserver.endpoints.filters import Filter, FilterChain
 from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.openid_metadata import OpenIDMetadataHandler
-from kube.apiserver.endpoints.paths import DocumentsOnDemand, FixedDocuments, PathHandler
+from kube.apiserver.endpoints.paths import LazyDocumentHandler, PathHandler, StaticDocumentHandler
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet, no_kubelets
 from kube.apiserver.endpoints.resources import ResourceHandler
 from kube.apiserver.endpoints.zpages import ZPages
 from kube.apiserver.flowcontrol.controller import FlowController
 from kube.apiserver.http import tls
-from kube.apiserver.http.address import Entrance, advertised
+from kube.apiserver.http.address import NetworkListener, advertised_address
 from kube.apiserver.http.messages import Handler
 from kube.apiserver.interception import InterceptedBackend, Interceptor, Routes
 from kube.apiserver.local import LocalTransport, field_manager
 from kube.apiserver.options import ServerOptions, as_flags
-from kube.apiserver.outgoing import Outgoing
-from kube.apiserver.pki import FRONT_PROXY, CertificateAuthority, KeyPair, RenewedPair, token_key
-from kube.apiserver.registry.rest import Registry, Resources
+from kube.apiserver.outgoing import OutboundClients
+from kube.apiserver.pki import (
+    FRONT_PROXY,
+    AutoRenewingKeyPair,
+    CertificateAuthority,
+    KeyPair,
+    generate_token_key,
+)
+from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.services.strategy import ServiceStrategy
-from kube.apiserver.registry.table import install
+from kube.apiserver.registry.table import install_all_resources
 from kube.apiserver.start_hooks import Hook, StartHooks
 from kube.apiserver.storage.check import StoreCheck
 from kube.apiserver.storage.compaction import Compactor
 from kube.apiserver.storage.factory import StorageFactory
-from kube.base.cause import Causes
-from kube.base.chance import Chance
-from kube.base.clock import Clock, without_jumps
+from kube.base.cause import CauseFactory
+from kube.base.chance import SeededRandom
+from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.on_demand import Deferred, OnDemand
+from kube.base.on_demand import LazyModule, LazyObject
 from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
@@ -97,16 +96,16 @@ if TYPE_CHECKING:
     from kube.apiserver.storage import encryption_configuration
     from kube.apiserver.testbench import routes as bench_routes
 else:
-    audit = OnDemand("kube.apiserver.audit.factory")
-    audited_backend = OnDemand("kube.apiserver.audited_backend")
-    traces = OnDemand("kube.apiserver.traces")
-    encryption_configuration = OnDemand("kube.apiserver.storage.encryption_configuration")
-    resource_metrics = OnDemand("kube.apiserver.resource_metrics")
-    bench_routes = OnDemand("kube.apiserver.testbench.routes")
-    openapi_documents = OnDemand("kube.api.openapi.documents")
-    openapi = OnDemand("kube.apiserver.endpoints.openapi")
-    conversion_webhook = OnDemand("kube.apiserver.apiextensions.conversion_webhook")
-    serving = OnDemand("kube.apiserver.apiextensions.serving")
+    audit = LazyModule("kube.apiserver.audit.factory")
+    audited_backend = LazyModule("kube.apiserver.audited_backend")
+    traces = LazyModule("kube.apiserver.traces")
+    encryption_configuration = LazyModule("kube.apiserver.storage.encryption_configuration")
+    resource_metrics = LazyModule("kube.apiserver.resource_metrics")
+    bench_routes = LazyModule("kube.apiserver.testbench.routes")
+    openapi_documents = LazyModule("kube.api.openapi.documents")
+    openapi = LazyModule("kube.apiserver.endpoints.openapi")
+    conversion_webhook = LazyModule("kube.apiserver.apiextensions.conversion_webhook")
+    serving = LazyModule("kube.apiserver.apiextensions.serving")
 
 
 class Instance:
@@ -117,8 +116,8 @@ class Instance:
         authority: CertificateAuthority,
         *,
         clock: Clock,
-        chance: Chance,
-        causes: Causes,
+        chance: SeededRandom,
+        causes: CauseFactory,
         metrics: Metrics,
         tasks: TaskOwner,
         front_proxy: CertificateAuthority | None = None,
@@ -138,8 +137,8 @@ class Instance:
         self.metrics = metrics
         self._store = store if causes.tracer is None else traces.traced_store(store, causes.tracer)
         self._clock = clock
-        self._host_now = without_jumps(clock).now
-        self._chance = chance
+        self._host_now = get_non_jumping_clock(clock).now
+        self._rng = chance
         self._tasks = tasks
         self.authority = authority
         self.front_proxy = front_proxy or CertificateAuthority.create(
@@ -148,9 +147,9 @@ class Instance:
         self._client_authorities = authority.certificate + options.authentication.client_ca
         self._service_ip = str(ip_network(options.service_range.partition(",")[0])[1])
         """The cluster IP of the `kubernetes` Service, which is the first address in the service range."""
-        self.table = complete_table(options.features)
+        self.table = stored_resources_table(options.features)
         self.registry = Registry(self.table)
-        self.factory = self._make_factory()
+        self.factory = self._create_storage_factory()
         self.health = HealthChecks()
         self._log = get_logger(__name__)
         self._session = session
@@ -161,20 +160,20 @@ class Instance:
         self._store_check = StoreCheck(store, clock, metrics)
         self._stopping = False
 
-        self.access = Access(
+        self.access = AccessControl(
             authentication=options.authentication,
             authorization=options.authorization,
             tokens=options.tokens,
             has_gangs=POD_GROUPS in self.table,
             client_ca=self._client_authorities,
             aggregates_roles=options.aggregates_roles,
-            service_account_key=service_account_key or token_key(chance.fork("service-account-key")),
+            service_account_key=service_account_key or generate_token_key(chance.fork("service-account-key")),
             client=lambda: self.outgoing.servers,
             clock=clock,
             metrics=metrics,
         )
         self.authorizer = self.access.authorizer
-        self.stores = install(
+        self.stores = install_all_resources(
             self.registry,
             self.factory.storage,
             reviews=self.access.reviews,
@@ -185,7 +184,10 @@ class Instance:
             service_range=options.service_range,
             tuning=options.tuning,
             components={"etcd-0": self._store_check.check}
-            | {name: partial(_absence, options, name) for name in ("controller-manager", "scheduler")},
+            | {
+                name: partial(_check_component_running, options, name)
+                for name in ("controller-manager", "scheduler")
+            },
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # the controller is created later, from these stores
         )
         stored = self.table.copy()
@@ -194,7 +196,7 @@ class Instance:
         if options.features is not LATEST or options.runtime_config:
             self.table.hide(served_paths(options.features, options.runtime_config))
             self.hidden = frozenset(row.gvr for row in stored if row.gvr not in self.table)
-        self.outgoing = Outgoing(
+        self.outgoing = OutboundClients(
             self.stores,
             authority,
             find_kubelet,
@@ -202,10 +204,10 @@ class Instance:
             chance=chance.fork("service endpoints"),
             metrics=metrics,
         )
-        self.backend = Verbs(
+        self.backend = VerbDispatcher(
             self.registry,
             self.authorizer,
-            self._make_admission(),
+            self._create_admission_chain(),
             clock=clock,
             chance=chance,
             features=options.features,
@@ -215,54 +217,58 @@ class Instance:
         """The backend that in-process components call."""
         self._auditor: Auditor | None = None
         if options.audit is not None:
-            self._auditor = audit.open_log(
+            self._auditor = audit.create_auditor(
                 options.audit, self.authorizer, lambda: self.outgoing.servers, clock, metrics
             )
             self.local = audited_backend.AuditedBackend(self.backend, self._auditor, chance.fork("audit"))
         if causes.tracer is not None:
             self.local = traces.TracedBackend(self.local, causes.tracer)
-        client = TypedClient(self.transport(loopback()), resources=self.table)
-        self.access.follow(self.stores, client)
+        client = TypedClient(self.transport(loopback_user()), resources=self.table)
+        self.access.attach_stores(self.stores, client)
         # The audit log must record every write, so with auditing the server's own objects use the normal
         # create path.
         add: Add = client.create
         if self._auditor is None:
-            add = partial(self.backend.add, user=loopback(), field_manager=field_manager(loopback()))
+            add = partial(
+                self.backend.add_default_object,
+                user=loopback_user(),
+                field_manager=field_manager(loopback_user()),
+            )
         self._bootstrap = Bootstrap(client, add)
-        self._service_addresses = self._follow_services(client)
+        self._service_addresses = self._create_ip_repair_controller(client)
         self._conversions = TaskOwner("conversions")
-        self._definitions = DefinitionController(
+        self._definitions = CrdController(
             self.stores["apiextensions.k8s.io", "customresourcedefinitions"].storage,
-            cache(self._serving),
+            cache(self._create_crd_installer),
             client,
             clock=clock,
             chance=chance,
         )
-        self._aggregator = self._make_aggregator(client, add)
-        metrics_rest = ExtensionRest(self._aggregator.server)
+        self._aggregator = self._create_aggregator(client, add)
+        metrics_rest = ExtensionRest(self._aggregator.get_extension_server)
         for row in METRICS:
-            self.registry.install(Resources(resource=row, rest=metrics_rest))
-        self.registry.install(Resources(resource=RESOURCE_LIST, rest=DiscoveryRest(self.table)))
-        self._follower = PolicyFollower(self.access.policy, self.transport(loopback()), stored, clock)
+            self.registry.install(ResourceHandlers(resource=row, rest=metrics_rest))
+        self.registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRest(self.table)))
+        self._follower = PolicyWatcher(self.access.policy, self.transport(loopback_user()), stored, clock)
         self._requests = RequestMetrics(metrics)
         self._causes = causes
         self._http: server.Server | None = None
         self._objects: SystemObjects | None = None
-        self._add_checks()
-        metrics.reading(
+        self._add_health_checks()
+        metrics.register_callback(
             "apiserver_resource_objects",
             "Stored objects of the resources that are in use.",
-            self.factory.counts,
+            self.factory.object_counts,
             labels=("group", "resource"),
         )
-        self.hooks = StartHooks(self.health, clock, tasks, self.outgoing.unanswered, listens=options.listen)
+        self.hooks = StartHooks(
+            self.health, clock, tasks, self.outgoing.overdue_requests, listens=options.listen
+        )
 
-    # -- components
-
-    def _make_factory(self) -> StorageFactory:
+    def _create_storage_factory(self) -> StorageFactory:
         options, encryption = self.options, None
         if options.encryption:
-            random = self._chance.fork("encryption").token
+            random = self._rng.fork("encryption").token
             encryption = partial(encryption_configuration.read(options.encryption).transformer, random=random)
         return StorageFactory(
             self._store,
@@ -272,15 +278,15 @@ class Instance:
             metrics=self.metrics,
         )
 
-    def _make_admission(self) -> Chain:
-        dynamic = Parts(
+    def _create_admission_chain(self) -> Chain:
+        dynamic = AdmissionDependencies(
             registry=self.registry,
             stores=self.stores,
             authorizer=self.authorizer,
             client=lambda: self.outgoing.servers,
             metrics=self.metrics,
             clock=self._clock,
-            chance=self._chance.fork("dynamic admission"),
+            chance=self._rng.fork("dynamic admission"),
         )
         optional = optional_plugins(self.options.enabled_plugins, self.table, self.authorizer)
         if self.options.unscripted is not None:
@@ -289,27 +295,29 @@ class Instance:
             self.stores,
             self.authorizer,
             clock=self._clock,
-            chance=self._chance.fork("admission"),
+            chance=self._rng.fork("admission"),
             metrics=self.metrics,
             dynamic=dynamic_plugins(dynamic),
             optional=optional,
             disabled=self.options.disabled_plugins.union(
-                *(each.plugins for each in self.options.features.lacking())
+                *(each.plugins for each in self.options.features.disabled_features())
             ),
         )
 
-    def _serving(self) -> "serving.Serving":
-        return serving.Serving(
+    def _create_crd_installer(self) -> "serving.CrdInstaller":
+        return serving.CrdInstaller(
             self.registry,
             self.factory,
             lambda definition: conversion_webhook.WebhookConverter(
-                definition, self.outgoing.servers, self._chance
+                definition, self.outgoing.servers, self._rng
             ),
             self._conversions,
         )
 
-    def _make_aggregator(self, client: TypedClient, add: Add) -> Aggregator:
-        issued = RenewedPair(partial(self.front_proxy.client, "front-proxy-client", ()), self._host_now)
+    def _create_aggregator(self, client: TypedClient, add: Add) -> Aggregator:
+        issued = AutoRenewingKeyPair(
+            partial(self.front_proxy.issue_client_cert, "front-proxy-client", ()), self._host_now
+        )
         given = self.options.authentication.proxy_client
         return Aggregator(
             self.stores["apiregistration.k8s.io", "apiservices"].storage,
@@ -324,44 +332,34 @@ class Instance:
                 Lookup(self.stores["discovery.k8s.io", "endpointslices"]),
             ),
             clock=self._clock,
-            substitutes=self._metrics(),
+            substitutes=self._builtin_metrics_resources(),
         )
 
-    def _metrics(self) -> Iterator[Resources]:
+    def _builtin_metrics_resources(self) -> Iterator[ResourceHandlers]:
         """Yields the built-in metrics.k8s.io resources, for clusters without a metrics-server."""
 
-        def reports() -> "resource_metrics.KubeletReports":
-            return resource_metrics.KubeletReports(self._find_kubelet, lambda: self.outgoing.kubelets)
+        def create_rest(plural: str) -> object:
+            rest = resource_metrics.NodeMetricsRest if plural == "nodes" else resource_metrics.PodMetricsRest
+            summaries = resource_metrics.SummaryFetcher(self._find_kubelet, lambda: self.outgoing.kubelets)
+            return rest(Lookup(self.stores["", plural]), summaries)
 
-        def nodes() -> object:
-            return resource_metrics.NodeMetricsRest(Lookup(self.stores["", "nodes"]), reports())
+        for resource in RESOURCE_METRICS:
+            yield ResourceHandlers(resource=resource, rest=LazyObject(partial(create_rest, resource.plural)))
 
-        def pods() -> object:
-            return resource_metrics.PodMetricsRest(Lookup(self.stores["", "pods"]), reports())
-
-        for row in (NODE_METRICS_V1, NODE_METRICS):
-            yield Resources(resource=row, rest=Deferred(nodes))
-        for row in (POD_METRICS_V1, POD_METRICS):
-            yield Resources(resource=row, rest=Deferred(pods))
-
-    def _follow_services(self, client: TypedClient) -> ServiceAddresses:
-        """Creates the IPAddress repair controller, which also creates IPAddresses for Services from earlier
-        releases.
-        """
+    def _create_ip_repair_controller(self, client: TypedClient) -> IPAddressRepairController:
+        """Creates the controller that repairs IPAddresses, and adds them for Services of earlier releases."""
         services = self.stores["", "services"]
         assert isinstance(services.strategy, ServiceStrategy)
-        return ServiceAddresses(
+        return IPAddressRepairController(
             services,
             self.stores["networking.k8s.io", "ipaddresses"],
             services.strategy.ips,
             client,
             tasks=self._tasks,
             clock=self._clock,
-            chance=self._chance.fork("addresses of services"),
+            chance=self._rng.fork("addresses of services"),
             is_alone=self._session is None,
         )
-
-    # -- properties
 
     def transport(self, user: UserInfo) -> LocalTransport:
         """Returns an in-process transport that acts as `user`."""
@@ -375,7 +373,7 @@ class Instance:
     def sockets(self) -> list[socket.socket]:
         return [] if self._http is None else self._http.sockets()
 
-    def _address(self) -> str:
+    def _host_and_port(self) -> str:
         return f"{self.options.host}:{self.port}"
 
     @property
@@ -391,8 +389,6 @@ class Instance:
         assert self._http is not None
         return self._http.handler
 
-    # -- startup and shutdown
-
     async def start(self) -> None:
         """Returns once the system namespaces and the `kubernetes` Service exist, so that the API is usable.
         Roles are written in the background (see `/readyz`). Objects that admission rejects are retried later.
@@ -401,41 +397,41 @@ class Instance:
         """
         self.factory.start()
         self._tasks.start(Compactor(self._store, self._clock).run(self.factory.grown), name="compaction")
-        self.access.follow_files(self._tasks)
+        self.access.watch_config_files(self._tasks)
         if self.options.listen:
-            self._http = self._front()
+            self._http = self._create_http_server()
             await self._http.start()
-            self._open(self.options.entrance)
-        objects, hooks = self._system_objects(), self.hooks
+            self._attach_listener(self.options.entrance)
+        objects, hooks = self._create_system_objects(), self.hooks
         self._objects = objects
-        await hooks.run(Hook.NAMESPACES, self._bootstrap.namespaces)
-        await hooks.run(Hook.PRIORITY_CLASSES, self._bootstrap.priority_classes)
-        await hooks.run(Hook.AUTHENTICATION, objects.authentication)
+        await hooks.run(Hook.NAMESPACES, self._bootstrap.ensure_namespaces)
+        await hooks.run(Hook.PRIORITY_CLASSES, self._bootstrap.ensure_priority_classes)
+        await hooks.run(Hook.AUTHENTICATION, objects.ensure_authentication_config)
         await hooks.run(Hook.ADDRESSES, self._service_addresses.try_start)
-        await hooks.run(Hook.SERVICE, objects.service, objects.endpoints)
+        await hooks.run(Hook.SERVICE, objects.ensure_service, objects.ensure_endpoints)
         await hooks.run(Hook.DEFINITIONS, self._definitions.start)
-        self._tasks.start(self._write_policies(), name="policies")
-        self._tasks.start(objects.keep(), name="system objects")
+        self._tasks.start(self._run_background_start_hooks(), name="policies")
+        self._tasks.start(objects.run_repair_loop(), name="system objects")
         if self._leases is not None:
-            self._tasks.start(objects.follow(self._leases), name="other API servers")
+            self._tasks.start(objects.watch_api_servers(self._leases), name="other API servers")
 
-    async def enter(self, entrance: Entrance) -> None:
+    async def serve_on_network(self, entrance: NetworkListener) -> None:
         """Also serves clients in another network, and advertises that address. Raises StoreError."""
-        self._open(entrance)
+        self._attach_listener(entrance)
         if self._objects is not None:
-            await self._objects.move(Address(port=entrance.port, ip=entrance.ip))
-            await self.hooks.run(Hook.SERVICE, self._objects.service, self._objects.endpoints)
+            await self._objects.change_address(Address(port=entrance.port, ip=entrance.ip))
+            await self.hooks.run(Hook.SERVICE, self._objects.ensure_service, self._objects.ensure_endpoints)
 
-    def _open(self, entrance: Entrance | None) -> None:
+    def _attach_listener(self, entrance: NetworkListener | None) -> None:
         self.outgoing.entrance = entrance
         if entrance is not None and self._http is not None:
             for each in entrance.sockets:
                 self._http.serve(each.dup())
 
-    async def retire(self) -> None:
+    async def stop_http(self) -> None:
         """Stops serving HTTP: closes streams and finishes pending requests. In-process requests still work."""
         self._stopping = True
-        await self._leave()
+        await self._release_master_lease()
         if self._http is not None:
             await self._http.stop()
 
@@ -451,12 +447,12 @@ class Instance:
             parts.push_async_callback(self._definitions.aclose)
             parts.push_async_callback(self._aggregator.aclose)
             parts.push_async_callback(self._conversions.aclose)
-            await self.retire()
+            await self.stop_http()
 
-    def _front(self) -> "server.Server":
+    def _create_http_server(self) -> "server.Server":
         options = self.options
         services = self.stores["apiregistration.k8s.io", "apiservices"].storage
-        server_metrics.add_server_metrics(self.metrics, services, self.factory.counts)
+        server_metrics.add_server_metrics(self.metrics, services, self.factory.object_counts)
         interceptor = self._interceptor
         backend = self.backend if interceptor is None else InterceptedBackend(self.backend, interceptor)
         test_bench: list[Filter] = []
@@ -468,13 +464,13 @@ class Instance:
             authenticator=self.access.authenticator,
             authorizer=self.authorizer,
             table=self.table,
-            extension_server=self._aggregator.server,
+            extension_server=self._aggregator.get_extension_server,
             resources=ResourceHandler(
                 backend,
                 BodyReader(self.table, options.features),
                 self._clock,
                 ConnectionHandler(
-                    backend, self._find_kubelet, self.outgoing.pods, lambda: self.outgoing.kubelets
+                    backend, self._find_kubelet, self.outgoing.pod_ports, lambda: self.outgoing.kubelets
                 ),
                 self.metrics,
                 tracer=self._causes.tracer,
@@ -482,12 +478,12 @@ class Instance:
                 features=options.features,
             ),
             paths=PathHandler(
-                DiscoveryHandler(Discovery(self.table), self._address),
+                DiscoveryHandler(Discovery(self.table), self._host_and_port),
                 self.health,
                 self._render_metrics,
-                DocumentsOnDemand("/openapi", self._openapi),
-                OpenIDMetadataHandler(self.access.issuer, self._address),
-                FixedDocuments(options.documents),
+                LazyDocumentHandler("/openapi", self._create_openapi_handler),
+                OpenIDMetadataHandler(self.access.issuer, self._host_and_port),
+                StaticDocumentHandler(options.documents),
                 zpages=ZPages(self._clock, partial(as_flags, options), options.features),
                 features=options.features,
             ),
@@ -496,7 +492,7 @@ class Instance:
             flows=FlowController(
                 Lookup(self.stores["flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"]),
                 Lookup(self.stores["flowcontrol.apiserver.k8s.io", "flowschemas"]),
-                client=TypedClient(self.transport(loopback()), resources=self.table),
+                client=TypedClient(self.transport(loopback_user()), resources=self.table),
                 tasks=self._tasks,
                 clock=self._clock,
                 metrics=self.metrics,
@@ -504,34 +500,37 @@ class Instance:
             ),
             tuning=options.tuning,
             clock=self._clock,
-            chance=self._chance,
+            chance=self._rng,
             causes=self._causes,
             auditor=self._auditor,
             test_bench=test_bench,
             trace=None if self._causes.tracer is None else partial(traces.trace_request, self._causes.tracer),
         )
-        names, given = (options.host, advertised(options.host)), options.serving_certificate
-        current = RenewedPair(lambda now: self.authority.server(now, names, self._service_ip), self._host_now)
+        names, given = (options.host, advertised_address(options.host)), options.serving_certificate
+        current = AutoRenewingKeyPair(
+            lambda now: self.authority.issue_server_cert(now, names, self._service_ip), self._host_now
+        )
         pair = current() if given is None else KeyPair(*given)
         proxies = options.authentication.request_header
-        context = tls.server_context(pair, self._client_authorities + (proxies.client_ca if proxies else b""))
+        context = tls.create_server_context(
+            pair, self._client_authorities + (proxies.client_ca if proxies else b"")
+        )
         if not options.authentication.client_ca and not proxies:  # user-supplied CAs may have intermediates
-            tls.accept_expired(context)
+            tls.skip_client_cert_date_check(context)
         if given is None:
             self._tasks.start(
-                tls.keep_current(context, pair, current, without_jumps(self._clock)), name="certificate"
+                tls.reload_renewed_certificate(context, pair, current, get_non_jumping_clock(self._clock)),
+                name="certificate",
             )
         return server.Server(chain.handle, host=options.host, port=options.port, tls=context)
 
-    def _openapi(self) -> "openapi.OpenAPIHandler":
+    def _create_openapi_handler(self) -> "openapi.OpenAPIHandler":
         documents = openapi_documents.OpenAPI(self.table, self.options.features.git_version)
         return openapi.OpenAPIHandler(documents, self._aggregator.documents)
 
-    # -- bootstrap objects
-
-    def _system_objects(self) -> SystemObjects:
+    def _create_system_objects(self) -> SystemObjects:
         options, listens = self.options, self.options.listen
-        address = Address(port=self.port, ip=advertised(options.host)) if listens else None
+        address = Address(port=self.port, ip=advertised_address(options.host)) if listens else None
         if options.entrance is not None:
             address = Address(port=options.entrance.port, ip=options.entrance.ip)
         if self._session is not None:
@@ -548,45 +547,45 @@ class Instance:
             authorities=(self._client_authorities.decode(), proxies),
         )
 
-    async def wait_written(self) -> None:
+    async def wait_for_bootstrap(self) -> None:
         """Waits until all bootstrap objects, including the roles, have been written."""
         await self.hooks.wait()
 
-    async def _write_policies(self) -> None:
+    async def _run_background_start_hooks(self) -> None:
         # Until the default roles are stored, the policy uses their built-in definitions. After that it
         # watches the store.
-        roles = partial(self._bootstrap.roles, aggregated=self.options.aggregates_roles)
+        roles = partial(self._bootstrap.ensure_roles, aggregated=self.options.aggregates_roles)
         await self.hooks.run(Hook.ROLES, roles, self._follower.start)
         if self.options.listen:
-            await self.hooks.run(Hook.FLOW_CONTROL, self._bootstrap.flow_control)
+            await self.hooks.run(Hook.FLOW_CONTROL, self._bootstrap.ensure_flow_control)
             await self.hooks.run(Hook.API_SERVICES, self._aggregator.start)
             now = self._clock.now()
-            await self.hooks.run(Hook.LEGACY_TRACKING, lambda: self._bootstrap.legacy_token_tracking(now))
+            await self.hooks.run(
+                Hook.LEGACY_TRACKING, lambda: self._bootstrap.ensure_legacy_token_tracking(now)
+            )
             addresses = self.options.service_range
-            await self.hooks.run(Hook.SERVICE_RANGE, lambda: self._bootstrap.service_range(addresses, now))
+            await self.hooks.run(
+                Hook.SERVICE_RANGE, lambda: self._bootstrap.ensure_service_cidr(addresses, now)
+            )
 
-    async def _leave(self) -> None:
+    async def _release_master_lease(self) -> None:
         """Removes this server's address from the `kubernetes` Service."""
         if self._leases is not None:
             try:
-                async with asyncio.timeout(GOODBYE_SECONDS):
-                    await self._leases.leave()
+                async with asyncio.timeout(REVOKE_TIMEOUT_SECONDS):
+                    await self._leases.release()
             except (StoreError, TimeoutError) as error:
-                self._log.info(
-                    "server address could not be removed from the Service kubernetes", error=str(error)
-                )
-
-    # -- health
+                self._log.info("server address not removed from the Service kubernetes", error=str(error))
 
     async def _render_metrics(self) -> bytes:
         await self._store_check.check()  # updates the store size metric
         return self.metrics.render()
 
-    def _add_checks(self) -> None:
+    def _add_health_checks(self) -> None:
         self.health.add("etcd", self._store_check.check)
         self.health.add("etcd-readiness", self._store_check.check, "readyz")
         self.health.add("shutdown", lambda: "process is shutting down" if self._stopping else "", "readyz")
 
 
-def _absence(options: ServerOptions, component: str) -> str:
+def _check_component_running(options: ServerOptions, component: str) -> str:
     return "" if component in options.components else "the component does not run in this process"

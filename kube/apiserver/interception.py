@@ -10,11 +10,11 @@ from typing import Any, Final, Protocol, TypeVar
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.endpoints.filters import Exchange, Inner
-from kube.apiserver.endpoints.resources import status_of
+from kube.apiserver.endpoints.filters import Inner, RequestState
+from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.further_permissions import CHECKED_GROUPS, rules_for_path, rules_for_write
 from kube.apiserver.http.deadlines import Deadline
-from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, Upgradable
+from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, UpgradableConnection
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS, WRITES, LoggedRequest, RequestLog
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
@@ -29,12 +29,12 @@ Raises ValueError for bad input.
 Routes = dict[tuple[str, str], Route]
 """The routes below /testbench/, by method and name."""
 
-_LONGEST: Final = 253
+_MAX_LOGGED_LENGTH: Final = 253
 """Client-supplied strings in the request log are truncated to the length of the longest valid name."""
 _STORING: Final = ("create", "update", "patch")
 
 
-class Call:
+class InterceptedCall:
     """An intercepted request and its sender. ``agent`` is None for an in-process component."""
 
     __slots__ = ("agent", "request", "result", "user")
@@ -54,7 +54,7 @@ class Call:
             getattr(metadata, "name", "") or getattr(metadata, "generate_name", "")
         )
 
-    def logged(self, status: int) -> LoggedRequest:
+    def to_log_entry(self, status: int) -> LoggedRequest:
         request, result, name, version = self.request, self.result, "", ""
         if isinstance(result, ObjectResult):
             # Extension servers may return non-API documents.
@@ -67,15 +67,15 @@ class Call:
             verb=request.verb,
             group=row.group,
             resource=f"{row.plural}/{part}" if part else row.plural,
-            namespace=request.namespace[:_LONGEST] if row.namespaced else "",
-            name=(name or self.name)[:_LONGEST],
+            namespace=request.namespace[:_MAX_LOGGED_LENGTH] if row.namespaced else "",
+            name=(name or self.name)[:_MAX_LOGGED_LENGTH],
             status=status,
-            changed=result is not None and _has_changed(request, result),
+            changed=result is not None and _changed_stored_state(request, result),
             resource_version=version,
         )
 
 
-def _has_changed(request: Request, result: Result) -> bool:
+def _changed_stored_state(request: Request, result: Result) -> bool:
     options = request.options
     if request.verb not in WRITES or options.dry_run or (options.delete and options.delete.dry_run):
         return False
@@ -91,7 +91,7 @@ class OpenWatch:
 
     __slots__ = ("_open", "call", "handle", "sink")
 
-    def __init__(self, call: Call, sink: EventSink, open_watches: "dict[OpenWatch, None]") -> None:
+    def __init__(self, call: InterceptedCall, sink: EventSink, open_watches: "dict[OpenWatch, None]") -> None:
         self.call = call
         self.sink: EventSink = sink
         self.handle: WatchHandle | None = None
@@ -113,10 +113,12 @@ class OpenWatch:
             self.handle.cancel()
 
 
-class Disturber(Protocol):
+class FaultInjector(Protocol):
     """Injects faults into requests. Implemented by ``testbench.faults.Faults``."""
 
-    async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T: ...
+    async def disturb(
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+    ) -> T: ...
 
 
 class Interceptor:
@@ -125,7 +127,7 @@ class Interceptor:
     def __init__(self) -> None:
         self.requests = RequestLog()
         self.watches: dict[OpenWatch, None] = {}
-        self.faults: Disturber | None = None
+        self.faults: FaultInjector | None = None
         """None while no fault rules are active."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
@@ -134,35 +136,35 @@ class Interceptor:
         request for longer.
         """
 
-    async def filter(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def filter(self, inner: Inner, exchange: RequestState) -> Answer:
         """An HTTP filter that drops connections on injected faults, and logs requests that never reach the backend."""
         observation, self.deadline = exchange.observation, exchange.deadline
-        observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_LONGEST]
+        observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_MAX_LOGGED_LENGTH]
         try:
             answer = await inner(exchange)
         except ConnectionDroppedError:
             exchange.request.served = False
-            return HttpUpgrade(_abort)
+            return HttpUpgrade(_abort_connection)
         except ApiError as error:
-            self._log_unseen(exchange, error.code)
+            self._log_unhandled_request(exchange, error.code)
             raise
-        self._log_unseen(exchange, answer.status)
+        self._log_unhandled_request(exchange, answer.status)
         return answer
 
-    def _log_unseen(self, exchange: Exchange, status: int) -> None:
+    def _log_unhandled_request(self, exchange: RequestState, status: int) -> None:
         info = exchange.info
         if not info.is_resource_request:
-            for rule in rules_for_path(info.verb, info.path[:_LONGEST]):
+            for rule in rules_for_path(info.verb, info.path[:_MAX_LOGGED_LENGTH]):
                 self.requests.add_rule(exchange.user.username, exchange.observation.agent, "", rule)
         elif not exchange.observation.is_logged:
             logged = LoggedRequest(
                 user=exchange.user.username,
                 agent=exchange.observation.agent,
                 verb=info.verb,
-                group=info.group[:_LONGEST],
-                resource=f"{info.resource}/{info.subresource}".rstrip("/")[:_LONGEST],
-                namespace="" if info.resource == "namespaces" else info.namespace[:_LONGEST],
-                name=info.name[:_LONGEST],
+                group=info.group[:_MAX_LOGGED_LENGTH],
+                resource=f"{info.resource}/{info.subresource}".rstrip("/")[:_MAX_LOGGED_LENGTH],
+                namespace="" if info.resource == "namespaces" else info.namespace[:_MAX_LOGGED_LENGTH],
+                name=info.name[:_MAX_LOGGED_LENGTH],
                 status=status,
             )
             self.log(logged, is_outside=True)
@@ -174,7 +176,7 @@ class Interceptor:
             listener(request)
 
 
-async def _abort(connection: Upgradable, *_: object) -> None:
+async def _abort_connection(connection: UpgradableConnection, *_: object) -> None:
     connection.abort()
 
 
@@ -191,31 +193,32 @@ class InterceptedBackend:
     async def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = "", **more: Any
     ) -> Result:
-        call, interceptor = self._begin(request, user, more), self._interceptor
+        call, interceptor = self._create_call(request, user, more), self._interceptor
         if interceptor.faults is not None:
-            send = partial(self._send, call, request, user, warnings, manager, **more)
-            return await self._run(call, send, None)
-        status = 0  # inlined version of `_run` without faults, because every request takes this path
+            send = partial(self._call_backend, call, request, user, warnings, manager, **more)
+            return await self._run_with_faults(call, send, None)
+        # Inlined version of `_run_with_faults` without faults, because every request takes this path.
+        status = 0
         try:
             result: Result = await self._backend.call(request, user, warnings, manager, **more)
-            call.result, status = result, status_of(result)
+            call.result, status = result, success_status_code(result)
             if request.resource.group in CHECKED_GROUPS:
-                self._add_rules(call)
+                self._record_extra_rbac_rules(call)
         except ApiError as error:
             status = error.code
             raise
         finally:
-            interceptor.log(call.logged(status), is_outside=call.agent is not None)
+            interceptor.log(call.to_log_entry(status), is_outside=call.agent is not None)
         return result
 
-    async def _send(self, call: Call, *arguments: Any, **more: Any) -> Result:
+    async def _call_backend(self, call: InterceptedCall, *arguments: Any, **more: Any) -> Result:
         result: Result = await self._backend.call(*arguments, **more)
         call.result = result
         if call.request.resource.group in CHECKED_GROUPS:
-            self._add_rules(call)
+            self._record_extra_rbac_rules(call)
         return result
 
-    def _add_rules(self, call: Call) -> None:
+    def _record_extra_rbac_rules(self, call: InterceptedCall) -> None:
         request, result = call.request, call.result
         if call.agent is not None and request.verb in _STORING and isinstance(result, ObjectResult):
             for rule in rules_for_write(result.object, request.subresource):
@@ -224,10 +227,10 @@ class InterceptedBackend:
                 )
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink, **more: Any) -> WatchHandle:
-        call, watches = self._begin(request, user, more), self._interceptor.watches
+        call, watches = self._create_call(request, user, more), self._interceptor.watches
         watch = OpenWatch(call, sink, watches)
 
-        async def send() -> WatchHandle:
+        async def start_watch() -> WatchHandle:
             watches[watch] = None
             try:
                 watch.handle = await self._backend.watch(request, user, watch, **more)
@@ -238,28 +241,30 @@ class InterceptedBackend:
                 watch.cancel()
             return watch
 
-        return await self._run(call, send, watch)
+        return await self._run_with_faults(call, start_watch, watch)
 
     async def connect(self, request: Request, user: UserInfo, path: str = "", **more: Any) -> Any:
         send = partial(self._backend.connect, request, user, path, **more)
-        return await self._run(self._begin(request, user, more), send, None)
+        return await self._run_with_faults(self._create_call(request, user, more), send, None)
 
-    def _begin(self, request: Request, user: UserInfo, more: dict[str, Any]) -> Call:
+    def _create_call(self, request: Request, user: UserInfo, more: dict[str, Any]) -> InterceptedCall:
         observation = more.get("observation")
         if observation is None:
-            return Call(request, user.username, self._agent)
+            return InterceptedCall(request, user.username, self._agent)
         observation.is_logged = True
-        return Call(request, user.username, observation.agent)
+        return InterceptedCall(request, user.username, observation.agent)
 
-    async def _run(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
+    async def _run_with_faults(
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+    ) -> T:
         interceptor, status = self._interceptor, 0
         faults = interceptor.faults
         try:
             answer = await (send() if faults is None else faults.disturb(call, send, watch))
-            status = 200 if call.result is None else status_of(call.result)
+            status = 200 if call.result is None else success_status_code(call.result)
         except ApiError as error:
             status = 0 if isinstance(error, ConnectionDroppedError) else error.code
             raise
         finally:
-            interceptor.log(call.logged(status), is_outside=call.agent is not None)
+            interceptor.log(call.to_log_entry(status), is_outside=call.agent is not None)
         return answer

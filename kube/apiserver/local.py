@@ -17,7 +17,7 @@ from kube.apiserver.authentication.interface import (
     NODES,
     PROXY,
     SCHEDULER,
-    service_account,
+    service_account_user,
 )
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
@@ -42,8 +42,8 @@ def field_manager(user: UserInfo) -> str:
 
 
 @cache
-def _controller(name: str) -> UserInfo:
-    return service_account("kube-system", name)
+def _controller_user(name: str) -> UserInfo:
+    return service_account_user("kube-system", name)
 
 
 class LocalTransport:
@@ -61,7 +61,7 @@ class LocalTransport:
     async def call(self, request: Request) -> Any:
         if IS_LENGTHY.get():
             IS_LENGTHY.set(False)
-        user = _controller(request.service_account) if request.service_account else self.user
+        user = _controller_user(request.service_account) if request.service_account else self.user
         warnings = [] if request.warnings is None else request.warnings
         result = await self._backend.call(request, user, warnings, self._manager)
         if isinstance(result, ObjectResult):
@@ -77,16 +77,16 @@ class LocalTransport:
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         watch = _LocalWatch(self._watches, sink)
-        watch.begin(await self._backend.watch(request, self.user, watch))
+        watch.attach(await self._backend.watch(request, self.user, watch))
         if self._closed:
-            watch.end()
+            watch.cancel_and_notify()
         return watch
 
     async def aclose(self) -> None:
         """Closes every watch started through this transport and calls ``closed`` on its sink."""
         self._closed = True
         for watch in tuple(self._watches):
-            watch.end()
+            watch.cancel_and_notify()
 
 
 class _LocalWatch:
@@ -100,7 +100,7 @@ class _LocalWatch:
         self._handle: WatchHandle | None = None
         self._over = False
 
-    def begin(self, handle: WatchHandle) -> None:
+    def attach(self, handle: WatchHandle) -> None:
         self._handle = handle
         if not self._over:
             self._watches[self] = None
@@ -117,7 +117,7 @@ class _LocalWatch:
         self._watches.pop(self, None)
         self._sink.closed(error)
 
-    def end(self) -> None:
+    def cancel_and_notify(self) -> None:
         """Cancels the watch and calls ``closed``, unless it is already closed."""
         if not self._over:
             self.cancel()

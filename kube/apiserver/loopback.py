@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from kube.api.resources import ResourceTable, builtin_table
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.errors import generic, service_unavailable
+from kube.apimachinery.errors import generic_server_response, service_unavailable
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.backend.interface import Backend
-from kube.apiserver.endpoints.options import complete_options
-from kube.apiserver.http.address import Entrance
+from kube.apiserver.endpoints.options import validate_and_default_options
+from kube.apiserver.http.address import NetworkListener
 from kube.apiserver.instance import Instance
 from kube.apiserver.interception import InterceptedBackend, Interceptor
 from kube.apiserver.local import LocalTransport
@@ -23,7 +23,7 @@ from kube.client.interface import NO_OPTIONS, Request, WatchHandle
 ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHENTICATED))
 
 
-class _Outside:
+class _ExternalClientBackend:
     """Delegates to the current instance's backend, validating and defaulting options as for an HTTP query."""
 
     def __init__(self, find: Callable[[], Instance]) -> None:
@@ -31,17 +31,20 @@ class _Outside:
 
     def __getattr__(self, method: str) -> Any:
         instance = self._find()
-        return partial(self._checked, instance, getattr(instance.local, method))
+        return partial(self._validate_and_call, instance, getattr(instance.local, method))
 
     @staticmethod
-    def _checked(
+    def _validate_and_call(
         instance: Instance, method: Callable[..., Any], request: Request, *more: Any, **keywords: Any
     ) -> Any:
         if instance.hidden and request.resource.gvr in instance.hidden:
-            raise generic(404, "")
+            raise generic_server_response(404, "")
         if request.options is not NO_OPTIONS:
             request = replace(
-                request, options=complete_options(request.verb, request.options, instance.options.features)
+                request,
+                options=validate_and_default_options(
+                    request.verb, request.options, instance.options.features
+                ),
             )
         return method(request, *more, **keywords)
 
@@ -59,19 +62,19 @@ class Loopback:
         self.interceptor = Interceptor()
         self.port = 0
         """The first instance's port, which is reused after restarts."""
-        self.entrance: Entrance | None = None
+        self.entrance: NetworkListener | None = None
 
-    def opened(self, instance: Instance) -> None:
+    def attach_instance(self, instance: Instance) -> None:
         self.instance = instance
         self.port = instance.port
 
-    async def enter(self, entrance: Entrance) -> None:
+    async def serve_on_network(self, entrance: NetworkListener) -> None:
         """Also serves clients in another network, including after restarts. Raises StoreError."""
         self.entrance = entrance
         if self.instance is not None:
-            await self.instance.enter(entrance)
+            await self.instance.serve_on_network(entrance)
 
-    def closed(self, instance: Instance) -> None:
+    def detach_instance(self, instance: Instance) -> None:
         if self.instance is instance:
             self.instance = None
 
@@ -83,37 +86,37 @@ class Loopback:
         """Returns an in-process transport that acts as `user` and works across restarts."""
         return LocalTransport(self, user, manager)
 
-    def admin(self, manager: str = "") -> LocalTransport:
+    def admin_transport(self, manager: str = "") -> LocalTransport:
         """Returns an in-process transport with cluster-admin rights, like upstream's loopback client."""
         return self.transport(ADMIN, manager)
 
-    def outside(self) -> Backend:
+    def external_backend(self) -> Backend:
         """Returns the backend for ``Cluster.client``. Its requests are logged and subject to fault injection,
         like HTTP requests.
         """
-        return InterceptedBackend(_Outside(self._instance), self.interceptor)
+        return InterceptedBackend(_ExternalClientBackend(self._require_instance), self.interceptor)
 
     def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = ""
     ) -> Coroutine[Any, Any, Result]:
-        backend = self._backend()
+        backend = self._require_backend()
         if self.interceptor.faults is not None or self.interceptor.listeners:
             backend = InterceptedBackend(backend, self.interceptor, is_outside=False)
         return backend.call(request, user, warnings, manager)
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink) -> WatchHandle:
-        backend = InterceptedBackend(self._backend(), self.interceptor, is_outside=False)
+        backend = InterceptedBackend(self._require_backend(), self.interceptor, is_outside=False)
         return await backend.watch(request, user, sink)
 
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
-        return await self._backend().connect(request, user, path)
+        return await self._require_backend().connect(request, user, path)
 
-    def _instance(self) -> Instance:
+    def _require_instance(self) -> Instance:
         if self.instance is None:
             raise service_unavailable("the API server is not running")
         return self.instance
 
-    def _backend(self) -> Backend:
+    def _require_backend(self) -> Backend:
         if self.instance is None:
             raise service_unavailable("the API server is not running")
         return self.instance.local

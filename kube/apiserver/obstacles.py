@@ -15,18 +15,18 @@ T = TypeVar("T")
 
 Concerns = Callable[[Request], bool]
 
-_PASSING: Final = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED)
+_TRANSIENT_CODES: Final = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED)
 
 
-def is_outage(error: Exception) -> bool:
+def is_store_outage(error: Exception) -> bool:
     """Returns whether a request failed because the store is unavailable, rather than because of its contents."""
     cause = error.__cause__ if isinstance(error, ApiError) else error
     return isinstance(cause, TooManyRequestsError) or (
-        isinstance(cause, StoreError) and cause.code in _PASSING
+        isinstance(cause, StoreError) and cause.code in _TRANSIENT_CODES
     )
 
 
-class Obstacles:
+class FailureTrackingBackend:
     """A Backend wrapper that remembers each request's latest failure until the request succeeds.
 
     ``unanswered`` returns the API server's webhook calls whose response is overdue.
@@ -40,41 +40,41 @@ class Obstacles:
         """Maps a request's description to (request, error message, whether it was a store outage)."""
 
     async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
-        return await self._observe(request, self.backend.call(request, user, warnings, manager))
+        return await self._track_request(request, self.backend.call(request, user, warnings, manager))
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink) -> WatchHandle:
-        return await self._observe(request, self.backend.watch(request, user, sink))
+        return await self._track_request(request, self.backend.watch(request, user, sink))
 
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
         return await self.backend.connect(request, user, path)
 
-    async def _observe(self, request: Request, answer: Awaitable[T]) -> T:
+    async def _track_request(self, request: Request, answer: Awaitable[T]) -> T:
         self._open[answer] = request
         try:
             result = await answer
         except ApiError as error:
             if not (is_not_found(error) or is_already_exists(error) or is_conflict(error)):
-                self._failed[_described(request)] = request, error.message, is_outage(error)
+                self._failed[_describe_request(request)] = request, error.message, is_store_outage(error)
             raise
         finally:
             del self._open[answer]
         if self._failed:
-            self._failed.pop(_described(request), None)
+            self._failed.pop(_describe_request(request), None)
         return result
 
-    def among(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
+    def find_failures(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
         """Maps the description of each failed or stuck request that matches `concerns` to the reason."""
         found = {}
         if webhooks := self._unanswered():
             why = f"no answer to {', '.join(dict.fromkeys(webhooks))}"
-            found = {_described(request): why for request in self._open.values() if concerns(request)}
+            found = {_describe_request(request): why for request in self._open.values() if concerns(request)}
         for name, (request, message, was_outage) in self._failed.items():
             if concerns(request) and (outages or not was_outage):
                 found[name] = message
         return found
 
 
-def _described(request: Request) -> str:
+def _describe_request(request: Request) -> str:
     name = request.name or getattr(getattr(request.body, "metadata", None), "name", "")
     resource = "/".join(filter(None, (request.resource.plural, request.subresource)))
     return f"{request.verb} {resource} {'/'.join(filter(None, (request.namespace, name)))}".rstrip()

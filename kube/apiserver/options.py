@@ -11,7 +11,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.time import format_duration
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
-from kube.apiserver.http.address import Entrance
+from kube.apiserver.http.address import NetworkListener
 from kube.apiserver.storage.lease_manager import MAX_EXPIRING
 from kube.apiserver.tuning import Tuning
 
@@ -26,7 +26,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     host: str = "127.0.0.1"
     port: int = 0
     """0 picks a free port."""
-    entrance: Entrance | None = None
+    entrance: NetworkListener | None = None
     """The address that the `kubernetes` Service points to. If None, it points to ``host`` and ``port``."""
     tokens: Mapping[str, UserInfo] = field(default_factory=dict)
     """Static bearer tokens and their users."""
@@ -72,21 +72,21 @@ def as_flags(options: ServerOptions) -> dict[str, str]:
     issuer = authentication.service_account_issuer
     versions = (f"{name}={str(is_on).lower()}" for name, is_on in sorted(options.runtime_config.items()))
     return {
-        "api-audiences": _listed(authentication.api_audiences),
-        "authentication-token-webhook-cache-ttl": _duration(authentication.webhook_seconds),
-        "authorization-mode": _listed(options.authorization.modes),
+        "api-audiences": _format_flag_list(authentication.api_audiences),
+        "authentication-token-webhook-cache-ttl": _format_seconds(authentication.webhook_seconds),
+        "authorization-mode": _format_flag_list(options.authorization.modes),
         "bind-address": options.host,
-        "oidc-signing-algs": _listed(authentication.oidc_signing_algorithms),
+        "oidc-signing-algs": _format_flag_list(authentication.oidc_signing_algorithms),
         "runtime-config": ",".join(versions),
         "secure-port": str(options.port),
-        "service-account-issuer": _listed((issuer,)),
-        "service-account-max-token-expiration": _duration(authentication.max_token_seconds),
+        "service-account-issuer": _format_flag_list((issuer,)),
+        "service-account-max-token-expiration": _format_seconds(authentication.max_token_seconds),
     }
 
 
-def _listed(values: tuple[str, ...]) -> str:
+def _format_flag_list(values: tuple[str, ...]) -> str:
     return f"[{','.join(values)}]"
 
 
-def _duration(seconds: float) -> str:
+def _format_seconds(seconds: float) -> str:
     return format_duration(round(seconds * 1e9))

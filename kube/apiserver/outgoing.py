@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Final
 from kube.apiserver.admission.plugins.lookup import Lookup
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.endpoints.pods.pod_ports import PodPorts
-from kube.apiserver.http.address import Entrance
-from kube.apiserver.pki import MASTERS, CertificateAuthority, RenewedPair
+from kube.apiserver.http.address import NetworkListener
+from kube.apiserver.pki import MASTERS, AutoRenewingKeyPair, CertificateAuthority
 from kube.apiserver.registry.store import Store
 from kube.apiserver.webhook.services import ServiceResolver
-from kube.base.chance import Chance
-from kube.base.clock import Clock, without_jumps
+from kube.base.chance import SeededRandom
+from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.metrics import Metrics
-from kube.base.on_demand import OnDemand, cached_property
+from kube.base.on_demand import LazyModule, cached_property
 
 if TYPE_CHECKING:
     import socket
@@ -26,15 +26,15 @@ if TYPE_CHECKING:
     from kube.apiserver.webhook import client, tls
 else:
     # Imported lazily, because most servers in tests make no outbound connections.
-    client = OnDemand("kube.apiserver.webhook.client")
-    remote_kubelets = OnDemand("kube.apiserver.endpoints.pods.remote_kubelets")
-    tls = OnDemand("kube.apiserver.webhook.tls")
+    client = LazyModule("kube.apiserver.webhook.client")
+    remote_kubelets = LazyModule("kube.apiserver.endpoints.pods.remote_kubelets")
+    tls = LazyModule("kube.apiserver.webhook.tls")
 
 _KUBELET_CLIENT: Final = "kube-apiserver-kubelet-client"
 """The username that the API server presents to kubelets, as in kubeadm clusters."""
 
 
-class Outgoing:
+class OutboundClients:
     def __init__(
         self,
         stores: Mapping[tuple[str, str], Store],
@@ -42,16 +42,16 @@ class Outgoing:
         find_kubelet: FindKubelet,
         *,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
         metrics: Metrics,
     ) -> None:
-        self.entrance: Entrance | None = None
+        self.entrance: NetworkListener | None = None
         """Provides access to the pod network if it differs from this process's network."""
         self._stores = stores
         self._authority = authority
         self._find_kubelet = find_kubelet
-        self._clock = without_jumps(clock)
-        self._chance = chance
+        self._clock = get_non_jumping_clock(clock)
+        self._rng = chance
         self._metrics = metrics
 
     @cached_property
@@ -60,38 +60,40 @@ class Outgoing:
         resolver = ServiceResolver(
             Lookup(self._stores["", "services"]),
             Lookup(self._stores["discovery.k8s.io", "endpointslices"]),
-            self._chance,
-            self.pods,
+            self._rng,
+            self.pod_ports,
         )
         return client.WebhookClient(resolver, self._metrics)
 
     @cached_property
-    def pods(self) -> PodPorts:
+    def pod_ports(self) -> PodPorts:
         return PodPorts(Lookup(self._stores["", "pods"]), self._find_kubelet, lambda: self.kubelets)
 
     @cached_property
     def kubelets(self) -> "remote_kubelets.RemoteKubelets":
         """The client for kubelets in other processes."""
-        identity = RenewedPair(partial(self._authority.client, _KUBELET_CLIENT, (MASTERS,)), self._clock.now)
+        identity = AutoRenewingKeyPair(
+            partial(self._authority.issue_client_cert, _KUBELET_CLIENT, (MASTERS,)), self._clock.now
+        )
 
-        def trust() -> "tls.Trust":
+        def current_trust() -> "tls.TlsConfig":
             pair = identity()
-            return tls.Trust(ca=self._authority.certificate, certificate=pair.certificate, key=pair.key)
+            return tls.TlsConfig(ca=self._authority.certificate, certificate=pair.certificate, key=pair.key)
 
         async def dial(host: str, port: int) -> "socket.socket | None":
             entrance = self.entrance
             return None if entrance is None or entrance.dial is None else await entrance.dial(host, port)
 
-        return remote_kubelets.RemoteKubelets(Lookup(self._stores["", "nodes"]), trust, dial)
+        return remote_kubelets.RemoteKubelets(Lookup(self._stores["", "nodes"]), current_trust, dial)
 
-    def unanswered(self) -> Sequence[str]:
-        """Returns the outbound requests whose response is overdue. See ``WebhookClient.unanswered``."""
-        return self.servers.unanswered if "servers" in self.__dict__ else ()
+    def overdue_requests(self) -> Sequence[str]:
+        """Returns the outbound requests whose response is overdue. See ``WebhookClient.overdue_requests``."""
+        return self.servers.overdue_requests if "servers" in self.__dict__ else ()
 
     @property
     def is_waiting(self) -> bool:
         """Whether a request to a webhook or another server is in flight."""
-        return "servers" in self.__dict__ and self.servers.is_waiting
+        return "servers" in self.__dict__ and self.servers.has_pending_requests
 
     async def aclose(self) -> None:
         async with AsyncExitStack() as parts:

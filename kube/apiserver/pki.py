@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from msgspec import Struct
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.private_files import write_private
 from kube.base.wire import certificate as certificates
 from kube.base.wire import pem
@@ -48,7 +48,10 @@ _PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 _CURVE: Final = ec.SECP256R1()
 _ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
-_ALWAYS: Final = (datetime(1970, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC))
+_UNLIMITED_VALIDITY: Final = (
+    datetime(1970, 1, 1, tzinfo=UTC),
+    datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC),
+)
 """The CA's validity period is unlimited (RFC 5280, 4.1.2.5), because its copies in kubeconfigs, pods and
 nodes could not be replaced on expiry.
 """
@@ -106,13 +109,13 @@ class KeyPair(Struct, frozen=True):
         (directory / f"{name}.crt").write_bytes(self.certificate)
 
 
-def is_due(certificate: bytes, now: float) -> bool:
+def needs_renewal(certificate: bytes, now: float) -> bool:
     """Returns whether a PEM certificate is close to expiry, expired, or not yet valid."""
-    found = certificates.read(pem.encoded_certificates(certificate)[0])
+    found = certificates.read(pem.certificates_to_der(certificate)[0])
     return not 0 <= now - found.not_before < _RENEWAL * (found.not_after - found.not_before)
 
 
-class RenewedPair:
+class AutoRenewingKeyPair:
     """A self-renewing certificate. ``issue`` is called on first use, and again whenever renewal is due."""
 
     def __init__(self, issue: Callable[[float], KeyPair], now: Callable[[], float]) -> None:
@@ -122,7 +125,7 @@ class RenewedPair:
 
     def __call__(self) -> KeyPair:
         now = self._now()
-        if self._pair is None or is_due(self._pair.certificate, now):
+        if self._pair is None or needs_renewal(self._pair.certificate, now):
             self._pair = self._issue(now)
         return self._pair
 
@@ -132,28 +135,28 @@ class CertificateAuthority:
     keys and serial numbers.
     """
 
-    def __init__(self, pair: KeyPair, chance: Chance) -> None:
+    def __init__(self, pair: KeyPair, chance: SeededRandom) -> None:
         """Loads an existing CA. Raises ValueError if its key is neither ECDSA nor RSA."""
         self._certificate = x509.load_pem_x509_certificate(pair.certificate)
         key = serialization.load_pem_private_key(pair.key, password=None)
         if not isinstance(key, _PrivateKey):
             raise ValueError("the certificate authority's key is neither ECDSA nor RSA")  # noqa: TRY004  # bad file content, not a caller's type error
         self._key = key
-        self._chance = chance
+        self._rng = chance
         self.pair = pair
 
     @classmethod
-    def create(cls, now: float, chance: Chance, common_name: str = CLUSTER) -> "CertificateAuthority":  # noqa: ARG003  # callers pass it
+    def create(cls, now: float, chance: SeededRandom, common_name: str = CLUSTER) -> "CertificateAuthority":  # noqa: ARG003  # callers pass it
         """Creates a new CA that never expires."""
         name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
-        return cls(_self_signed(name, _private_key(chance), chance), chance)
+        return cls(_create_self_signed(name, _generate_private_key(chance), chance), chance)
 
-    def renewed(self) -> "CertificateAuthority":
+    def renew(self) -> "CertificateAuthority":
         """Returns this CA with a non-expiring certificate. The name and key are unchanged, so issued
         certificates stay valid.
         """
         return CertificateAuthority(
-            _self_signed(self._certificate.subject, self._key, self._chance), self._chance
+            _create_self_signed(self._certificate.subject, self._key, self._rng), self._rng
         )
 
     @property
@@ -161,24 +164,26 @@ class CertificateAuthority:
         """The CA certificate in PEM format, for clients to trust."""
         return self.pair.certificate
 
-    def server(self, now: float, names: Iterable[str] = (), service_ip: str = "10.96.0.1") -> KeyPair:
+    def issue_server_cert(
+        self, now: float, names: Iterable[str] = (), service_ip: str = "10.96.0.1"
+    ) -> KeyPair:
         """Issues the API server's serving certificate. ``names`` are additional host names or IP addresses."""
         wanted = dict.fromkeys((*SERVER_NAMES, *SERVER_ADDRESSES, service_ip, *names))
-        alternatives = x509.SubjectAlternativeName([_general_name(name) for name in wanted if name])
+        alternatives = x509.SubjectAlternativeName([_to_general_name(name) for name in wanted if name])
         return self._issue("kube-apiserver", (), ExtendedKeyUsageOID.SERVER_AUTH, now, alternatives)
 
-    def client(self, user: str, groups: Iterable[str], now: float) -> KeyPair:
+    def issue_client_cert(self, user: str, groups: Iterable[str], now: float) -> KeyPair:
         """Issues a client certificate. Raises ValueError if a name exceeds X.509's limit of 64 characters."""
         return self._issue(user, groups, ExtendedKeyUsageOID.CLIENT_AUTH, now)
 
-    def admin(self, now: float) -> KeyPair:
-        return self.client("kubernetes-admin", (MASTERS,), now)
+    def issue_admin_cert(self, now: float) -> KeyPair:
+        return self.issue_client_cert("kubernetes-admin", (MASTERS,), now)
 
-    def scheduler(self, now: float) -> KeyPair:
-        return self.client("system:kube-scheduler", (), now)
+    def issue_scheduler_cert(self, now: float) -> KeyPair:
+        return self.issue_client_cert("system:kube-scheduler", (), now)
 
-    def node(self, name: str, now: float) -> KeyPair:
-        return self.client(f"system:node:{name}", (NODES,), now)
+    def issue_node_cert(self, name: str, now: float) -> KeyPair:
+        return self.issue_client_cert(f"system:node:{name}", (NODES,), now)
 
     def sign(self, request: CertificateRequest, usages: Iterable[str], seconds: int, now: float) -> bytes:
         """Signs a certificate request and returns the certificate in PEM format. Raises ValueError for an
@@ -187,14 +192,14 @@ class CertificateAuthority:
         made, lifetime = datetime.fromtimestamp(int(now), UTC), timedelta(seconds=seconds)
         backdate = _REQUEST_BACKDATE
         end = made + (lifetime if lifetime < _SHORT else lifetime - backdate)
-        flags, purposes = _usages(usages)
+        flags, purposes = _parse_usages(usages)
         content = request.content
         builder = (
             x509.CertificateBuilder()
             .subject_name(content.subject)
             .issuer_name(self._certificate.subject)
             .public_key(content.public_key())
-            .serial_number(_serial(self._chance))
+            .serial_number(_random_serial_number(self._rng))
         )
         if flags is not None:
             builder = builder.add_extension(flags, critical=True)
@@ -205,7 +210,9 @@ class CertificateAuthority:
         builder = builder.add_extension(issuer, critical=False)
         if request.names is not None:
             builder = builder.add_extension(request.names, critical=False)
-        signed = _signed(builder, made - backdate, min(end, self._certificate.not_valid_after_utc), self._key)
+        signed = _sign_certificate(
+            builder, made - backdate, min(end, self._certificate.not_valid_after_utc), self._key
+        )
         return signed.public_bytes(serialization.Encoding.PEM)
 
     def _issue(
@@ -216,14 +223,14 @@ class CertificateAuthority:
         now: float,
         alternatives: x509.SubjectAlternativeName | None = None,
     ) -> KeyPair:
-        key = _private_key(self._chance)
+        key = _generate_private_key(self._rng)
         subject = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group) for group in organizations]
         subject.append(x509.NameAttribute(NameOID.COMMON_NAME, common_name))
         builder = (
-            _builder(x509.Name(subject), key, self._chance)
+            _new_certificate_builder(x509.Name(subject), key, self._rng)
             .issuer_name(self._certificate.subject)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(_key_usage(sign_certificates=False), critical=True)
+            .add_extension(_default_key_usage(sign_certificates=False), critical=True)
             .add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
             .add_extension(
                 x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False
@@ -232,39 +239,43 @@ class CertificateAuthority:
         if alternatives is not None:
             builder = builder.add_extension(alternatives, critical=False)
         made = datetime.fromtimestamp(int(now), UTC)
-        return _pair(_signed(builder, made - _BACKDATE, made + _LIFETIME, self._key), key)
+        return _to_pem_key_pair(
+            _sign_certificate(builder, made - _BACKDATE, made + _LIFETIME, self._key), key
+        )
 
 
-def token_key(chance: Chance) -> bytes:
+def generate_token_key(chance: SeededRandom) -> bytes:
     """Generates a private key for signing service account tokens, in PEM format."""
-    return _private_key(chance).private_bytes(
+    return _generate_private_key(chance).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
 
 
-def _private_key(chance: Chance) -> ec.EllipticCurvePrivateKey:
+def _generate_private_key(chance: SeededRandom) -> ec.EllipticCurvePrivateKey:
     """Generates a P-256 key per FIPS 186-5, A.2.1. Drawing 64 extra random bits makes the modulo bias negligible."""
     return ec.derive_private_key(int.from_bytes(chance.token(40), "big") % (_ORDER - 1) + 1, _CURVE)
 
 
-def _self_signed(name: x509.Name, key: _PrivateKey, chance: Chance) -> KeyPair:
+def _create_self_signed(name: x509.Name, key: _PrivateKey, chance: SeededRandom) -> KeyPair:
     builder = (
-        _builder(name, key, chance)
+        _new_certificate_builder(name, key, chance)
         .issuer_name(name)
         .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-        .add_extension(_key_usage(sign_certificates=True), critical=True)
+        .add_extension(_default_key_usage(sign_certificates=True), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
     )
-    return _pair(_signed(builder, *_ALWAYS, key), key)
+    return _to_pem_key_pair(_sign_certificate(builder, *_UNLIMITED_VALIDITY, key), key)
 
 
-def _builder(subject: x509.Name, key: _PrivateKey, chance: Chance) -> x509.CertificateBuilder:
+def _new_certificate_builder(
+    subject: x509.Name, key: _PrivateKey, chance: SeededRandom
+) -> x509.CertificateBuilder:
     """Returns a certificate builder with no issuer or validity period set yet."""
     builder = x509.CertificateBuilder().subject_name(subject).public_key(key.public_key())
-    return builder.serial_number(_serial(chance))
+    return builder.serial_number(_random_serial_number(chance))
 
 
-def _signed(
+def _sign_certificate(
     builder: x509.CertificateBuilder, begin: datetime, end: datetime, key: _PrivateKey
 ) -> x509.Certificate:
     """Sets the validity period and signs. `cryptography` only accepts the ``datetime`` class it saw first,
@@ -283,16 +294,18 @@ def _signed(
     raise errors[0]
 
 
-def _serial(chance: Chance) -> int:
+def _random_serial_number(chance: SeededRandom) -> int:
     """Serials are positive and have at most 159 bits (RFC 5280)."""
     return chance.getrandbits(158) | 1
 
 
-def _key_usage(*, sign_certificates: bool) -> x509.KeyUsage:
-    return _flags("digital_signature", *(("key_cert_sign", "crl_sign") if sign_certificates else ()))
+def _default_key_usage(*, sign_certificates: bool) -> x509.KeyUsage:
+    return _build_key_usage(
+        "digital_signature", *(("key_cert_sign", "crl_sign") if sign_certificates else ())
+    )
 
 
-def _flags(*names: str) -> x509.KeyUsage:
+def _build_key_usage(*names: str) -> x509.KeyUsage:
     """Builds a KeyUsage. `encipher_only` and `decipher_only` are dropped without ``key_agreement``, because
     `cryptography` rejects that combination.
     """
@@ -300,7 +313,7 @@ def _flags(*names: str) -> x509.KeyUsage:
     return x509.KeyUsage(**{name: name in names and name in known for name in _FLAGS})
 
 
-def _usages(usages: Iterable[str]) -> tuple[x509.KeyUsage | None, list[x509.ObjectIdentifier]]:
+def _parse_usages(usages: Iterable[str]) -> tuple[x509.KeyUsage | None, list[x509.ObjectIdentifier]]:
     """Converts certificates API usages to a KeyUsage and a list of extended key usages. The KeyUsage is None
     if no flag is set, because an empty extension is invalid. Raises ValueError.
     """
@@ -309,22 +322,24 @@ def _usages(usages: Iterable[str]) -> tuple[x509.KeyUsage | None, list[x509.Obje
         raise ValueError(f"unrecognized usage values: {unknown}")
     flags = [_USAGES[usage] for usage in known if usage in _USAGES]
     purposes = {_PURPOSES[usage]: None for usage in known if usage in _PURPOSES}
-    return _flags(*flags) if flags else None, sorted(purposes, key=lambda purpose: purpose.dotted_string)
+    return _build_key_usage(*flags) if flags else None, sorted(
+        purposes, key=lambda purpose: purpose.dotted_string
+    )
 
 
-def _general_name(name: str) -> x509.GeneralName:
-    address = _address(name)
+def _to_general_name(name: str) -> x509.GeneralName:
+    address = _parse_ip(name)
     return x509.DNSName(name) if address is None else x509.IPAddress(address)
 
 
-def _address(name: str) -> IPv4Address | IPv6Address | None:
+def _parse_ip(name: str) -> IPv4Address | IPv6Address | None:
     try:
         return ip_address(name)
     except ValueError:
         return None
 
 
-def _pair(certificate: x509.Certificate, key: _PrivateKey) -> KeyPair:
+def _to_pem_key_pair(certificate: x509.Certificate, key: _PrivateKey) -> KeyPair:
     # fabric8 assumes RSA unless the PEM label is EC PRIVATE KEY, which is also the label that client-go
     # writes.
     is_ec = isinstance(key, ec.EllipticCurvePrivateKey)

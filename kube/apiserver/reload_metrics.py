@@ -22,7 +22,7 @@ class ReloadMetrics:
         )
         self._clock = clock
 
-    def note(self, *, failed: bool) -> None:
+    def record_reload(self, *, failed: bool) -> None:
         labels = "failure" if failed else "success", _NO_ID
         self._count.child(*labels).inc()
         self._last.child(*labels).set(self._clock.now())

@@ -90,21 +90,21 @@ class RequestLog:
         """Records a request and the RBAC permissions that it needs."""
         self.dropped += len(self._requests) == LIMIT
         self._requests.append(request)
-        self._need(request, request.verb)
+        self._record_permission(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply or update created the object
-            self._need(request, "create")
+            self._record_permission(request, "create")
         elif request.verb == "watch":  # clients list first if the server has no streaming lists
-            self._need(request, "list")
+            self._record_permission(request, "list")
         elif request.resource in _STREAMS:
-            self._need(request, "get")
-            self._need(request, "create")
+            self._record_permission(request, "get")
+            self._record_permission(request, "create")
 
     def add_rule(self, user: str, agent: str, namespace: str, rule: PolicyRule) -> None:
         """Adds a rule to the output of ``role``. An empty namespace puts it in the ClusterRole."""
         if len(self._rules) < LIMIT:
             self._rules[user, agent, namespace, rule] = None
 
-    def _need(self, request: LoggedRequest, verb: str) -> None:
+    def _record_permission(self, request: LoggedRequest, verb: str) -> None:
         key = (request.user, request.agent, request.group, request.resource, verb)
         known = self._needs.get(key)
         if known is None and len(self._needs) < LIMIT:
@@ -157,7 +157,7 @@ class RequestLog:
         others = dict.fromkeys(key[2:] for key in rules if key[:2] in chosen)
         return "---\n".join(
             writer.write(
-                _role(
+                _build_role(
                     name,
                     space,
                     sorted(key for key in places if places[key] == space),
@@ -168,7 +168,7 @@ class RequestLog:
         )
 
 
-def _role(
+def _build_role(
     name: str, namespace: str, permissions: Sequence[tuple[str, ...]], others: Sequence[PolicyRule]
 ) -> dict[str, Any]:
     """Builds a Role or ClusterRole. Resources in the same group that need the same verbs share a rule."""

@@ -36,9 +36,9 @@ if TYPE_CHECKING:
 
 WINDOW: Final = 10.0
 """The CPU measurement window to report, in seconds. Kubelets don't report the window that they use."""
-ANSWER_SECONDS: Final = 5.0
+KUBELET_TIMEOUT_SECONDS: Final = 5.0
 """The timeout for a request to a kubelet in another process."""
-_REMOTE_AT_ONCE: Final = 100
+_MAX_REMOTE_REQUESTS: Final = 100
 """The maximum number of concurrent requests to kubelets in other processes. Each request uses a connection."""
 _PATH: Final = "/stats/summary"
 _BILLION: Final = 10**9
@@ -53,7 +53,7 @@ class _Usage(Struct, rename="camel"):
     working_set_bytes: int | None = None
 
 
-class _Consumer(Struct, rename="camel"):
+class _UsageStats(Struct, rename="camel"):
     """The stats of a node or container."""
 
     name: str = ""
@@ -69,13 +69,13 @@ class _PodReference(Struct):
 
 class _Pod(Struct, rename="camel"):
     pod_ref: _PodReference
-    containers: tuple[_Consumer, ...] = ()
+    containers: tuple[_UsageStats, ...] = ()
 
 
 class Summary(Struct):
     """The fields of a kubelet's stats summary that the metrics API needs."""
 
-    node: _Consumer
+    node: _UsageStats
     pods: tuple[_Pod, ...] = ()
 
 
@@ -90,7 +90,7 @@ class Measurement(Struct, frozen=True):
 _DECODER: Final = msgspec.json.Decoder(Summary)
 
 
-def measured(consumer: _Consumer) -> Measurement | None:
+def to_measurement(consumer: _UsageStats) -> Measurement | None:
     """Returns the usage of a node or container, or None unless both CPU and memory usage are known.
 
     The first report for a real container has only its cumulative CPU time, so the average since its start is
@@ -112,7 +112,7 @@ def measured(consumer: _Consumer) -> Measurement | None:
     return Measurement(usage, cpu.time, window)
 
 
-class KubeletReports:
+class SummaryFetcher:
     """Fetches stats summaries from kubelets."""
 
     def __init__(self, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]") -> None:
@@ -121,9 +121,9 @@ class KubeletReports:
         """
         self._find_kubelet = find_kubelet
         self._remote = remote
-        self._turns = asyncio.Semaphore(_REMOTE_AT_ONCE)
+        self._request_slots = asyncio.Semaphore(_MAX_REMOTE_REQUESTS)
 
-    async def of(self, nodes: Iterable[str]) -> dict[str, Summary]:
+    async def fetch_summaries(self, nodes: Iterable[str]) -> dict[str, Summary]:
         """Returns the summaries by node name, omitting nodes whose summary is unavailable."""
         found: dict[str, Summary | None] = {}
         others = []
@@ -134,20 +134,20 @@ class KubeletReports:
                 others.append(name)
                 continue
             try:
-                page = await kubelet.page(_PATH, {"only_cpu_and_memory": ("true",)})
+                page = await kubelet.get_endpoint_content(_PATH, {"only_cpu_and_memory": ("true",)})
             except (RuntimeServiceError, ApiError):
                 continue
             found[name] = None if page is None else _DECODER.decode(page[1])
-        answers = await asyncio.gather(*map(self._ask, others))
+        answers = await asyncio.gather(*map(self._fetch_remote_summary, others))
         found.update(zip(others, answers, strict=True))
         return {name: summary for name, summary in found.items() if summary is not None}
 
-    async def _ask(self, node: str) -> Summary | None:
+    async def _fetch_remote_summary(self, node: str) -> Summary | None:
         request = HttpRequest("GET", f"{_PATH}?only_cpu_and_memory=true", CIMultiDict())
-        request.end()
+        request.finish_body()
         try:
-            async with self._turns, asyncio.timeout(ANSWER_SECONDS):
-                answer = await self._remote().page(request, node, _PATH)
+            async with self._request_slots, asyncio.timeout(KUBELET_TIMEOUT_SECONDS):
+                answer = await self._remote().proxy_request(request, node, _PATH)
                 if not isinstance(answer, HttpResponse) or answer.status != 200:
                     return None
                 body = answer.body
@@ -159,27 +159,31 @@ class KubeletReports:
 
 
 class NodeMetricsRest:
-    def __init__(self, nodes: Lookup, reports: KubeletReports) -> None:
+    def __init__(self, nodes: Lookup, reports: SummaryFetcher) -> None:
         self._nodes = nodes
         self._reports = reports
 
     async def get(self, ctx: Context) -> ObjectResult:
-        found = await self._metrics([await self._nodes.require("", ctx.name)], ctx)
-        return _one(found, "nodemetrics", ctx.name)
+        found = await self._collect_metrics([await self._nodes.require("", ctx.name)], ctx)
+        return _to_object_result(found, "nodemetrics", ctx.name)
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
-        return _list(await self._metrics(_selected(await self._nodes.list(), options.selection), ctx))
+        return _to_list_result(
+            await self._collect_metrics(
+                _filter_by_selection(await self._nodes.list(), options.selection), ctx
+            )
+        )
 
-    async def _metrics(self, nodes: Sequence[Node], ctx: Context) -> Sequence[Any]:
-        reports = await self._reports.of([node.metadata.name for node in nodes])
+    async def _collect_metrics(self, nodes: Sequence[Node], ctx: Context) -> Sequence[Any]:
+        reports = await self._reports.fetch_summaries([node.metadata.name for node in nodes])
         found = []
         for node in nodes:
             summary = reports.get(node.metadata.name)
-            measurement = None if summary is None else measured(summary.node)
+            measurement = None if summary is None else to_measurement(summary.node)
             if measurement is not None:
                 found.append(
-                    _types(ctx).NodeMetrics(
-                        metadata=_metadata(node, ctx.now),
+                    _get_types_module(ctx).NodeMetrics(
+                        metadata=_build_metadata(node, ctx.now),
                         timestamp=measurement.time,
                         window=duration_from_seconds(measurement.window),
                         usage=measurement.usage,
@@ -189,20 +193,20 @@ class NodeMetricsRest:
 
 
 class PodMetricsRest:
-    def __init__(self, pods: Lookup, reports: KubeletReports) -> None:
+    def __init__(self, pods: Lookup, reports: SummaryFetcher) -> None:
         self._pods = pods
         self._reports = reports
 
     async def get(self, ctx: Context) -> ObjectResult:
-        found = await self._metrics([await self._pods.require(ctx.namespace, ctx.name)], ctx)
-        return _one(found, "podmetrics", f"{ctx.namespace}/{ctx.name}")
+        found = await self._collect_metrics([await self._pods.require(ctx.namespace, ctx.name)], ctx)
+        return _to_object_result(found, "podmetrics", f"{ctx.namespace}/{ctx.name}")
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
-        pods = _selected(await self._pods.list(ctx.namespace), options.selection)
-        return _list(await self._metrics(pods, ctx))
+        pods = _filter_by_selection(await self._pods.list(ctx.namespace), options.selection)
+        return _to_list_result(await self._collect_metrics(pods, ctx))
 
-    async def _metrics(self, pods: Sequence[Pod], ctx: Context) -> Sequence[Any]:
-        reports = await self._reports.of(
+    async def _collect_metrics(self, pods: Sequence[Pod], ctx: Context) -> Sequence[Any]:
+        reports = await self._reports.fetch_summaries(
             dict.fromkeys([pod.spec.node_name for pod in pods if pod.spec.node_name])
         )
         known = {
@@ -214,42 +218,42 @@ class PodMetricsRest:
             metrics
             for pod in pods
             if (containers := known.get((pod.metadata.namespace, pod.metadata.name)))
-            and (metrics := _pod_metrics(pod, containers, ctx)) is not None
+            and (metrics := _build_pod_metrics(pod, containers, ctx)) is not None
         ]
 
 
-def _pod_metrics(pod: Pod, containers: Sequence[_Consumer], ctx: Context) -> Any:
+def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context) -> Any:
     """Returns the PodMetrics object, or None if any container has no measurement."""
-    parts = {each.name: measured(each) for each in containers}
+    parts = {each.name: to_measurement(each) for each in containers}
     found = {name: part for name, part in parts.items() if part is not None}
     if len(found) < len(parts):
         return None
 
-    def container(name: str, part: Measurement) -> Any:
-        return _types(ctx).ContainerMetrics(name=name, usage=part.usage)
+    def build_container_metrics(name: str, part: Measurement) -> Any:
+        return _get_types_module(ctx).ContainerMetrics(name=name, usage=part.usage)
 
     earliest = min(found.values(), key=lambda part: part.time)
-    return _types(ctx).PodMetrics(
-        metadata=_metadata(pod, ctx.now),
+    return _get_types_module(ctx).PodMetrics(
+        metadata=_build_metadata(pod, ctx.now),
         timestamp=earliest.time,
         window=duration_from_seconds(earliest.window),
-        containers=tuple(starmap(container, found.items())),
+        containers=tuple(starmap(build_container_metrics, found.items())),
     )
 
 
-def _types(ctx: Context) -> Any:
+def _get_types_module(ctx: Context) -> Any:
     """Returns the types module for the requested API version. Both versions have the same fields."""
     return metrics_v1 if ctx.resource.version == "v1" else metrics_v1beta1
 
 
-def _metadata(measured_object: Node | Pod, now: float) -> ObjectMeta:
+def _build_metadata(measured_object: Node | Pod, now: float) -> ObjectMeta:
     meta = measured_object.metadata
     return ObjectMeta(
         name=meta.name, namespace=meta.namespace, labels=meta.labels, creation_timestamp=from_seconds(now)
     )
 
 
-def _selected(objects: Iterable[Any], selection: Selection) -> list[Any]:
+def _filter_by_selection(objects: Iterable[Any], selection: Selection) -> list[Any]:
     """Filters nodes or pods by a metrics selector, which can only refer to names and labels."""
     name, matches = selection.name, selection.matches
     return [
@@ -257,12 +261,12 @@ def _selected(objects: Iterable[Any], selection: Selection) -> list[Any]:
     ]
 
 
-def _one(found: Sequence[Any], resource: str, name: str) -> ObjectResult:
+def _to_object_result(found: Sequence[Any], resource: str, name: str) -> ObjectResult:
     if not found:
         raise not_found(f"{resource}.{POD_METRICS.group}", name)
     return ObjectResult(found[0])
 
 
-def _list(found: Iterable[Any]) -> ListResult:
+def _to_list_result(found: Iterable[Any]) -> ListResult:
     ordered = sorted(found, key=lambda each: (each.metadata.namespace, each.metadata.name))
     return ListResult(entries=[Entry(b"", 0, each) for each in ordered], resource_version="")

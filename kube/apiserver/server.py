@@ -8,15 +8,15 @@ from contextlib import suppress
 from typing import Final
 
 from kube.apimachinery.netip import join_host_port
-from kube.apiserver.http.connection import Connection, Shared
+from kube.apiserver.http.connection import Connection, ServerState
 from kube.apiserver.http.messages import Handler
 from kube.base.acceptor import Acceptor
 from kube.base.clock import SystemClock
 from kube.base.errors import PicklableError
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 
 _HANDSHAKE_SECONDS: Final = 10.0
-_GOODBYE_SECONDS: Final = 0.5
+_TLS_SHUTDOWN_SECONDS: Final = 0.5
 """How long a closing TLS connection waits for the client's close_notify."""
 _BACKLOG: Final = 1024
 
@@ -43,7 +43,7 @@ class Server:
         self._tls = tls
         self._tasks = TaskOwner("http server")
         self._acceptor: Acceptor | None = None
-        self._shared = Shared(handler, SystemClock(), self._tasks)
+        self._shared = ServerState(handler, SystemClock(), self._tasks)
 
     @property
     def port(self) -> int:
@@ -68,7 +68,7 @@ class Server:
             lambda: Connection(self._shared, loop),
             self._tls,
             handshake_timeout=_HANDSHAKE_SECONDS,
-            shutdown_timeout=_GOODBYE_SECONDS,
+            shutdown_timeout=_TLS_SHUTDOWN_SECONDS,
         )
         if listening is not None:
             self._acceptor.serve(listening)
@@ -98,11 +98,11 @@ class Server:
         await acceptor.aclose()
         connections = tuple(self._shared.connections)
         for connection in connections:
-            connection.finish()
+            connection.close_gracefully()
         with suppress(TimeoutError):
             async with asyncio.timeout(grace):
                 for connection in connections:
-                    await ended(connection.worker)
+                    await wait_for_task(connection.worker)
         for connection in connections:
             connection.abort()
         await self._tasks.aclose()

@@ -15,24 +15,24 @@ def add_server_metrics(
     group and resource.
     """
 
-    def unavailable() -> Reading:
+    def read_unavailable_services() -> Reading:
         found = (entry.object for entry in services.peek_all())
         return [((service.metadata.name,), float(not is_available(service))) for service in found]
 
-    def objects() -> Reading:
+    def read_object_counts() -> Reading:
         return [((f"{plural}.{group}" if group else plural,), count) for (group, plural), count in counts()]
 
     add_build_info(metrics)
-    metrics.reading(
+    metrics.register_callback(
         "aggregator_unavailable_apiservice",
         "1 for APIServices that are not available.",
-        unavailable,
+        read_unavailable_services,
         labels=("name",),
     )
-    metrics.reading(
+    metrics.register_callback(
         "apiserver_storage_objects",
         "Stored objects. apiserver_resource_objects has the group as a separate label.",
-        objects,
+        read_object_counts,
         labels=("resource",),
     )
     add_process_metrics(metrics)

@@ -14,7 +14,7 @@ from typing import Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.health import HealthChecks
-from kube.apiserver.obstacles import is_outage
+from kube.apiserver.obstacles import is_store_outage
 from kube.apiserver.storage.errors import StorageError
 from kube.base.backoff import Backoff
 from kube.base.cache import LruCache
@@ -24,7 +24,7 @@ from kube.base.tasks import TaskOwner
 from kube.store.errors import StoreError
 
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
-_REFUSALS: Final = 3
+_STARTUP_ATTEMPTS: Final = 3
 """The number of failed attempts after which startup stops waiting. The first attempt may conflict with
 another API server that starts at the same time.
 """
@@ -50,12 +50,12 @@ class Hook(StrEnum):
     LEGACY_TRACKING = "start-legacy-token-tracking-controller"
 
 
-_FOR_CLIENTS: Final = frozenset(
+_HTTP_ONLY_HOOKS: Final = frozenset(
     {Hook.FLOW_CONTROL, Hook.API_SERVICES, Hook.SERVICE_RANGE, Hook.LEGACY_TRACKING}
 )
 """The hooks whose objects matter only to HTTP clients."""
 
-_PARTS: Final[Mapping[Hook, tuple[str, ...]]] = {
+_HOOK_ALIASES: Final[Mapping[Hook, tuple[str, ...]]] = {
     Hook.NAMESPACES: (
         "storage-readiness",
         "generic-apiserver-start-informers",
@@ -94,30 +94,30 @@ class StartHooks:
         self._reported: LruCache[str, None] = LruCache(64)
         self._tasks = tasks
         self._unanswered = unanswered
-        self._pending = dict.fromkeys(hook for hook in Hook if listens or hook not in _FOR_CLIENTS)
+        self._pending = dict.fromkeys(hook for hook in Hook if listens or hook not in _HTTP_ONLY_HOOKS)
         self._clock = clock
         self._done = asyncio.Event()
         self._log = get_logger(__name__)
         for hook in self._pending:
-            for name in (hook, *_PARTS.get(hook, ())):
-                health.add(f"poststarthook/{name}", partial(self._state, hook))
-        health.add("informer-sync", partial(self._state, Hook.DEFINITIONS), "readyz")
+            for name in (hook, *_HOOK_ALIASES.get(hook, ())):
+                health.add(f"poststarthook/{name}", partial(self._check_hook, hook))
+        health.add("informer-sync", partial(self._check_hook, Hook.DEFINITIONS), "readyz")
         if listens:
-            health.add("autoregister-completion", partial(self._state, Hook.API_SERVICES))
+            health.add("autoregister-completion", partial(self._check_hook, Hook.API_SERVICES))
 
-    def _state(self, name: Hook) -> str:
+    def _check_hook(self, name: Hook) -> str:
         return "not finished" if name in self._pending else ""
 
     async def run(self, name: Hook, *works: Work) -> None:
         """Runs the steps of a hook in order. Blocks for as long as the store is unavailable."""
         for work in works:
             try:
-                async with self._unless_webhook_hangs(name):
-                    is_done = await self._repeat(name, work, _REFUSALS)
+                async with self._timeout_on_hung_webhook(name):
+                    is_done = await self._run_with_retries(name, work, _STARTUP_ATTEMPTS)
             except TimeoutError:
                 is_done = False
             if not is_done:
-                self._tasks.start(self._repeat(name, work, math.inf), name=name)
+                self._tasks.start(self._run_with_retries(name, work, math.inf), name=name)
         self._pending.pop(name, None)
         if not self._pending:
             self._done.set()
@@ -126,7 +126,7 @@ class StartHooks:
         """Wait until all hooks have finished."""
         await self._done.wait()
 
-    async def _repeat(self, name: Hook, work: Work, refusals: float) -> bool:
+    async def _run_with_retries(self, name: Hook, work: Work, refusals: float) -> bool:
         """Retries ``work`` and returns True on success, or False after ``refusals`` failures. Outages don't
         count as failures.
         """
@@ -135,8 +135,8 @@ class StartHooks:
             try:
                 await work()
             except (ApiError, StorageError, StoreError) as error:
-                self._report(name, str(error))
-                refusals -= not is_outage(error)
+                self._report_error(name, str(error))
+                refusals -= not is_store_outage(error)
                 if not refusals:
                     return False
             else:
@@ -145,29 +145,29 @@ class StartHooks:
             attempt += 1
 
     @asynccontextmanager
-    async def _unless_webhook_hangs(self, name: Hook) -> AsyncIterator[None]:
+    async def _timeout_on_hung_webhook(self, name: Hook) -> AsyncIterator[None]:
         """Times out only if the block is waiting for a webhook. Other work may be slow just because the store
         is large.
         """
         later = asyncio.get_running_loop().call_later
         timer: asyncio.TimerHandle
 
-        def look() -> None:
+        def check_webhooks() -> None:
             nonlocal timer
             if requests := self._unanswered():
-                self._report(name, f"no answer to {requests[0]}")
+                self._report_error(name, f"no answer to {requests[0]}")
                 limit.reschedule(0)
             else:
-                timer = later(WEBHOOK_SECONDS, look)
+                timer = later(WEBHOOK_SECONDS, check_webhooks)
 
         async with asyncio.timeout(None) as limit:
-            timer = later(WEBHOOK_SECONDS, look)
+            timer = later(WEBHOOK_SECONDS, check_webhooks)
             try:
                 yield
             finally:
                 timer.cancel()
 
-    def _report(self, name: Hook, error: str) -> None:
+    def _report_error(self, name: Hook, error: str) -> None:
         """Records a hook error. Each distinct error is logged only once."""
         self.obstacle = f"{name}: {error}"
         if self.obstacle not in self._reported:

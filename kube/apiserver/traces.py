@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar, cast
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import MASTERS, MONITORING
 from kube.apiserver.backend.interface import Backend
-from kube.apiserver.endpoints.filters import Exchange, Inner
+from kube.apiserver.endpoints.filters import Inner, RequestState
 from kube.apiserver.endpoints.requestinfo import RequestInfo
 from kube.apiserver.http.messages import Answer
 from kube.apiserver.registry.rest import Result
@@ -26,9 +26,9 @@ _TRUSTED: Final = {MASTERS, MONITORING}
 T = TypeVar("T")
 
 
-async def trace_request(tracer: Tracer, inner: Inner, exchange: Exchange) -> Answer:
+async def trace_request(tracer: Tracer, inner: Inner, exchange: RequestState) -> Answer:
     """An HTTP filter that may start a trace for each request."""
-    request, name = exchange.request, _name(exchange.info)
+    request, name = exchange.request, _span_name(exchange.info)
     attributes = {"http.request.method": request.method, "http.target": request.target}
     if agent := request.header("User-Agent"):
         attributes["user_agent.original"] = agent
@@ -39,7 +39,7 @@ async def trace_request(tracer: Tracer, inner: Inner, exchange: Exchange) -> Ans
         return answer
 
 
-def _name(info: RequestInfo) -> str:
+def _span_name(info: RequestInfo) -> str:
     if not info.is_resource_request:
         return info.method
     parts = ["apis", info.group] if info.group else ["api"]
@@ -78,19 +78,19 @@ class _TracedStore:
         return getattr(self._store, name)
 
     def range(self, key: bytes, range_end: bytes = b"", **options: Any) -> Awaitable[RangeResult]:
-        return self._traced("Range", key, self._store.range(key, range_end, **options))
+        return self._trace_request("Range", key, self._store.range(key, range_end, **options))
 
     def optimistic_put(
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
     ) -> Awaitable[OptimisticResult]:
-        return self._traced(
+        return self._trace_request(
             "Txn", key, self._store.optimistic_put(key, value, mod_revision, lease, note=note)
         )
 
     def optimistic_delete(self, key: bytes, mod_revision: int) -> Awaitable[OptimisticResult]:
-        return self._traced("Txn", key, self._store.optimistic_delete(key, mod_revision))
+        return self._trace_request("Txn", key, self._store.optimistic_delete(key, mod_revision))
 
-    async def _traced(self, method: str, key: bytes, request: Awaitable[T]) -> T:
+    async def _trace_request(self, method: str, key: bytes, request: Awaitable[T]) -> T:
         with self._tracer.span(_STORE, f"etcdserverpb.KV/{method}", {"key": key.decode(errors="replace")}):
             return await request
 

@@ -14,7 +14,7 @@ from kube.api.types.policy_v1 import Eviction
 from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.autoscaler.provider import CloudProvider
-from kube.autoscaler.scale_down import belongs_to_node
+from kube.autoscaler.scale_down import is_daemon_or_mirror_pod
 from kube.autoscaler.snapshot import is_expendable
 from kube.client.events import NORMAL, WARNING
 from kube.controllers.framework.interface import Environment, Result
@@ -47,7 +47,7 @@ class Actuator:
         self.deletions: dict[str, Deletion] = {}
         self.last_failure = -inf
 
-    async def mark(self, node: Node, taint: str, unremovable: str = "") -> bool:
+    async def set_taint(self, node: Node, taint: str, unremovable: str = "") -> bool:
         """Sets the node's autoscaler taint to ``taint`` ("" removes it). Returns whether the node was updated."""
         spec, metadata = node.spec, node.metadata
         own = [each.key for each in spec.taints if each.key in _EFFECTS]
@@ -69,7 +69,7 @@ class Actuator:
         return False
 
     async def start_deletion(self, node: Node, *, is_drain: bool) -> None:
-        if await self.mark(node, TO_BE_DELETED):
+        if await self.set_taint(node, TO_BE_DELETED):
             self.deletions[node.metadata.name] = Deletion(self._environment.monotonic(), is_drain)
             self._environment.recorder.event(
                 node, NORMAL, "ScaleDown", "marked the node as toBeDeleted/unschedulable"
@@ -81,12 +81,12 @@ class Actuator:
         if deletion is None:
             return Result()
         pods = [pod for pod in self._pods.by_index(BY_NODE, name) if not is_pod_terminal(pod)]
-        awaited = [pod for pod in pods if not belongs_to_node(pod) and not is_expendable(pod)]
+        awaited = [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not is_expendable(pod)]
         if node is None or not awaited:
-            await self.delete(name)
+            await self.delete_node(name)
             del self.deletions[name]
             return Result()
-        refusals = await self._evict(pod for pod in awaited if not pod.metadata.deletion_timestamp)
+        refusals = await self._evict_pods(pod for pod in awaited if not pod.metadata.deletion_timestamp)
         passed = self._environment.monotonic() - deletion.since
         if passed < (_MAX_EVICTION_TIME if refusals else _MAX_GRACEFUL_TERMINATION + _HEADROOM):
             return Result(_STEP)
@@ -96,12 +96,12 @@ class Actuator:
         del self.deletions[name]  # the next scan removes the taint
         return Result()
 
-    async def delete(self, name: str) -> None:
+    async def delete_node(self, name: str) -> None:
         await self._provider.delete(name)
         with ignoring(is_not_found):
             await self._environment.client.delete(Node, name)
 
-    async def _evict(self, pods: Iterable[Pod]) -> Sequence[str]:
+    async def _evict_pods(self, pods: Iterable[Pod]) -> Sequence[str]:
         """Evicts the pods and returns an error message for each eviction that was rejected."""
         refusals = []
         for pod in pods:

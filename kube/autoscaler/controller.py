@@ -22,7 +22,7 @@ from kube.base.logging import get_logger
 from kube.client.events import NORMAL
 from kube.controllers.framework.interface import Environment, Result, Watch
 from kube.controllers.nodelifecycle.pods import INDEX
-from kube.kubelet.simulated.node_groups import MAX_BOOT, AutoscalerOptions, NodeGroup, group_of
+from kube.kubelet.simulated.node_groups import MAX_BOOT, AutoscalerOptions, NodeGroup, find_node_group
 
 SCAN: Final = "/scan"
 """The work queue key that triggers a scan. All other keys are names of nodes that are being deleted."""
@@ -80,17 +80,17 @@ class ClusterAutoscaler:
         self._is_healthy = True
 
     def watches(self) -> Sequence[Watch[Any]]:
-        others = (Watch[Any](kind, self._wake) for kind in _READ_IN_SIMULATIONS)
-        return (Watch(Node, self._node_changed), Watch(Pod, self._wake, INDEX), *others)
+        others = (Watch[Any](kind, self._schedule_scan) for kind in _READ_IN_SIMULATIONS)
+        return (Watch(Node, self._node_changed), Watch(Pod, self._schedule_scan, INDEX), *others)
 
     def _node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
         if new is None or (is_node_ready(new) and not has_taint(new.spec.taints, NOT_READY, NO_SCHEDULE)):
             node = new or old
             assert node is not None
             self._provider.upcoming.pop(node.metadata.name, None)
-        return self._wake(old, new)
+        return self._schedule_scan(old, new)
 
-    def _wake(self, _old: object, _new: object) -> Iterable[str]:
+    def _schedule_scan(self, _old: object, _new: object) -> Iterable[str]:
         self._has_changed = True
         if not self._is_scanning:
             self._is_scanning = True
@@ -118,10 +118,10 @@ class ClusterAutoscaler:
         snapshot, upcoming = self._snapshot, self._provider.upcoming
         for name, each in tuple(upcoming.items()):
             if self._environment.monotonic() - each.since > MAX_BOOT:
-                await self._actuator.delete(name)
+                await self._actuator.delete_node(name)
         starting = {name: each.node for name, each in upcoming.items()}
         await snapshot.update()
-        members = self._members(starting)
+        members = self._nodes_by_group(starting)
         if not self._check_health(starting):
             self._planner.unneeded = {}
             return False
@@ -135,12 +135,12 @@ class ClusterAutoscaler:
             await self._scale_down(members, starting)
         return bool(pods)
 
-    def _members(self, starting: Mapping[str, Node]) -> Members:
+    def _nodes_by_group(self, starting: Mapping[str, Node]) -> Members:
         members: dict[str, list[Node]] = {group.name: [] for group in self._groups}
         for name, node in (
             {each.metadata.name: each for each in self._snapshot.nodes()} | {**starting}
         ).items():
-            group = group_of(self._all_groups, name, node.metadata.labels)
+            group = find_node_group(self._all_groups, name, node.metadata.labels)
             if group is not None and group.name in members and name not in self._actuator.deletions:
                 members[group.name].append(node)
         return members
@@ -158,11 +158,11 @@ class ClusterAutoscaler:
         """Scales up at most one node group, and returns whether it did."""
         now, recorder = self._environment.now(), self._environment.recorder
         pods = [pod for pod in pods if not scale_up.is_delayed(pod, now)]
-        if all(scale_up.age(pod, now) < _NEW_POD_BUFFER for pod in pods):
+        if all(scale_up.pod_age(pod, now) < _NEW_POD_BUFFER for pod in pods):
             return False
         full = [group for group in self._groups if len(members[group.name]) >= (group.max or 0)]
         options = [
-            await scale_up.estimate(self._snapshot, group, _zones(members[group.name]), pods)
+            await scale_up.estimate(self._snapshot, group, _count_by_zone(members[group.name]), pods)
             for group in self._groups
             if group not in full
         ]
@@ -179,7 +179,7 @@ class ClusterAutoscaler:
                     )
             self._unhelped = {pod.metadata.uid for pod in pods}
             return False
-        best = scale_up.expand(options, self._options.expanders, self._environment.chance)
+        best = scale_up.choose_best_option(options, self._options.expanders, self._environment.chance)
         group, size = best.group, len(members[best.group.name])
         self._provider.create(group, best.zones)
         self._last_scale_up = self._environment.monotonic()
@@ -191,7 +191,7 @@ class ClusterAutoscaler:
     def _restore_minimum(self, members: Members) -> None:
         """Adds nodes to groups that fell below their minimum size, as a cloud's autoscaling group does."""
         for group in self._groups:
-            zones = _zones(members[group.name])
+            zones = _count_by_zone(members[group.name])
             while zones.total() < group.min:
                 zone = group.emptiest_zones(zones)[0]
                 zones[zone] += 1
@@ -226,8 +226,8 @@ class ClusterAutoscaler:
         for name, (node, _) in nodes.items():
             if name not in actuator.deletions and writes < _MAX_MARKS_PER_SCAN:
                 taint = DELETION_CANDIDATE if name in planner.unneeded else ""
-                writes += await actuator.mark(node, taint, planner.unremovable.get(name, ("",))[0])
+                writes += await actuator.set_taint(node, taint, planner.unremovable.get(name, ("",))[0])
 
 
-def _zones(nodes: Iterable[Node]) -> Counter[str]:
+def _count_by_zone(nodes: Iterable[Node]) -> Counter[str]:
     return Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)

@@ -11,7 +11,7 @@ from kube.kubelet.node.status import initial_node
 from kube.kubelet.simulated.node_groups import NodeGroup
 
 
-class Upcoming(Struct, frozen=True):
+class UpcomingNode(Struct, frozen=True):
     """A machine whose Node is not Ready yet. ``since`` is the monotonic time at which it was requested."""
 
     node: Node
@@ -19,7 +19,7 @@ class Upcoming(Struct, frozen=True):
 
 
 class CloudProvider(Protocol):
-    upcoming: dict[str, Upcoming]
+    upcoming: dict[str, UpcomingNode]
     """The starting machines, by node name. The autoscaler removes an entry when its Node is Ready."""
 
     def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
@@ -29,6 +29,6 @@ class CloudProvider(Protocol):
         """Stops a machine permanently. Its Node object is not deleted."""
 
 
-def template(config: KubeletConfig) -> Node:
+def build_template_node(config: KubeletConfig) -> Node:
     """Returns the Node that a machine with this configuration will register."""
     return initial_node(config, "", 0.0)

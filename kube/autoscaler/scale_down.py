@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery.labels import stored_selector_matches
 from kube.apimachinery.meta.accessor import controller_of
-from kube.autoscaler.scale_up import age, amount
+from kube.autoscaler.scale_up import get_resource_amount, pod_age
 from kube.autoscaler.snapshot import Snapshot
 from kube.client.cache.lister import Lister
 
@@ -31,14 +31,14 @@ _NEW_PER_SCAN: Final = 20
 """The maximum number of nodes that can become unneeded in one scan."""
 
 
-def belongs_to_node(pod: Pod) -> bool:
+def is_daemon_or_mirror_pod(pod: Pod) -> bool:
     """Returns whether the pod is a mirror or DaemonSet pod, which is deleted with its node instead of being moved."""
     owner = controller_of(pod.metadata)
     return is_mirror_pod(pod) or (owner is not None and owner.kind == "DaemonSet")
 
 
 def pods_to_move(pods: Iterable[Pod]) -> list[Pod]:
-    return [pod for pod in pods if not belongs_to_node(pod) and not pod.metadata.deletion_timestamp]
+    return [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not pod.metadata.deletion_timestamp]
 
 
 def utilization(snapshot: Snapshot, node: Node) -> float:
@@ -46,15 +46,15 @@ def utilization(snapshot: Snapshot, node: Node) -> float:
     fractions.
     """
     allocatable = node.status.allocatable
-    gpus = [name for name in allocatable if name.endswith("/gpu") and amount(allocatable, name)]
-    requests = [snapshot.requests(pod) for pod in snapshot.pods_on(node.metadata.name)]
+    gpus = [name for name in allocatable if name.endswith("/gpu") and get_resource_amount(allocatable, name)]
+    requests = [snapshot.pod_requests(pod) for pod in snapshot.pods_on(node.metadata.name)]
     return max(
-        sum(each.get(resource, 0) for each in requests) / (amount(allocatable, resource) or 1)
+        sum(each.get(resource, 0) for each in requests) / (get_resource_amount(allocatable, resource) or 1)
         for resource in gpus or (CPU, MEMORY)
     )
 
 
-def why_blocking(pod: Pod, budgets: Mapping[str, int], now: float) -> str:
+def find_eviction_blocker(pod: Pod, budgets: Mapping[str, int], now: float) -> str:
     """Returns why the pod must not be evicted, or "". ``budgets`` maps its PodDisruptionBudgets to their
     allowed disruptions.
     """
@@ -63,7 +63,7 @@ def why_blocking(pod: Pod, budgets: Mapping[str, int], now: float) -> str:
         return ""
     if owner is None or owner.kind not in _REPLICATED:
         return "is not replicated"
-    if pod.metadata.namespace == "kube-system" and not budgets and age(pod, now) <= SYSTEM_POD_TIMEOUT:
+    if pod.metadata.namespace == "kube-system" and not budgets and pod_age(pod, now) <= SYSTEM_POD_TIMEOUT:
         return "is in kube-system and has no PodDisruptionBudget"
     if annotations.get(SAFE_TO_EVICT) == "false":
         return f"has the annotation {SAFE_TO_EVICT}=false"
@@ -129,15 +129,15 @@ class Planner:
         pods = pods_to_move(snapshot.pods_on(name))
         uids: list[str] = []
         for pod in pods:
-            budgets = self._budgets_of(pod)
+            budgets = self._find_matching_pdbs(pod)
             left = {
                 each.metadata.name: each.status.disruptions_allowed - disrupted[each.metadata.uid]
                 for each in budgets
             }
-            if reason := why_blocking(pod, left, now):
+            if reason := find_eviction_blocker(pod, left, now):
                 return f"pod {pod.metadata.namespace}/{pod.metadata.name} {reason}"
             uids += (each.metadata.uid for each in budgets)
-        mark = snapshot.mark()
+        mark = snapshot.savepoint()
         snapshot.remove_node(name)
         if (stuck := await snapshot.schedule_all(pods, destinations)) is not None:
             snapshot.revert(mark)
@@ -145,9 +145,9 @@ class Planner:
         disrupted.update(uids)
         return ""
 
-    def _budgets_of(self, pod: Pod) -> Sequence[PodDisruptionBudget]:
+    def _find_matching_pdbs(self, pod: Pod) -> Sequence[PodDisruptionBudget]:
         return [
             budget
-            for budget in self._budgets.of_namespace(pod.metadata.namespace).values()
+            for budget in self._budgets.objects_in_namespace(pod.metadata.namespace).values()
             if stored_selector_matches(budget.spec.selector, pod.metadata.labels)
         ]

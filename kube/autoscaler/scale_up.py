@@ -13,11 +13,11 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.quantity import parse_quantity
 from kube.apimachinery.time import duration_nanoseconds, to_seconds
-from kube.autoscaler.provider import template
+from kube.autoscaler.provider import build_template_node
 from kube.autoscaler.snapshot import Snapshot, is_expendable
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_groups import NodeGroup
-from kube.scheduler.cache.pod_facts import units
+from kube.scheduler.cache.pod_facts import to_scheduler_units
 
 MAX_NODES_PER_SCALE_UP: Final = 1000
 _DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
@@ -45,28 +45,28 @@ def is_unschedulable(pod: Pod) -> bool:
     return condition is not None and condition.reason == "Unschedulable" and not is_expendable(pod)
 
 
-def age(pod: Pod, now: float) -> float:
+def pod_age(pod: Pod, now: float) -> float:
     created = pod.metadata.creation_timestamp
     return now - to_seconds(created) if created else 0.0
 
 
 def is_delayed(pod: Pod, now: float) -> bool:
     with suppress(KeyError, ValueError):
-        return age(pod, now) <= duration_nanoseconds(pod.metadata.annotations[_DELAY_ANNOTATION]) / 1e9
+        return pod_age(pod, now) <= duration_nanoseconds(pod.metadata.annotations[_DELAY_ANNOTATION]) / 1e9
     return False
 
 
-def amount(amounts: Mapping[str, str], resource: str) -> int:
-    return units(resource, parse_quantity(amounts.get(resource, "0")))
+def get_resource_amount(amounts: Mapping[str, str], resource: str) -> int:
+    return to_scheduler_units(resource, parse_quantity(amounts.get(resource, "0")))
 
 
 async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> list[Pod]:
     """Places pods on existing or starting nodes in the snapshot, and returns the pods that did not fit."""
 
-    def order(pod: Pod) -> tuple[int, int]:
-        return -(pod.spec.priority or 0), -_worth(snapshot.requests(pod))
+    def sort_key(pod: Pod) -> tuple[int, int]:
+        return -(pod.spec.priority or 0), -_request_cost(snapshot.pod_requests(pod))
 
-    return [pod for pod in sorted(pods, key=order) if not await snapshot.schedule(pod)]
+    return [pod for pod in sorted(pods, key=sort_key) if not await snapshot.schedule(pod)]
 
 
 async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]) -> Option:
@@ -78,14 +78,14 @@ async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], po
     sample = _new_node(group, 0, "").status
     zones, added, helped = zones.copy(), dict[str, str](), list[Pod]()
     hopeless: set[object] = set()
-    sizes = {resource: amount(sample.allocatable, resource) or 1 for resource in (CPU, MEMORY)}
+    sizes = {resource: get_resource_amount(sample.allocatable, resource) or 1 for resource in (CPU, MEMORY)}
 
-    def share(pod: Pod) -> float:
-        return sum(snapshot.requests(pod).get(resource, 0) / size for resource, size in sizes.items())
+    def node_fraction(pod: Pod) -> float:
+        return sum(snapshot.pod_requests(pod).get(resource, 0) / size for resource, size in sizes.items())
 
     async def schedule_on_new_node(pod: Pod) -> bool:
         for zone in group.emptiest_zones(zones) if len(added) < limit else ():
-            mark, node = snapshot.mark(), _new_node(group, len(added), zone)
+            mark, node = snapshot.savepoint(), _new_node(group, len(added), zone)
             snapshot.add_node(node)
             if await snapshot.schedule(pod, (node.metadata.name,)):
                 added[node.metadata.name] = zone
@@ -95,8 +95,8 @@ async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], po
         return False
 
     with snapshot.fork():
-        for pod in sorted(pods, key=share, reverse=True):
-            if (signature := snapshot.signature(pod)) in hopeless:
+        for pod in sorted(pods, key=node_fraction, reverse=True):
+            if (signature := snapshot.pod_signature(pod)) in hopeless:
                 continue
             if await snapshot.schedule(pod, added) or await schedule_on_new_node(pod):
                 helped.append(pod)
@@ -106,37 +106,39 @@ async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], po
         group,
         tuple(added.values()),
         helped,
-        {resource: sum(snapshot.requests(pod).get(resource, 0) for pod in helped) for resource in sizes},
-        {resource: len(added) * amount(sample.capacity, resource) for resource in sizes},
+        {resource: sum(snapshot.pod_requests(pod).get(resource, 0) for pod in helped) for resource in sizes},
+        {resource: len(added) * get_resource_amount(sample.capacity, resource) for resource in sizes},
     )
 
 
 def _new_node(group: NodeGroup, number: int, zone: str) -> Node:
     name = f"template-node-{number}"
-    return template(group.config(name, zone, KubeletConfig(node_name=name)))
+    return build_template_node(group.config(name, zone, KubeletConfig(node_name=name)))
 
 
-def _worth(requests: Mapping[str, int]) -> int:
+def _request_cost(requests: Mapping[str, int]) -> int:
     """Combines CPU and memory requests into one cost, expressed in bytes of memory."""
     return requests.get(CPU, 0) * _BYTES_PER_MILLICORE + requests.get(MEMORY, 0)
 
 
-def _waste(option: Option) -> float:
+def _wasted_fraction(option: Option) -> float:
     return sum(1 - option.requested[name] / total for name, total in option.capacity.items() if total)
 
 
 _SCORES: Final[Mapping[str, Callable[[Option], float]]] = {
     "random": lambda _: 0,
     "most-pods": lambda option: -len(option.pods),
-    "least-waste": _waste,
+    "least-waste": _wasted_fraction,
     "least-nodes": lambda option: len(option.zones),
-    "price": lambda option: len(option.zones) * (option.group.price or 0) / (_worth(option.requested) or 1),
+    "price": lambda option: (
+        len(option.zones) * (option.group.price or 0) / (_request_cost(option.requested) or 1)
+    ),
     "priority": lambda option: -option.group.priority,
 }
 """Each expander keeps the options with the lowest score."""
 
 
-def expand(options: Sequence[Option], expanders: Iterable[str], chance: random.Random) -> Option:
+def choose_best_option(options: Sequence[Option], expanders: Iterable[str], chance: random.Random) -> Option:
     for score in map(_SCORES.__getitem__, expanders):
         best = min(map(score, options))
         options = [option for option in options if score(option) == best]

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.apps_v1 import DaemonSet
 from kube.api.types.core_v1 import Node, Pod, PodSpec
@@ -21,7 +21,7 @@ from kube.client.cache.store import Indexer
 from kube.controllers.daemonset import placement
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.handle import ListerOf
-from kube.scheduler.schedule_one import Rejected, SchedulingCycle
+from kube.scheduler.schedule_one import RejectionResult, SchedulingCycle
 from kube.scheduler.scheduler import Scheduler
 
 EXPENDABLE_BELOW: Final = -10
@@ -40,10 +40,10 @@ class Snapshot:
         self._copies: dict[type[Any], Indexer[Any]] = {Node: Indexer(), Pod: Indexer()}
         """The objects as of the last ``update``, so that they don't change during a simulation."""
         self._undo: list[Callable[[], object]] = []
-        self._scheduler = Scheduler(random.Random(0), lister=self._copy_of, **profiles)
+        self._scheduler = Scheduler(random.Random(0), lister=self._get_lister_copy, **profiles)
         self._cache = self._scheduler.cache
 
-    def _copy_of(self, kind: type[Any]) -> Lister[Any]:
+    def _get_lister_copy(self, kind: type[Any]) -> Lister[Any]:
         if kind not in self._copies:
             objects = self._lister(kind).list()
             copy = self._copies[kind] = Indexer()
@@ -66,7 +66,7 @@ class Snapshot:
         """Updates a pod in the cache. A pod that is waiting for preemption is counted on its nominated node."""
         node = "" if new is None else new.spec.node_name or new.status.nominated_node_name
         if new is not None and node and not is_pod_terminal(new) and not is_expendable(new):
-            self._cache.put_pod(_on_node(new, node))
+            self._cache.put_pod(_with_node_name(new, node))
         elif old is not None:
             self._cache.remove_pod(old.metadata.uid)
 
@@ -84,20 +84,25 @@ class Snapshot:
         columns = self._cache.columns
         return tuple(columns.pods[columns.row_of[node]].values()) if node in columns.row_of else ()
 
-    def requests(self, pod: Pod) -> Mapping[str, int]:
+    def pod_requests(self, pod: Pod) -> Mapping[str, int]:
         """Returns the pod's resource requests in the scheduler's units: millicores and bytes."""
         known = self._cache.get(pod.metadata.uid)
-        return (self._cache.facts.of(pod) if known is None else known.facts).requests
+        return (self._cache.facts.get_facts(pod) if known is None else known.facts).requests
 
-    def signature(self, pod: Pod) -> object:
+    def pod_signature(self, pod: Pod) -> object:
         """Returns a key that is equal for pods that fit on the same nodes."""
-        return self._cycle(pod).framework.sign(PodInfo(pod, self._cache.facts.of(pod))) or pod.metadata.uid
+        return (
+            self._get_scheduling_cycle(pod).framework.pod_signature(
+                PodInfo(pod, self._cache.facts.get_facts(pod))
+            )
+            or pod.metadata.uid
+        )
 
-    def _cycle(self, pod: Pod) -> SchedulingCycle:
+    def _get_scheduling_cycle(self, pod: Pod) -> SchedulingCycle:
         """Returns the scheduling cycle of the pod's profile. Pods of unknown schedulers use the first profile."""
         cycles = self._scheduler.cycles
         cycle = cycles.get(pod.spec.scheduler_name) or next(iter(cycles.values()))
-        if cycle.framework.admit(pod):
+        if cycle.framework.load_plugins_for_pod(pod):
             self._cache.columns.structure += 1  # invalidate results cached without the new plugins
         return cycle
 
@@ -106,13 +111,13 @@ class Snapshot:
     @contextmanager
     def fork(self) -> Iterator[None]:
         """Reverts all changes made in the ``with`` block when it exits."""
-        mark = self.mark()
+        mark = self.savepoint()
         try:
             yield
         finally:
             self.revert(mark)
 
-    def mark(self) -> int:
+    def savepoint(self) -> int:
         return len(self._undo)
 
     def revert(self, mark: int) -> None:
@@ -124,8 +129,8 @@ class Snapshot:
         name = node.metadata.name
         self._cache.put_node(node)
         self._undo.append(partial(self._cache.remove_node, name))
-        for daemon_set in self._copy_of(DaemonSet):
-            if placement.should_run(daemon_set, node)[0]:
+        for daemon_set in self._get_lister_copy(DaemonSet):
+            if placement.node_should_run_daemon_pod(daemon_set, node)[0]:
                 owner, pod = daemon_set.metadata, daemon_set.spec.template
                 metadata = ObjectMeta(
                     name=owner.name,
@@ -150,10 +155,10 @@ class Snapshot:
         await self._rest()
         if not self._cache.columns.count:
             return ""
-        pod = _on_node(pod, "")
-        evaluation = self._cycle(pod).evaluate(PodInfo(pod, self._cache.facts.of(pod)))
-        if not isinstance(evaluation, Rejected):
-            for row in evaluation.rows_that_fit().tolist():
+        pod = _with_node_name(pod, "")
+        evaluation = self._get_scheduling_cycle(pod).evaluate(PodInfo(pod, self._cache.facts.get_facts(pod)))
+        if not isinstance(evaluation, RejectionResult):
+            for row in evaluation.feasible_rows().tolist():
                 name: str = self._cache.columns.names[row]
                 if among is None or name in among:
                     self._add_pod(pod, name)
@@ -168,14 +173,14 @@ class Snapshot:
         return None
 
     def _add_pod(self, pod: Pod, node: str) -> None:
-        self._cache.put_pod(_on_node(pod, node))
+        self._cache.put_pod(_with_node_name(pod, node))
         self._undo.append(partial(self._cache.remove_pod, pod.metadata.uid))
 
 
-def _on_node(pod: Pod, node: str) -> Pod:
+def _with_node_name(pod: Pod, node: str) -> Pod:
     return pod if pod.spec.node_name == node else replace(pod, spec=replace(pod.spec, node_name=node))
 
 
 def _with_default_requests(spec: PodSpec) -> PodSpec:
     """Defaults missing requests to the limits. The API server does this for pods, but not for pod templates."""
-    return default(Pod(spec=spec)).spec
+    return apply_defaults(Pod(spec=spec)).spec

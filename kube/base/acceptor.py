@@ -15,17 +15,17 @@ from kube.base import descriptors
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
-TURN: Final = 1e-6
+ONE_ITERATION_SECONDS: Final = 1e-6
 """A tiny sleep, in seconds, that resumes after the socket events of the same loop iteration. asyncio reports
 an error if a connection arrives in the iteration in which ``sock_accept`` is cancelled.
 """
 
-PLAIN_TURNS: Final = 4
+PLAIN_CONNECT_ITERATIONS: Final = 4
 """The number of loop iterations needed to attach a protocol to a non-TLS connection. If that is cancelled
 earlier, uvloop never notifies the protocol that the connection closed.
 """
 
-SILENCE: Final = 10.0
+WARNING_INTERVAL_SECONDS: Final = 10.0
 """The minimum interval in seconds between identical warnings about rejected connections."""
 
 _UNTRUSTED: Final = ("CERTIFICATE_VERIFY_FAILED", "PEER_DID_NOT_RETURN_A_CERTIFICATE")
@@ -68,7 +68,7 @@ class Acceptor:
         ``handshake_timeout`` and ``shutdown_timeout`` limit the TLS handshake and the TLS shutdown, in
         seconds.
         """
-        self._make = make
+        self._protocol_factory = make
         self._options: dict[str, Any] = {}
         if tls is not None:
             self._options = {
@@ -79,7 +79,7 @@ class Acceptor:
         self._listeners: list[_Listener] = []
         self._accepting = TaskOwner("acceptor")
         self._connecting = TaskOwner("handshakes")
-        self._said: dict[str, float] = {}
+        self._last_warned: dict[str, float] = {}
 
     @property
     def address(self) -> tuple[str, int]:
@@ -122,9 +122,9 @@ class Acceptor:
         """
         if not self._listeners:
             return
-        await asyncio.sleep(TURN)
+        await asyncio.sleep(ONE_ITERATION_SECONDS)
         await self._accepting.aclose()
-        for _ in range(PLAIN_TURNS):
+        for _ in range(PLAIN_CONNECT_ITERATIONS):
             await asyncio.sleep(0)
         await self._connecting.aclose()
         await asyncio.sleep(0)  # let connections with a cancelled handshake close
@@ -151,7 +151,7 @@ class Acceptor:
         listener.accepted.pop(connected, None)
         loop = asyncio.get_running_loop()
         try:
-            await loop.connect_accepted_socket(self._make, connected, **self._options)
+            await loop.connect_accepted_socket(self._protocol_factory, connected, **self._options)
         except OSError as error:
             if getattr(error, "reason", None) in _UNTRUSTED:
                 why = getattr(error, "verify_message", "") or "it has none"
@@ -162,6 +162,6 @@ class Acceptor:
 
     def _warn(self, what: str, **fields: str) -> None:
         now = asyncio.get_running_loop().time()
-        if now - self._said.get(what, float("-inf")) >= SILENCE:
-            self._said[what] = now
+        if now - self._last_warned.get(what, float("-inf")) >= WARNING_INTERVAL_SECONDS:
+            self._last_warned[what] = now
             log.warning(what, **fields)

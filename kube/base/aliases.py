@@ -46,7 +46,7 @@ RENAMED: Final = (("kube.kubelet.simulation", "Simulation", "ClusterScript"),)
 """Classes that were also renamed, as (old module, old name, current name)."""
 
 
-def _present_name(earlier: str) -> str:
+def _resolve_moved_module(earlier: str) -> str:
     """Returns a moved module's current name. Raises ModuleNotFoundError if it moved to ``tests``, which is
     not installed.
     """
@@ -81,7 +81,7 @@ class AliasFinder:
     @staticmethod
     def exec_module(module: ModuleType) -> None:
         if module.__name__ in MOVED:
-            present = sys.modules[module.__name__] = import_module(_present_name(module.__name__))
+            present = sys.modules[module.__name__] = import_module(_resolve_moved_module(module.__name__))
             for earlier_module, earlier, name in RENAMED:
                 if earlier_module == module.__name__:
                     setattr(present, earlier, getattr(present, name))
@@ -90,18 +90,18 @@ class AliasFinder:
     def get_code(name: str) -> CodeType:
         """Returns the code that ``python -m`` runs for a moved module."""
         return compile(
-            f"import runpy; runpy.run_module({_present_name(name)!r}, run_name='__main__', alter_sys=True)",
+            f"import runpy; runpy.run_module({_resolve_moved_module(name)!r}, run_name='__main__', alter_sys=True)",
             name,
             "exec",
         )
 
 
-def former_module(package: str) -> Callable[[str], Any]:
+def build_legacy_getattr(package: str) -> Callable[[str], Any]:
     """Returns a ``__getattr__`` for a package that has the same name as an old module in ``MOVED``."""
 
-    def find(name: str) -> Any:
+    def get_attribute(name: str) -> Any:
         if name.startswith("__") or PathFinder.find_spec(name, sys.modules[package].__path__) is not None:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
         return getattr(import_module(MOVED[package]), name)
 
-    return find
+    return get_attribute

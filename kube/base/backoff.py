@@ -37,16 +37,16 @@ class Backoff(Struct, frozen=True):
 class BackoffState:
     """Counts retry attempts. Each call to `next` returns a longer delay, until `reset` is called."""
 
-    __slots__ = ("_backoff", "_chance", "attempts")
+    __slots__ = ("_backoff", "_rng", "attempts")
 
     def __init__(self, backoff: Backoff, chance: random.Random | None = None) -> None:
         self._backoff = backoff
-        self._chance = chance
+        self._rng = chance
         self.attempts = 0
 
     def next(self) -> float:
         """The seconds to wait before the next attempt."""
-        delay = self._backoff.delay(self.attempts, self._chance)
+        delay = self._backoff.delay(self.attempts, self._rng)
         self.attempts += 1
         return delay
 

@@ -7,7 +7,7 @@ from typing import Final, Generic, TypeVar
 T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
-FEW: Final = 16
+UNMEASURED_QUEUE_LENGTH: Final = 16
 """Items are not measured while the queue is at most this long. This avoids overhead for a reader that keeps
 up, and exempts a watch's initial state, which arrives first and can be of any size.
 """
@@ -29,7 +29,7 @@ class ByteLimit(Generic[T]):
         """Records the ``added`` items and returns whether the limit is exceeded. ``waiting`` is the queue
         length before adding them.
         """
-        if waiting <= FEW:
+        if waiting <= UNMEASURED_QUEUE_LENGTH:
             self._sizes = None
             return False
         sizes = self._sizes

@@ -21,17 +21,17 @@ Values = TypeVarTuple("Values")
 MAX_BYTES: Final = 1 << 20
 _LARGEST_SHARE: Final = 64
 """A result is not memoized if its size exceeds the cache's byte limit divided by this number."""
-_TEMPLATES: Final = 4
+_MAX_RECENT_CALLS: Final = 4
 
-_MEMOIZED: Final[WeakValueDictionary[int, "_Results | _Last"]] = WeakValueDictionary()
+_MEMOIZED: Final[WeakValueDictionary[int, "_MemoCache | _RecentCalls"]] = WeakValueDictionary()
 
 
-def _plain(part: object) -> object:
+def _encode_field_names(part: object) -> object:
     """Counts a Struct class by its field names, because users choose those names for custom resources."""
     return getattr(part, "__struct_encode_fields__", None)
 
 
-_ENCODE: Final = msgspec.msgpack.Encoder(enc_hook=_plain).encode
+_ENCODE: Final = msgspec.msgpack.Encoder(enc_hook=_encode_field_names).encode
 
 
 def size_of(value: object) -> int:
@@ -91,7 +91,7 @@ class LruCache(OrderedDict[K, V]):
             self._bytes -= self._weigh(key, value)
 
 
-class _Results(LruCache[Any, Any]):
+class _MemoCache(LruCache[Any, Any]):
     """An LRU cache that computes missing values. A hit runs no Python code and mutates nothing, so only
     misses take the lock.
     """
@@ -134,14 +134,14 @@ def memoize(
     def decorate(function: F) -> F:
         code = getattr(function, "__code__", None)
         if code is not None and code.co_argcount - hasattr(function, "__self__") == 1:
-            return cast("F", _Results(function, size, max_bytes, weight).__getitem__)
-        results = _Results(lambda arguments: function(*arguments), size, max_bytes, weight)
+            return cast("F", _MemoCache(function, size, max_bytes, weight).__getitem__)
+        results = _MemoCache(lambda arguments: function(*arguments), size, max_bytes, weight)
         return cast("F", lambda *arguments: results[arguments])
 
     return decorate
 
 
-class OneAtATime(dict[K, V]):
+class LockedLazyDict(dict[K, V]):
     """An unbounded dict that computes missing values under a lock. Use it only for keys that users don't control."""
 
     def __init__(self, compute: Callable[[K], V]) -> None:
@@ -156,34 +156,34 @@ class OneAtATime(dict[K, V]):
         return self[key]
 
 
-class _Last(list[tuple[Any, Any]]):
+class _RecentCalls(list[tuple[Any, Any]]):
     """A list of (arguments, result) pairs, newest first. It is a subclass because a plain list can't be
     weakly referenced.
     """
 
 
-def once_for_equals(function: Callable[[*Values], V]) -> Callable[[*Values], V]:
+def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values], V]:
     """Memoizes the last few calls of a pure function, comparing the arguments by equality.
 
     Many objects are created from the same template, and comparing their specs is cheaper than processing them
     again.
     """
-    known = _Last()
+    known = _RecentCalls()
     _MEMOIZED[id(known)] = known
 
-    def find(*values: *Values) -> V:
+    def wrapper(*values: *Values) -> V:
         result: V
         for held, result in known:
             if held == values:
                 return result
         result = function(*values)
-        known[:] = ((values, result), *known[: _TEMPLATES - 1])
+        known[:] = ((values, result), *known[: _MAX_RECENT_CALLS - 1])
         return result
 
-    return find
+    return wrapper
 
 
-def forget_all() -> None:
+def clear_memoized_caches() -> None:
     """Clears all memoization caches. A cluster calls this on shutdown so that its data is freed."""
     for reference in _MEMOIZED.valuerefs():
         if (cache := reference()) is not None:

@@ -87,16 +87,16 @@ class Tracer(Protocol):
         If the client is ``trusted``, the request's ``headers`` may continue an existing trace.
         """
 
-    def headers(self, cause: "Cause | None") -> Mapping[str, str]:
+    def to_headers(self, cause: "Cause | None") -> Mapping[str, str]:
         """Returns the headers that propagate a cause's trace to another process. They are empty if the cause
         is not traced.
         """
 
-    def cause(self, headers: Mapping[str, str]) -> "Cause | None":
+    def cause_from_headers(self, headers: Mapping[str, str]) -> "Cause | None":
         """Returns the cause that is described by trace propagation headers."""
 
 
-class Causes:
+class CauseFactory:
     """Creates sequentially numbered causes for one cluster, so that runs with the same seed produce the same IDs."""
 
     __slots__ = ("_numbers", "_prefix")
@@ -112,11 +112,11 @@ class Causes:
         """Creates a child of `parent`, which defaults to the current cause."""
         above = parent if parent is not None else CURRENT.get()
         if above is None:
-            return self.root(name)
+            return self.new_root(name)
         if above.depth >= MAX_DEPTH:
             *_, above = above.chain()
         return Cause(f"{self._prefix}{next(self._numbers)}", name, above, above.depth + 1)
 
-    def root(self, name: str) -> Cause:
+    def new_root(self, name: str) -> Cause:
         """Creates a cause without a parent, for an external request or a timer."""
         return Cause(f"{self._prefix}{next(self._numbers)}", name)

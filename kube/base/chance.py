@@ -15,7 +15,7 @@ _UID_MASK = ~((0xF << 76) | (0x3 << 62))
 _UID_BITS = (0x4 << 76) | (0x2 << 62)
 
 
-class Chance(random.Random):
+class SeededRandom(random.Random):
     """A seeded random number generator. Each instance should have a single owner.
 
     Use `token` for secrets. It is independent of the generator's sequence, because enough public names and
@@ -33,14 +33,14 @@ class Chance(random.Random):
         """Returns a randomly seeded generator whose tokens come from the operating system."""
         return cls(int.from_bytes(os.urandom(32), "big"), os.urandom)
 
-    def fork(self, name: str) -> "Chance":
+    def fork(self, name: str) -> "SeededRandom":
         """Returns an independent generator that depends only on this generator's seed and `name`.
 
         With one fork per component, an extra draw in one component does not change the numbers that the other
         components get.
         """
         seed = int.from_bytes(hashlib.blake2b(name.encode(), key=self._key).digest(), "big")
-        return Chance(seed, self._entropy)
+        return SeededRandom(seed, self._entropy)
 
     def uid(self) -> str:
         """Returns a random version 4 UUID (RFC 4122) as a string."""

@@ -13,7 +13,7 @@ from itertools import islice
 from typing import Final, Literal, TypeVar
 from weakref import WeakValueDictionary
 
-from kube.base.cost import SLICE, per_slice
+from kube.base.cost import SLICE, items_per_slice
 
 T = TypeVar("T")
 
@@ -51,14 +51,14 @@ async def batches(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]
 
     ``cost`` is the cost per item, in microseconds.
     """
-    size = per_slice(4 * cost)
+    size = items_per_slice(4 * cost)
     for start in range(0, len(items), size):
         if start:
             await checkpoint(int(size * cost))
         yield items[start : start + size]
 
 
-class _Slice:
+class _TimeSlice:
     """The time slice and the waiting tasks of one queue."""
 
     __slots__ = ("end", "entered", "holder", "spent", "waiting")
@@ -92,8 +92,8 @@ class LoopScheduler:
         self.stopwatch: Callable[[], float] = (
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
-        self._slices: dict[Queue, _Slice] = {}
-        """The queues that are in use. While this is not empty, a call to ``_renew`` is scheduled."""
+        self._slices: dict[Queue, _TimeSlice] = {}
+        """The queues that are in use. While this is not empty, a call to ``_renew_slices`` is scheduled."""
         self._context = Context()
 
     def try_enter(self, cost: int, queue: Queue) -> bool:
@@ -103,11 +103,11 @@ class LoopScheduler:
         found = self._slices.get(queue)
         if found is None:
             if not self._slices:
-                self._loop.call_soon(self._renew, context=self._context)
-            found = self._slices[queue] = _Slice()
+                self._loop.call_soon(self._renew_slices, context=self._context)
+            found = self._slices[queue] = _TimeSlice()
         elif found.waiting and (found.holder is None or found.holder is not asyncio.current_task(self._loop)):
             return False
-        return self._charge(found, cost)
+        return self._try_charge_slice(found, cost)
 
     async def wait(self, cost: int, queue: Queue) -> None:
         """Wait at the end of the queue, after `try_enter` has failed."""
@@ -116,13 +116,13 @@ class LoopScheduler:
             while True:
                 woken = found.waiting[place] = self._loop.create_future()
                 await woken
-                if self._charge(found, cost):
+                if self._try_charge_slice(found, cost):
                     found.holder = None if len(found.waiting) > _FEW else asyncio.current_task(self._loop)
                     return
         finally:
             del found.waiting[place]
 
-    def _charge(self, found: _Slice, cost: int) -> bool:
+    def _try_charge_slice(self, found: _TimeSlice, cost: int) -> bool:
         if not found.entered:
             found.end = self.stopwatch() + SLICE / 1e6
         elif found.spent + cost > SLICE or self.stopwatch() >= found.end:
@@ -131,12 +131,12 @@ class LoopScheduler:
         found.spent += cost
         return True
 
-    def _renew(self) -> None:
+    def _renew_slices(self) -> None:
         self._slices = {queue: found for queue, found in self._slices.items() if found.waiting}
         for found in self._slices.values():
             found.renew()
         if self._slices:
-            self._loop.call_soon(self._renew, context=self._context)
+            self._loop.call_soon(self._renew_slices, context=self._context)
 
 
 _SCHEDULERS: Final[WeakValueDictionary[int, LoopScheduler]] = WeakValueDictionary()

@@ -65,26 +65,29 @@ class Process:
         self.returncode = self._running.wait()
         self._exit.set_result(self.returncode)
 
-    async def connect(self) -> None:
+    async def connect_pipes(self) -> None:
         running = self._running
         if running.stdin is not None:
             transport, protocol = await self._loop.connect_write_pipe(
-                lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader()), self._own(running.stdin)
+                lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader()), self._wrap_pipe(running.stdin)
             )
             self._transports.append(transport)
             self.stdin = asyncio.StreamWriter(transport, protocol, None, self._loop)
-        self.stdout, self.stderr = await self._reader(running.stdout), await self._reader(running.stderr)
+        self.stdout, self.stderr = (
+            await self._connect_reader(running.stdout),
+            await self._connect_reader(running.stderr),
+        )
 
-    def _own(self, pipe: IO[bytes]) -> IO[bytes]:
+    def _wrap_pipe(self, pipe: IO[bytes]) -> IO[bytes]:
         """Wraps the pipe if necessary, so that the loop closes it exactly once."""
         return cast("IO[bytes]", _UvloopPipe(pipe)) if _is_uvloop(self._loop) else pipe
 
-    async def _reader(self, pipe: IO[bytes] | None) -> asyncio.StreamReader | None:
+    async def _connect_reader(self, pipe: IO[bytes] | None) -> asyncio.StreamReader | None:
         if pipe is None:
             return None
         reader = asyncio.StreamReader()
         transport, _ = await self._loop.connect_read_pipe(
-            lambda: asyncio.StreamReaderProtocol(reader), self._own(pipe)
+            lambda: asyncio.StreamReaderProtocol(reader), self._wrap_pipe(pipe)
         )
         self._transports.append(transport)
         return reader
@@ -108,12 +111,12 @@ class Process:
         if self.stdin is not None:
             self.stdin.write(data)
             self.stdin.close()
-        output, errors = await asyncio.gather(_content(self.stdout), _content(self.stderr))
+        output, errors = await asyncio.gather(_read_all(self.stdout), _read_all(self.stderr))
         await self.wait()
         return output, errors
 
 
-async def _content(stream: asyncio.StreamReader | None) -> bytes:
+async def _read_all(stream: asyncio.StreamReader | None) -> bytes:
     return b"" if stream is None else await stream.read()
 
 
@@ -122,7 +125,7 @@ async def start_process(*command: str, **options: Any) -> Process:
     running = subprocess.Popen(command, **options)  # noqa: ASYNC220, S603  # blocks only until the process has started
     process = Process(running)
     try:
-        await process.connect()
+        await process.connect_pipes()
     except BaseException:
         process.kill()
         await process.wait()
@@ -133,7 +136,7 @@ async def start_process(*command: str, **options: Any) -> Process:
     return process
 
 
-async def output_of(process: Process | asyncio.subprocess.Process) -> tuple[bytes, bytes]:
+async def communicate_or_kill(process: Process | asyncio.subprocess.Process) -> tuple[bytes, bytes]:
     """Waits for the process to exit and returns (stdout, stderr). Kills the process if the wait is cancelled."""
     try:
         return await process.communicate()

@@ -62,13 +62,13 @@ class SystemClock:
         await asyncio.sleep(seconds)
 
 
-class _Alarm:
+class _JumpingTimer:
     """A timer of a `JumpingClock`. During a jump it is not scheduled on the loop, and has no `handle`."""
 
     __slots__ = ("callback", "deadline", "handle", "pending")
 
     def __init__(
-        self, pending: "dict[_Alarm, None]", deadline: float, callback: Callable[[], object]
+        self, pending: "dict[_JumpingTimer, None]", deadline: float, callback: Callable[[], object]
     ) -> None:
         self.pending = pending
         self.deadline = deadline
@@ -76,7 +76,7 @@ class _Alarm:
         self.handle: asyncio.TimerHandle | None = None
         pending[self] = None
 
-    def ring(self) -> None:
+    def fire(self) -> None:
         del self.pending[self]
         self.handle = None
         self.callback()
@@ -93,7 +93,7 @@ class _Alarm:
 
 class JumpingClock:
     """A clock that tests can advance: the host's time plus `ahead` seconds. The event loop's own time and
-    timers are not affected. This clock's timers run on the loop, except inside `jumping`.
+    timers are not affected. This clock's timers run on the loop, except inside `suspend_timers`.
     """
 
     __slots__ = ("_heap", "_lock", "_pending", "_sequence", "ahead", "host")
@@ -101,8 +101,8 @@ class JumpingClock:
     def __init__(self) -> None:
         self.host = SystemClock()
         self.ahead = 0.0
-        self._pending: dict[_Alarm, None] = {}
-        self._heap: list[tuple[float, int, _Alarm]] | None = None
+        self._pending: dict[_JumpingTimer, None] = {}
+        self._heap: list[tuple[float, int, _JumpingTimer]] | None = None
         self._sequence = itertools.count()
         self._lock = asyncio.Lock()
 
@@ -120,28 +120,30 @@ class JumpingClock:
             return
         loop = asyncio.get_running_loop()
         over = loop.create_future()
-        alarm = self._set(loop, seconds, lambda: None if over.done() else over.set_result(None))
+        alarm = self._schedule_timer(loop, seconds, lambda: None if over.done() else over.set_result(None))
         try:
             await over
         finally:
             alarm.cancel()
 
     def call_later(self, delay: float, callback: Callable[[], object], /) -> Cancellable:
-        return self._set(asyncio.get_running_loop(), delay, callback)
+        return self._schedule_timer(asyncio.get_running_loop(), delay, callback)
 
     def call_at(self, when: float, callback: Callable[[], object], /) -> Cancellable:
         return self.call_later(when - self.monotonic(), callback)
 
-    def _set(self, loop: asyncio.AbstractEventLoop, delay: float, callback: Callable[[], object]) -> _Alarm:
-        alarm = _Alarm(self._pending, loop.time() + self.ahead + delay, callback)
+    def _schedule_timer(
+        self, loop: asyncio.AbstractEventLoop, delay: float, callback: Callable[[], object]
+    ) -> _JumpingTimer:
+        alarm = _JumpingTimer(self._pending, loop.time() + self.ahead + delay, callback)
         if self._heap is None:
-            alarm.handle = loop.call_later(delay, alarm.ring)
+            alarm.handle = loop.call_later(delay, alarm.fire)
         else:
             heapq.heappush(self._heap, (alarm.deadline, next(self._sequence), alarm))
         return alarm
 
     @asynccontextmanager
-    async def jumping(self) -> AsyncIterator[None]:
+    async def suspend_timers(self) -> AsyncIterator[None]:
         """Suspends the timers so that `ahead` can be increased. In the block, timers fire only in `run_due`.
         Only one task can enter at a time.
         """
@@ -154,21 +156,23 @@ class JumpingClock:
             finally:
                 self._heap, loop, now = None, asyncio.get_running_loop(), self.monotonic()
                 for alarm in self._pending:
-                    alarm.handle = loop.call_later(alarm.deadline - now, alarm.ring)
+                    alarm.handle = loop.call_later(alarm.deadline - now, alarm.fire)
 
-    def next_in(self) -> float:
-        """Return the seconds until the next timer, or infinity if no timer is set. Call it within `jumping`."""
+    def seconds_until_next_timer(self) -> float:
+        """Return the seconds until the next timer, or infinity if no timer is set. Call it within
+        `suspend_timers`.
+        """
         heap = self._heap
         while heap and heap[0][2] not in self._pending:
             heapq.heappop(heap)
         return heap[0][0] - self.monotonic() if heap else math.inf
 
     def run_due(self) -> None:
-        """Runs the timers that are due, in deadline order. Call it within `jumping`."""
+        """Runs the timers that are due, in deadline order. Call it within `suspend_timers`."""
         heap, now = self._heap, self.monotonic()
         while heap and heap[0][0] <= now:
             if (alarm := heapq.heappop(heap)[2]) in self._pending:
-                alarm.ring()
+                alarm.fire()
 
 
 class LoopClock:
@@ -231,21 +235,21 @@ class StallGuard:
             self._counting = True
             loop = asyncio.get_running_loop()
             # These clocks look up the loop on every read, which costs a system call. Jumps are reported via
-            # `skip`.
+            # `record_jump`.
             if type(self._clock) in (SystemClock, JumpingClock):
                 self._read = loop.time
             self._anchor = self._read()
             if self._limit < math.inf:
-                self._timer = loop.call_later(self._limit / 2, self._turn)
+                self._timer = loop.call_later(self._limit / 2, self._on_tick)
 
     def stop(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
         if self._counting:
             self._counting = False
-            self._count()
+            self._accumulate_elapsed()
 
-    def skip(self, seconds: float) -> None:
+    def record_jump(self, seconds: float) -> None:
         """Adds a `JumpingClock` jump to the counted time, so that it is not treated as a stall."""
         self._counted += seconds
 
@@ -254,7 +258,7 @@ class StallGuard:
         return self._clock
 
     @property
-    def lost(self) -> float:
+    def stalled_seconds(self) -> float:
         """The total stall time that was not counted, in seconds."""
         return self._lost
 
@@ -274,11 +278,11 @@ class StallGuard:
             if remaining <= 1e-9:  # tolerate rounding errors
                 return
 
-    def _turn(self) -> None:
-        self._count()
-        self._timer = asyncio.get_running_loop().call_later(self._limit / 2, self._turn)
+    def _on_tick(self) -> None:
+        self._accumulate_elapsed()
+        self._timer = asyncio.get_running_loop().call_later(self._limit / 2, self._on_tick)
 
-    def _count(self) -> None:
+    def _accumulate_elapsed(self) -> None:
         reading = self._read()
         elapsed = reading - self._anchor
         self._anchor = reading
@@ -287,23 +291,23 @@ class StallGuard:
         self._lost += elapsed - counted
 
 
-def stopwatch_of(clock: Clock) -> Callable[[], float]:
+def get_stopwatch(clock: Clock) -> Callable[[], float]:
     """Returns a time function for metrics. For clocks that follow real time, this is the faster ``perf_counter``."""
-    source = unguarded(clock)
+    source = unwrap_stall_guard(clock)
     return time.perf_counter if isinstance(source, SystemClock | JumpingClock) else source.monotonic
 
 
-def unguarded(clock: Clock) -> Clock:
+def unwrap_stall_guard(clock: Clock) -> Clock:
     return clock.clock if isinstance(clock, StallGuard) else clock
 
 
-def without_jumps(clock: Clock) -> Clock:
+def get_non_jumping_clock(clock: Clock) -> Clock:
     """Returns a clock that ignores jumps, for times that other programs check, such as certificate validity dates."""
-    source = unguarded(clock)
+    source = unwrap_stall_guard(clock)
     return source.host if isinstance(source, JumpingClock) else clock
 
 
-def timeline_of(clock: Clock) -> Timeline:
+def get_timeline(clock: Clock) -> Timeline:
     """Returns the source of callback timers for a clock: the running loop, unless the clock can jump."""
-    source = unguarded(clock)
+    source = unwrap_stall_guard(clock)
     return source if isinstance(source, JumpingClock) else asyncio.get_running_loop()

@@ -16,32 +16,32 @@ SLICE: Final = 4_000
 """The time in microseconds that each kind of work gets per event loop iteration."""
 UNITS: Final = 10
 """The number of `spend` units per microsecond."""
-SHORT: Final = SLICE * UNITS
+LOOP_BUDGET: Final = SLICE * UNITS
 """The maximum number of units that a computation may spend on the event loop."""
-ENDLESS: Final = 2**62
+UNLIMITED_BUDGET: Final = 2**62
 """An effectively unlimited budget, used while no computation is being metered."""
 
 
-class LengthyError(Exception):
+class TooSlowForLoopError(Exception):
     """A computation exceeded its time budget on the event loop."""
 
 
-class Work:
+class WorkBudget:
     __slots__ = ("left",)
 
-    def __init__(self, left: int = SHORT) -> None:
+    def __init__(self, left: int = LOOP_BUDGET) -> None:
         self.left = left
 
     def spend(self, units: int) -> None:
         """Deducts work from the budget. Raises LengthyError when the budget is exhausted."""
         self.left -= units
         if self.left <= 0:
-            raise LengthyError
+            raise TooSlowForLoopError
 
 
 _LOADED: Final[set[str]] = set()
 
-ON_LOOP: Final[ContextVar[Work | None]] = ContextVar("kube_cost", default=None)
+ON_LOOP: Final[ContextVar[WorkBudget | None]] = ContextVar("kube_cost", default=None)
 """The current task's work budget. It is None before the first `offload` call and in worker threads."""
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)
@@ -50,20 +50,20 @@ the same objects go straight to a thread. Each request resets this to False.
 """
 
 
-def per_slice(cost: float) -> int:
+def items_per_slice(cost: float) -> int:
     """The number of items that fit into a slice, if each takes ``cost`` microseconds."""
     return max(1, int(SLICE / cost))
 
 
-def current_work() -> Work:
+def current_budget() -> WorkBudget:
     """Returns the current work budget, for code that charges it many times."""
-    return ON_LOOP.get() or Work(ENDLESS)
+    return ON_LOOP.get() or WorkBudget(UNLIMITED_BUDGET)
 
 
-def allowance() -> int | None:
+def remaining_budget() -> int | None:
     """Returns the remaining budget of the current computation, or None if it is not metered."""
     found = ON_LOOP.get()
-    return None if found is None or found.left > SHORT else found.left
+    return None if found is None or found.left > LOOP_BUDGET else found.left
 
 
 def spend(units: int) -> None:
@@ -73,20 +73,20 @@ def spend(units: int) -> None:
         found.spend(units)
 
 
-def load(module: str) -> None:
+def import_off_loop(module: str) -> None:
     """Imports a large module. On the event loop, the first import raises LengthyError to force a rerun in a thread."""
     if module not in _LOADED:
-        spend(SHORT)
+        spend(LOOP_BUDGET)
         import_module(module)
         _LOADED.add(module)
 
 
-_SORTED_AT_ONCE: Final = per_slice(0.4)
+_SORT_CHUNK_SIZE: Final = items_per_slice(0.4)
 
 
-def in_order(items: Sequence[T], key: Callable[[T], Any] | None = None) -> list[T]:
+def sort_in_chunks(items: Sequence[T], key: Callable[[T], Any] | None = None) -> list[T]:
     """Sorts in chunks, because `sorted` holds the GIL and would block the event loop even from a thread."""
-    if len(items) <= _SORTED_AT_ONCE:
+    if len(items) <= _SORT_CHUNK_SIZE:
         return sorted(items, key=key)  # type: ignore[type-var,arg-type]  # the caller guarantees comparable items
-    starts = range(0, len(items), _SORTED_AT_ONCE)
-    return list(merge(*(sorted(items[at : at + _SORTED_AT_ONCE], key=key) for at in starts), key=key))  # type: ignore[type-var,arg-type]
+    starts = range(0, len(items), _SORT_CHUNK_SIZE)
+    return list(merge(*(sorted(items[at : at + _SORT_CHUNK_SIZE], key=key) for at in starts), key=key))  # type: ignore[type-var,arg-type]

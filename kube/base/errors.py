@@ -9,10 +9,10 @@ class PicklableError(Exception):
     """
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _restore, (type(self), self.args), vars(self)
+        return _unpickle_error, (type(self), self.args), vars(self)
 
 
-def _restore(cls: type[PicklableError], args: tuple[Any, ...]) -> PicklableError:
+def _unpickle_error(cls: type[PicklableError], args: tuple[Any, ...]) -> PicklableError:
     error = cls.__new__(cls)
     error.args = args
     return error

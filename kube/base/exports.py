@@ -5,7 +5,11 @@ from importlib import import_module
 from typing import Any, Final
 
 _PUBLIC: Final = ("kube", "kube.testing", "kube.simulation", "kube.actors", "kube.scheduler", "kube.store")
-_OF_PARTS: Final = ("kube.apimachinery.meta.v1", "kube.api.types.core_v1", "kube.api.types.apps_v1")
+_COMMON_TYPE_MODULES: Final = (
+    "kube.apimachinery.meta.v1",
+    "kube.api.types.core_v1",
+    "kube.api.types.apps_v1",
+)
 """The modules that define the most common non-kind types, such as ObjectMeta and Container."""
 
 
@@ -16,13 +20,13 @@ def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], An
     name. A test checks it against the imports that type checkers see.
     """
 
-    def find(name: str) -> Any:
+    def get_attribute(name: str) -> Any:
         if name not in origins:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
         module, _, original = origins[name].partition(":")
         return getattr(import_module(module), original or name)
 
-    return find
+    return get_attribute
 
 
 class HintFinder:
@@ -36,11 +40,11 @@ class HintFinder:
     @staticmethod
     def find_spec(full_name: str, _path: object, _target: object = None, /) -> None:
         package, _, name = full_name.rpartition(".")
-        if package in _PUBLIC and name[:1].isupper() and (home := _home_of(name)):
+        if package in _PUBLIC and name[:1].isupper() and (home := _find_exporting_module(name)):
             raise ImportError(f"cannot import name {name!r} from {package!r}: use from {home} import {name}")
 
 
-def _home_of(name: str) -> str:
+def _find_exporting_module(name: str) -> str:
     """Returns the public module that exports ``name``, or "" if there is no such module."""
     for package in _PUBLIC:
         if name in import_module(package).__all__:
@@ -50,4 +54,4 @@ def _home_of(name: str) -> str:
     ]
     if found := [module for module, _, kind in types if kind == name]:
         return str(found[0])
-    return next((each for each in _OF_PARTS if hasattr(import_module(each), name)), "")
+    return next((each for each in _COMMON_TYPE_MODULES if hasattr(import_module(each), name)), "")

@@ -29,11 +29,11 @@ class _LastResort(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)
         is_unheard = all(isinstance(each, _LastResort | logging.NullHandler) for each in handlers)
-        if logging.lastResort and is_unheard and _is_about_program(record):
+        if logging.lastResort and is_unheard and _is_from_user_code(record):
             logging.lastResort.handle(record)
 
 
-def _is_about_program(record: logging.LogRecord) -> bool:
+def _is_from_user_code(record: logging.LogRecord) -> bool:
     """Returns whether user code (an actor, handler or plugin) logged the record or raised its exception."""
     if record.name == USER or not record.pathname.startswith(_PACKAGE):
         return True
@@ -121,7 +121,7 @@ def configure(stream: IO[str] | None = None, level: int | str = logging.INFO) ->
     """
     _import_structlog()  # import now, in case the first log line reports that descriptors ran out
     unconfigure()
-    handler = _OwnHandler(stream if stream is not None else sys.stderr)
+    handler = _KubeStreamHandler(stream if stream is not None else sys.stderr)
     handler.setFormatter(logging.Formatter("%(asctime)s %(levelname).1s %(name)s: %(message)s"))
     root = logging.getLogger(ROOT)
     root.addHandler(handler)
@@ -146,13 +146,13 @@ def _import_structlog() -> None:
 def unconfigure() -> None:
     """Undoes `configure`, restoring the loggers to their initial state."""
     root = logging.getLogger(ROOT)
-    for handler in [handler for handler in root.handlers if isinstance(handler, _OwnHandler)]:
+    for handler in [handler for handler in root.handlers if isinstance(handler, _KubeStreamHandler)]:
         root.removeHandler(handler)
     root.setLevel(logging.NOTSET)
     root.propagate = True
 
 
-class _OwnHandler(logging.StreamHandler[IO[str]]):
+class _KubeStreamHandler(logging.StreamHandler[IO[str]]):
     """A marker subclass, so that `unconfigure` does not remove the application's handlers."""
 
 

@@ -15,7 +15,7 @@ from kube.base.logging import get_logger
 DEFAULT_BUCKETS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 """Prometheus' default histogram buckets, in seconds."""
 
-MOST_RECENT: Final = 1000
+MAX_BUFFERED_OBSERVATIONS: Final = 1000
 
 MAX_FAMILY_BYTES: Final = 8 << 20
 """The memory limit for all series of one metric. It is needed because users control many label values, such
@@ -62,7 +62,7 @@ class Gauge:
         self.value -= amount
 
 
-class Reader(Gauge):
+class CallbackGauge(Gauge):
     """A gauge whose value is computed at each scrape."""
 
     __slots__ = ("_read",)
@@ -79,7 +79,7 @@ class Histogram:
     """Counts observations in buckets by upper bound. The last bucket holds values above all bounds.
 
     Code that observes several values per request can append them to ``recent``, which is five times faster.
-    It must then call ``Metrics.settle`` at least every ``MOST_RECENT`` requests.
+    It must then call ``Metrics.settle`` at least every ``MAX_BUFFERED_OBSERVATIONS`` requests.
     """
 
     __slots__ = ("bounds", "counts", "recent", "total")
@@ -105,19 +105,19 @@ class Histogram:
                 self.counts[index] += number
         self.total += total
 
-    def settle(self) -> None:
+    def flush(self) -> None:
         """Moves the values buffered in ``recent`` into the buckets."""
         self.observe_all(self.recent)
         self.recent.clear()
 
     @property
     def count(self) -> int:
-        self.settle()
+        self.flush()
         return sum(self.counts)
 
-    def cumulative(self) -> list[tuple[str, float]]:
+    def cumulative_buckets(self) -> list[tuple[str, float]]:
         """Returns (``le`` label, cumulative count) for each bucket."""
-        self.settle()
+        self.flush()
         pairs: list[tuple[str, float]] = []
         below = 0
         for bound, count in zip((*self.bounds, float("inf")), self.counts, strict=True):
@@ -158,26 +158,26 @@ class Family(Generic[C]):
         return child
 
     def _add(self, values: Labels, child: C) -> None:
-        if self._bytes + _weight(values) <= MAX_FAMILY_BYTES:
+        if self._bytes + _series_size(values) <= MAX_FAMILY_BYTES:
             self._children[values] = child
-            self._bytes += _weight(values)
+            self._bytes += _series_size(values)
         elif not self._has_warned:
             self._has_warned = True
             get_logger(__name__).warning(
                 "a metric has too many series, so new series are dropped", metric=self.name
             )
 
-    def read_from(self: "Family[Gauge]", read: Callable[[], float], *values: str) -> None:
+    def set_function(self: "Family[Gauge]", read: Callable[[], float], *values: str) -> None:
         """Adds a child whose value is computed by `read` at each scrape. It holds a reference to `read` until
         `remove` is called.
         """
         self.remove(*values)
-        self._add(values, Reader(read))
+        self._add(values, CallbackGauge(read))
 
     def remove(self, *values: str) -> None:
         """Removes the child with these label values, if it exists."""
         if self._children.pop(values, None) is not None:
-            self._bytes -= _weight(values)
+            self._bytes -= _series_size(values)
 
     @property
     def is_used(self) -> bool:
@@ -187,7 +187,7 @@ class Family(Generic[C]):
         yield from self._children.items()
 
 
-def _weight(values: Labels) -> int:
+def _series_size(values: Labels) -> int:
     return _CHILD_BYTES + sum(map(len, values))
 
 
@@ -202,10 +202,10 @@ class Metrics:
 
     def counter(self, name: str, help_: str, labels: Sequence[str] = ()) -> Family[Counter]:
         """Registers a counter. By upstream convention, `name` ends in `_total`."""
-        return self._family(Family(name, help_, tuple(labels), "counter", Counter))
+        return self._register_family(Family(name, help_, tuple(labels), "counter", Counter))
 
     def gauge(self, name: str, help_: str, labels: Sequence[str] = ()) -> Family[Gauge]:
-        return self._family(Family(name, help_, tuple(labels), "gauge", Gauge))
+        return self._register_family(Family(name, help_, tuple(labels), "gauge", Gauge))
 
     def histogram(
         self, name: str, help_: str, labels: Sequence[str] = (), buckets: Sequence[float] = DEFAULT_BUCKETS
@@ -214,9 +214,11 @@ class Metrics:
         bounds = tuple(buckets)
         if list(bounds) != sorted(bounds):
             raise ValueError(f"{name}: bounds must ascend, not {bounds}")
-        return self._family(Family(name, help_, tuple(labels), "histogram", lambda: Histogram(bounds)))
+        return self._register_family(
+            Family(name, help_, tuple(labels), "histogram", lambda: Histogram(bounds))
+        )
 
-    def reading(
+    def register_callback(
         self,
         name: str,
         help_: str,
@@ -244,7 +246,7 @@ class Metrics:
             self._collectors[name]()
         self._collectors[name] = add
 
-    def forget(self, **labels: str) -> None:
+    def remove_series(self, **labels: str) -> None:
         """Removes the children with these label values from all metrics."""
         for family in self._families.values():
             if labels.keys() <= set(family.labels):
@@ -255,8 +257,8 @@ class Metrics:
         for drop in self._forgetters.values():
             drop()
 
-    def on_forget(self, name: str, drop: Callable[[], None]) -> None:
-        """Registers ``drop`` to be called by ``forget``, so that cached children can be discarded. It
+    def on_series_removed(self, name: str, drop: Callable[[], None]) -> None:
+        """Registers ``drop`` to be called by ``remove_series``, so that cached children can be discarded. It
         replaces any callback of the same name.
         """
         self._forgetters[name] = drop
@@ -267,7 +269,7 @@ class Metrics:
         for family in self._families.values():
             if family.kind == "histogram":
                 for _, child in family.children():
-                    child.settle()
+                    child.flush()
 
     def render(self) -> bytes:
         """Renders the Prometheus text format, version 0.0.4. Metrics without values are omitted."""
@@ -276,43 +278,45 @@ class Metrics:
         for family in self._families.values():
             if not family.is_used:
                 continue
-            lines += _head(family.name, family.kind, family.help)
+            lines += _format_header(family.name, family.kind, family.help)
             for values, child in family.children():
-                labels = _pairs(family.labels, values)
+                labels = _format_labels(family.labels, values)
                 if isinstance(child, Histogram):
                     lines += [
-                        _sample(f"{family.name}_bucket", [*labels, f'le="{bound}"'], count)
-                        for bound, count in child.cumulative()
+                        _format_sample(f"{family.name}_bucket", [*labels, f'le="{bound}"'], count)
+                        for bound, count in child.cumulative_buckets()
                     ]
-                    lines.append(_sample(f"{family.name}_count", labels, child.count))
-                    lines.append(_sample(f"{family.name}_sum", labels, child.total))
+                    lines.append(_format_sample(f"{family.name}_count", labels, child.count))
+                    lines.append(_format_sample(f"{family.name}_sum", labels, child.total))
                 else:
-                    lines.append(_sample(family.name, labels, child.value))
+                    lines.append(_format_sample(family.name, labels, child.value))
         for name, (kind, help_, names, read) in self._readings.items():
-            samples = [_sample(name, _pairs(names, values), *measured) for values, *measured in read()]
+            samples = [
+                _format_sample(name, _format_labels(names, values), *measured) for values, *measured in read()
+            ]
             if samples:
-                lines += (*_head(name, kind, help_), *samples)
+                lines += (*_format_header(name, kind, help_), *samples)
         return "".join(lines).encode()
 
-    def _family(self, family: Family[C]) -> Family[C]:
+    def _register_family(self, family: Family[C]) -> Family[C]:
         known = self._families.setdefault(family.name, family)
         if (known.kind, known.labels) != (family.kind, family.labels) or family.name in self._readings:
             raise ValueError(f"{family.name} is a {known.kind} with labels {known.labels} already")
         return known
 
 
-def _head(name: str, kind: str, help_: str) -> tuple[str, str]:
+def _format_header(name: str, kind: str, help_: str) -> tuple[str, str]:
     text = help_.replace("\\", r"\\").replace("\n", r"\n")
     return f"# HELP {name} {text}\n", f"# TYPE {name} {kind}\n"
 
 
-def _pairs(names: Labels, values: Labels) -> list[str]:
+def _format_labels(names: Labels, values: Labels) -> list[str]:
     return [
         f'{name}="{value.translate(_ESCAPES)}"' for name, value in sorted(zip(names, values, strict=True))
     ]
 
 
-def _sample(name: str, labels: list[str], value: float, at: float | None = None) -> str:
+def _format_sample(name: str, labels: list[str], value: float, at: float | None = None) -> str:
     time = "" if at is None else f" {round(at * 1000)}"
     return (
         f"{name}{{{','.join(labels)}}} {float(value)}{time}\n" if labels else f"{name} {float(value)}{time}\n"

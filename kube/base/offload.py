@@ -12,19 +12,27 @@ from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
 from kube.base.checkpoints import QUEUE, STEP, checkpoint
-from kube.base.cost import ENDLESS, IS_LENGTHY, ON_LOOP, SHORT, UNITS, LengthyError, Work
+from kube.base.cost import (
+    IS_LENGTHY,
+    LOOP_BUDGET,
+    ON_LOOP,
+    UNITS,
+    UNLIMITED_BUDGET,
+    TooSlowForLoopError,
+    WorkBudget,
+)
 
 T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
-_NEGLIGIBLE: Final = SHORT // 8
+_NEGLIGIBLE: Final = LOOP_BUDGET // 8
 """Ordinary objects cost less than this. Such computations need no checkpoint in a client request, because
 priority and fairness already limits the requests per loop iteration.
 """
-_TURNS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
+_THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """Allows one offloaded computation at a time per loop. More threads would compete with the event loop for the GIL."""
 _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
-"""The number of pending `in_thread` calls per loop."""
+"""The number of pending `run_in_thread` calls per loop."""
 
 
 async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
@@ -34,25 +42,25 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
     if not IS_LENGTHY.get():
         work = ON_LOOP.get()
         if work is None:  # reuse one Work per task, because setting a ContextVar costs more than most checks
-            ON_LOOP.set(work := Work())
-        work.left = SHORT
+            ON_LOOP.set(work := WorkBudget())
+        work.left = LOOP_BUDGET
         try:
             result = check(*values)
-        except LengthyError:
+        except TooSlowForLoopError:
             IS_LENGTHY.set(True)
         finally:
-            spent, work.left = SHORT - work.left, ENDLESS
+            spent, work.left = LOOP_BUDGET - work.left, UNLIMITED_BUDGET
         if not IS_LENGTHY.get():
             if spent > _NEGLIGIBLE or QUEUE.get() != "requests":
                 await checkpoint(STEP + spent // UNITS)
             return result
-    async with _TURNS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
+    async with _THREAD_LOCKS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
         elsewhere = copy_context()
         elsewhere.run(ON_LOOP.set, None)
-        return await in_thread(partial(elsewhere.run, check, *values))
+        return await run_in_thread(partial(elsewhere.run, check, *values))
 
 
-async def in_thread(work: Callable[[], T]) -> T:
+async def run_in_thread(work: Callable[[], T]) -> T:
     """Runs blocking work in a thread and returns its result.
 
     A virtual-time loop has no thread pool and runs the work inline, since its clock does not advance in the
@@ -72,6 +80,6 @@ async def in_thread(work: Callable[[], T]) -> T:
         _RUNNING[loop] -= 1
 
 
-def is_in_thread(loop: asyncio.AbstractEventLoop) -> bool:
-    """Returns whether any task of this loop is waiting for `in_thread`."""
+def has_pending_thread_calls(loop: asyncio.AbstractEventLoop) -> bool:
+    """Returns whether any task of this loop is waiting for `run_in_thread`."""
     return bool(_RUNNING.get(loop))

@@ -45,7 +45,7 @@ else:
             return instance.__dict__.setdefault(self._name, self._compute(instance))
 
 
-class OnDemand:
+class LazyModule:
     """A proxy that imports the named module on first use. Give type checkers the real import::
 
     if TYPE_CHECKING:
@@ -65,15 +65,15 @@ class OnDemand:
         return getattr(self._module, attribute)
 
 
-class Deferred:
+class LazyObject:
     """A proxy for the object that ``make`` returns, which is created on first use."""
 
     def __init__(self, make: Callable[[], object]) -> None:
         self._make = make
 
     @cached_property
-    def _made(self) -> object:
+    def _instance(self) -> object:
         return self._make()
 
     def __getattr__(self, attribute: str) -> Any:
-        return getattr(self._made, attribute)
+        return getattr(self._instance, attribute)

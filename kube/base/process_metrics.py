@@ -24,7 +24,7 @@ BUILD: Final = {
 }
 """The values that ``/version`` reports, keyed by metric label."""
 
-_OWN: Final = Path("/proc/self")
+_PROC_SELF: Final = Path("/proc/self")
 _TICKS: Final = 100
 """Clock ticks per second in Linux's /proc files (USER_HZ)."""
 _NAMES: Final = {
@@ -38,7 +38,7 @@ _NAMES: Final = {
 
 
 def add_build_info(metrics: Metrics) -> None:
-    metrics.reading(
+    metrics.register_callback(
         "kubernetes_build_info",
         "The version, as labels.",
         lambda: [(tuple(BUILD.values()), 1.0)],
@@ -49,31 +49,31 @@ def add_build_info(metrics: Metrics) -> None:
 def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
     """Registers the ``wanted`` process metrics, or all by default. Systems without /proc report only CPU time."""
     reads: dict[str, Callable[[], float]] = {"process_cpu_seconds_total": time.process_time}
-    if _OWN.exists():
+    if _PROC_SELF.exists():
         reads |= {
-            "process_resident_memory_bytes": lambda: _pages(1),
-            "process_virtual_memory_bytes": lambda: _pages(0),
+            "process_resident_memory_bytes": lambda: _read_statm_bytes(1),
+            "process_virtual_memory_bytes": lambda: _read_statm_bytes(0),
             "process_start_time_seconds": _start_time,
-            "process_open_fds": lambda: sum(1 for _ in (_OWN / "fd").iterdir()),
+            "process_open_fds": lambda: sum(1 for _ in (_PROC_SELF / "fd").iterdir()),
             "process_max_fds": _max_files,
         }
     for name, read in reads.items():
         if wanted and name not in wanted:
             continue
         kind = "counter" if name.endswith("_total") else "gauge"
-        metrics.reading(name, _NAMES[name], _alone(read), kind=kind)
+        metrics.register_callback(name, _NAMES[name], _unlabeled_reader(read), kind=kind)
 
 
-def _alone(read: Callable[[], float]) -> Callable[[], Reading]:
+def _unlabeled_reader(read: Callable[[], float]) -> Callable[[], Reading]:
     return lambda: [((), read())]
 
 
-def _pages(column: int) -> float:
-    return int((_OWN / "statm").read_text().split()[column]) * PAGESIZE
+def _read_statm_bytes(column: int) -> float:
+    return int((_PROC_SELF / "statm").read_text().split()[column]) * PAGESIZE
 
 
 def _max_files() -> float:
-    lines = (_OWN / "limits").read_text().splitlines()
+    lines = (_PROC_SELF / "limits").read_text().splitlines()
     return float(next(line for line in lines if line.startswith("Max open files")).split()[3])
 
 
@@ -81,5 +81,5 @@ def _max_files() -> float:
 def _start_time() -> float:
     """Returns the process start time as Unix time. The parsing allows for spaces in the program name."""
     boot = next(line for line in Path("/proc/stat").read_text().splitlines() if line.startswith("btime"))
-    ticks = int((_OWN / "stat").read_text().rpartition(")")[2].split()[19])
+    ticks = int((_PROC_SELF / "stat").read_text().rpartition(")")[2].split()[19])
     return float(boot.split()[1]) + ticks / _TICKS

@@ -11,7 +11,7 @@ from typing import Final
 _PROC: Final = Path("/proc")
 
 
-def process_mark(pid: int | None = None) -> str:
+def process_identity(pid: int | None = None) -> str:
     """Returns a host-wide unique ID for a process (default: this one), built from the boot ID, PID namespace,
     PID and start time.
 
@@ -28,14 +28,14 @@ def process_mark(pid: int | None = None) -> str:
     return "" if fields[0] == "Z" else f"{boot} {namespace} {pid or os.getpid()} {fields[19]}"
 
 
-def has_ended(mark: str) -> bool | None:
+def has_exited(mark: str) -> bool | None:
     """Returns whether the process has exited, or None if that is unknown because it ran on another host or in
     another container.
     """
-    parts, own = mark.split(" "), process_mark().split(" ")
+    parts, own = mark.split(" "), process_identity().split(" ")
     if len(parts) != 4 or parts[:2] != own[:2]:
         return None
-    return process_mark(int(parts[2])) != mark
+    return process_identity(int(parts[2])) != mark
 
 
 def kill_group(pid: int) -> None:
@@ -55,7 +55,7 @@ def kill_all(pids: Iterable[int]) -> None:
 
 def descendants(pid: int) -> list[int]:
     """Returns the PIDs of all descendants of a process. The list is empty on systems other than Linux."""
-    children = [int(word) for text in _of_threads(pid, "children") for word in text.split()]
+    children = [int(word) for text in _read_thread_files(pid, "children") for word in text.split()]
     return [each for child in children for each in (child, *descendants(child))]
 
 
@@ -63,10 +63,10 @@ def is_running(pid: int) -> bool:
     """Returns whether any thread of the process is runnable or waiting for disk I/O. Always False on systems
     other than Linux.
     """
-    return any(text.rpartition(b")")[2][1:2] in (b"R", b"D") for text in _of_threads(pid, "stat"))
+    return any(text.rpartition(b")")[2][1:2] in (b"R", b"D") for text in _read_thread_files(pid, "stat"))
 
 
-def _of_threads(pid: int, name: str) -> list[bytes]:
+def _read_thread_files(pid: int, name: str) -> list[bytes]:
     """Reads the /proc file ``name`` of each thread of a process, skipping threads that exit in the meantime."""
     found = []
     with suppress(OSError):

@@ -12,7 +12,7 @@ T = TypeVar("T")
 ErrorHandler = Callable[["asyncio.Task[Any]", BaseException], None]
 
 
-_TURNS: Final = 5
+_LENIENT_STEPS: Final = 5
 
 
 class TaskOwner:
@@ -26,7 +26,7 @@ class TaskOwner:
 
     def __init__(self, name: str, on_error: ErrorHandler | None = None) -> None:
         self.name = name
-        self._on_error = on_error if on_error is not None else self._fail
+        self._on_error = on_error if on_error is not None else self._record_failure
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
         self.failure: BaseException | None = None
@@ -52,7 +52,7 @@ class TaskOwner:
             raise RuntimeError(f"{self.name} is closed and cannot start {name}")
         task = asyncio.Task(coro, loop=self.loop, name=f"{self.name}/{name}")
         self._tasks[task] = None
-        task.add_done_callback(self._done)
+        task.add_done_callback(self._on_task_done)
         return task
 
     def __len__(self) -> int:
@@ -74,8 +74,8 @@ class TaskOwner:
             for task in reversed(pending):
                 task.cancel(f"{self.name} closes")
             for task in reversed(pending):
-                await ended(task)
-                self._done(task)  # the done callback may not run until the next loop iteration
+                await wait_for_task(task)
+                self._on_task_done(task)  # the done callback may not run until the next loop iteration
 
     async def __aenter__(self) -> Self:
         return self
@@ -83,20 +83,20 @@ class TaskOwner:
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
-    def _done(self, task: asyncio.Task[Any]) -> None:
+    def _on_task_done(self, task: asyncio.Task[Any]) -> None:
         if task not in self._tasks:
             return  # `aclose` has called this already
         del self._tasks[task]
         if not task.cancelled() and (exception := task.exception()) is not None:
             self._on_error(task, exception)
 
-    def _fail(self, task: asyncio.Task[Any], exception: BaseException) -> None:
+    def _record_failure(self, task: asyncio.Task[Any], exception: BaseException) -> None:
         get_logger(__name__).error("task failed", task=task.get_name(), exc_info=exception)
         if self.failure is None:
             self.failure = exception
 
 
-async def ended(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool:
+async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool:
     """Waits for a task to finish, for at most ``seconds``. Returns whether it finished.
 
     Cancelling the wait does not cancel the task, and its exception is not raised here.
@@ -105,18 +105,18 @@ async def ended(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool
         loop = asyncio.get_running_loop()
         over = loop.create_future()
 
-        def tell(_: object = None) -> None:
+        def wake_waiter(_: object = None) -> None:
             if not over.done():
                 over.set_result(None)
 
-        task.add_done_callback(tell)
+        task.add_done_callback(wake_waiter)
         timer: _LenientTimer | asyncio.Handle | None = None
         if seconds is not None:
-            timer = _LenientTimer(seconds, tell) if seconds > 0 else loop.call_soon(tell)
+            timer = _LenientTimer(seconds, wake_waiter) if seconds > 0 else loop.call_soon(wake_waiter)
         try:
             await over
         finally:
-            task.remove_done_callback(tell)
+            task.remove_done_callback(wake_waiter)
             if timer is not None:
                 timer.cancel()
     return task.done()
@@ -142,16 +142,16 @@ class _LenientTimer:
 
     def __init__(self, seconds: float, call: Callable[[], object]) -> None:
         self._call = call
-        self._left, self._step = _TURNS, seconds / _TURNS
-        self._wait()
+        self._left, self._step = _LENIENT_STEPS, seconds / _LENIENT_STEPS
+        self._schedule_step()
 
-    def _wait(self) -> None:
-        self._timer = asyncio.get_running_loop().call_later(self._step, self._next)
+    def _schedule_step(self) -> None:
+        self._timer = asyncio.get_running_loop().call_later(self._step, self._on_step)
 
-    def _next(self) -> None:
+    def _on_step(self) -> None:
         self._left -= 1
         if self._left:
-            self._wait()
+            self._schedule_step()
         else:
             self._call()
 

@@ -40,25 +40,25 @@ def decode(data: bytes | str) -> str:
 
     A byte order mark is removed from the start of every line, because concatenated files contain several.
     """
-    text = _checked(data) if isinstance(data, str) else _decode(data)
+    text = _check_decoded_text(data) if isinstance(data, str) else _decode(data)
     if "\r" in text:
         text = text.replace("\r\n", "\n").replace("\r", "\n")
     return _INNER_MARK.sub("", text) if _MARK in text else text
 
 
-def decode_table(data: bytes) -> tuple[str, int]:
+def decode_csv(data: bytes) -> tuple[str, int]:
     """Like ``decode``, but falls back to Windows-1252, which Excel uses for CSV. Also returns the first
     non-UTF-8 line number, or 0.
     """
     try:
         return decode(data), 0
     except EncodingError as error:
-        if encoding_of(data) != "utf-8" or data.startswith(codecs.BOM_UTF8):
+        if detect_encoding(data) != "utf-8" or data.startswith(codecs.BOM_UTF8):
             raise
         return decode(data.decode("cp1252", "replace")), error.line
 
 
-def _checked(text: str) -> str:
+def _check_decoded_text(text: str) -> str:
     """Raises EncodingError if the caller decoded the string with the wrong encoding."""
     place = text.find(_MISREAD_MARK, 0, len(_MISREAD_MARK))
     if place < 0:
@@ -74,14 +74,14 @@ def _checked(text: str) -> str:
     return text
 
 
-def encoding_of(data: bytes) -> str:
+def detect_encoding(data: bytes) -> str:
     """Detects the encoding from the first bytes of the data."""
     marked = next((name for mark, name in _MARKS if data.startswith(mark)), "")
     return marked or next((name for pattern, name in _UNMARKED if pattern.match(data)), "utf-8")
 
 
 def _decode(data: bytes) -> str:
-    encoding = encoding_of(data)
+    encoding = detect_encoding(data)
     try:
         return data.decode(encoding)
     except UnicodeDecodeError as error:

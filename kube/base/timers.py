@@ -12,7 +12,7 @@ from typing import Any, Final
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 
-_TIDY_ABOVE: Final = 64
+_COMPACT_THRESHOLD: Final = 64
 """The heap is compacted when cancelled timers exceed both this number and half of its entries."""
 
 
@@ -30,7 +30,7 @@ class Timer:
     def cancel(self) -> None:
         if self.call is not None:
             self.call = None
-            self._timers._bury()  # noqa: SLF001  # Timer and Timers are tightly coupled
+            self._timers._record_cancellation()  # noqa: SLF001  # Timer and Timers are tightly coupled
 
     @property
     def active(self) -> bool:
@@ -41,8 +41,8 @@ class Timers:
     """Schedules callbacks on a clock and runs them in deadline order.
 
     Unlike `loop.call_later`, this works with any `Clock`, and each timer costs one heap entry instead of a
-    task. A callback runs in a copy of the context in which `after` was called, so it has the same cause. If a
-    callback raises, the TaskOwner gets the exception, and later timers still fire.
+    task. A callback runs in a copy of the context in which `call_later` was called, so it has the same cause.
+    If a callback raises, the TaskOwner gets the exception, and later timers still fire.
     """
 
     def __init__(self, clock: Clock, owner: TaskOwner) -> None:
@@ -54,14 +54,14 @@ class Timers:
         self._dead = 0
         self._sleeping_until: float | None = None
         self._sleeper: Any = None
-        self._turns: dict[float, list[asyncio.Future[float]]] = {}
-        """The futures returned by ``turn``, keyed by their deadline."""
+        self._coalesced_waiters: dict[float, list[asyncio.Future[float]]] = {}
+        """The futures returned by ``wait_coalesced``, keyed by their deadline."""
 
     def __len__(self) -> int:
         """The number of pending timers."""
         return len(self._heap) - self._dead
 
-    def after(self, seconds: float, call: Callable[..., object], *arguments: Any) -> Timer:
+    def call_later(self, seconds: float, call: Callable[..., object], *arguments: Any) -> Timer:
         """Schedules `call(*arguments)` after a delay. The callback never runs synchronously."""
         deadline = self._clock.monotonic() + max(seconds, 0.0)
         timer = Timer(self, deadline, partial(call, *arguments) if arguments else call)
@@ -70,24 +70,26 @@ class Timers:
             self._sleep_until(deadline)
         return timer
 
-    def turn(self, moment: float, period: float) -> asyncio.Future[float]:
+    def wait_coalesced(self, moment: float, period: float) -> asyncio.Future[float]:
         """Returns a future that resolves to the current time at ``moment``, rounded up to a multiple of
         ``period``.
 
         All futures that are due in the same period share one timer.
         """
         deadline = math.ceil(moment / period) * period
-        waiting = self._turns.get(deadline)
+        waiting = self._coalesced_waiters.get(deadline)
         if waiting is None:
-            waiting = self._turns[deadline] = []
-            Context().run(self.after, deadline - self._clock.monotonic(), self._begin_turn, deadline)
+            waiting = self._coalesced_waiters[deadline] = []
+            Context().run(
+                self.call_later, deadline - self._clock.monotonic(), self._wake_coalesced_waiters, deadline
+            )
         future = self._owner.loop.create_future()
         waiting.append(future)
         return future
 
-    def _begin_turn(self, deadline: float) -> None:
+    def _wake_coalesced_waiters(self, deadline: float) -> None:
         now = self._clock.monotonic()
-        for future in self._turns.pop(deadline):
+        for future in self._coalesced_waiters.pop(deadline):
             if not future.done():
                 future.set_result(now)
 
@@ -102,11 +104,11 @@ class Timers:
             self._sleeping_until = self._heap[0][0]
             # Sleep even for 0 s, so that timers that set each other without a delay do not block the loop.
             await self._clock.sleep(max(self._sleeping_until - self._clock.monotonic(), 0.0))
-            self._fire(self._clock.monotonic(), next(self._sequence))
+            self._fire_due_timers(self._clock.monotonic(), next(self._sequence))
         self._sleeping_until = None
         self._sleeper = None
 
-    def _fire(self, now: float, fence: int) -> None:
+    def _fire_due_timers(self, now: float, fence: int) -> None:
         """Runs the due callbacks whose sequence number is below `fence`."""
         while self._heap and self._heap[0][0] <= now and self._heap[0][1] < fence:
             _, _, timer, context = heapq.heappop(self._heap)
@@ -117,20 +119,20 @@ class Timers:
             try:
                 context.run(call)
             except BaseException:
-                self._carry_on()
+                self._restart_task()
                 raise
 
-    def _carry_on(self) -> None:
+    def _restart_task(self) -> None:
         """Starts a new timer task, because a callback's exception is terminating the current one."""
         self._sleeper = None
         self._sleeping_until = None
         if self._heap:
             self._sleep_until(self._heap[0][0])
 
-    def _bury(self) -> None:
+    def _record_cancellation(self) -> None:
         """Counts a cancelled timer, and compacts the heap when there are many."""
         self._dead += 1
-        if self._dead > _TIDY_ABOVE and self._dead * 2 > len(self._heap):
+        if self._dead > _COMPACT_THRESHOLD and self._dead * 2 > len(self._heap):
             self._heap = [entry for entry in self._heap if entry[2].call is not None]
             heapq.heapify(self._heap)
             self._dead = 0

@@ -5,37 +5,37 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any, Final
 
-from kube.apimachinery.gofmt import general
+from kube.apimachinery.gofmt import format_number
 from kube.cel.errors import EvaluationError
 from kube.cel.values import Uint
 
-_LEAST: Final = -(1 << 63)
-_MOST: Final = (1 << 63) - 1
-_MOST_UNSIGNED: Final = (1 << 64) - 1
+_MIN_INT64: Final = -(1 << 63)
+_MAX_INT64: Final = (1 << 63) - 1
+_MAX_UINT64: Final = (1 << 64) - 1
 
 
-def integer(value: int) -> int:
-    if _LEAST <= value <= _MOST:
+def check_int64(value: int) -> int:
+    if _MIN_INT64 <= value <= _MAX_INT64:
         return value
     raise EvaluationError("integer overflow")
 
 
-def unsigned(value: int) -> Uint:
-    if 0 <= value <= _MOST_UNSIGNED:
+def check_uint64(value: int) -> Uint:
+    if 0 <= value <= _MAX_UINT64:
         return Uint(value)
     raise EvaluationError("unsigned integer overflow")
 
 
 def add(left: int, right: int) -> int:
-    return integer(left + right)
+    return check_int64(left + right)
 
 
 def subtract(left: int, right: int) -> int:
-    return integer(left - right)
+    return check_int64(left - right)
 
 
 def multiply(left: int, right: int) -> int:
-    return integer(left * right)
+    return check_int64(left * right)
 
 
 def divide(left: int, right: int) -> int:
@@ -43,24 +43,24 @@ def divide(left: int, right: int) -> int:
     if right == 0:
         raise EvaluationError("division by zero")
     value = abs(left) // abs(right)
-    return integer(value if (left < 0) == (right < 0) else -value)
+    return check_int64(value if (left < 0) == (right < 0) else -value)
 
 
 def modulo(left: int, right: int) -> int:
     """Returns the remainder, which has the sign of the dividend."""
     if right == 0:
         raise EvaluationError("modulus by zero")
-    if left == _LEAST and right == -1:
+    if left == _MIN_INT64 and right == -1:
         raise EvaluationError("integer overflow")
     value = abs(left) % abs(right)
     return -value if left < 0 else value
 
 
-def for_unsigned(operation: Callable[[int, int], int]) -> Callable[[Uint, Uint], Uint]:
+def wrap_unsigned_operation(operation: Callable[[int, int], int]) -> Callable[[Uint, Uint], Uint]:
     """Wraps an integer operation so that it returns a range-checked ``Uint``."""
 
     def apply(left: Uint, right: Uint) -> Uint:
-        return unsigned(operation(int(left), int(right)))
+        return check_uint64(operation(int(left), int(right)))
 
     return apply
 
@@ -86,7 +86,7 @@ def divide_double(left: float, right: float) -> float:
 
 
 def double_to_int(value: float) -> int:
-    if math.isfinite(value) and _LEAST < value < _MOST:
+    if math.isfinite(value) and _MIN_INT64 < value < _MAX_INT64:
         return int(value)
     raise EvaluationError("integer overflow")
 
@@ -100,7 +100,7 @@ def double_to_uint(value: float) -> Uint:
 def format_double(value: float) -> str:
     """Returns the shortest representation of the number, like Go's `%g`."""
     if math.isfinite(value):
-        return general(value)
+        return format_number(value)
     return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"
 
 
@@ -130,17 +130,17 @@ def parse_int(text: str, least: int, most: int) -> int | None:
     return value if least <= value <= most else None
 
 
-def failed(source: str, target: str) -> EvaluationError:
+def conversion_error(source: str, target: str) -> EvaluationError:
     return EvaluationError(f"type conversion error from '{source}' to '{target}'")
 
 
-def from_text(parse: Callable[[str], Any], target: str) -> Callable[[str], Any]:
+def build_string_converter(parse: Callable[[str], Any], target: str) -> Callable[[str], Any]:
     """Builds a string conversion function that raises EvaluationError if ``parse`` returns None."""
 
     def convert(text: str) -> Any:
         value = parse(text)
         if value is None:
-            raise failed("string", target)
+            raise conversion_error("string", target)
         return value
 
     return convert

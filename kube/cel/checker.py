@@ -6,8 +6,20 @@ from typing import Final
 from kube.cel.errors import Issue
 from kube.cel.functions import Overload
 from kube.cel.syntax import tree as syntax
-from kube.cel.types import BOOL, DYN, ERROR, INT, Kind, Type, list_of, map_of, optional_of, parameter, type_of
-from kube.cel.unification import Bindings, general, substitute
+from kube.cel.types import (
+    BOOL,
+    DYN,
+    ERROR,
+    INT,
+    Kind,
+    Type,
+    list_of,
+    map_of,
+    optional_of,
+    type_of,
+    type_parameter,
+)
+from kube.cel.unification import Bindings, most_general_type, substitute
 from kube.cel.values import type_of as type_of_value
 
 
@@ -39,24 +51,24 @@ class Checker:
         self.nodes.append(node)
         return node.type
 
-    def complain(self, node: syntax.Node | syntax.Entry, message: str) -> Type:
+    def report_error(self, node: syntax.Node | syntax.Entry, message: str) -> Type:
         self.issues.append(Issue(node.position, message))
         return ERROR
 
-    def undeclared(self, node: syntax.Node, name: str) -> Type:
-        return self.complain(node, f"undeclared reference to '{name}' (in container '')")
+    def report_undeclared(self, node: syntax.Node, name: str) -> Type:
+        return self.report_error(node, f"undeclared reference to '{name}' (in container '')")
 
-    def mismatch(self, node: syntax.Node, expected: Type, found: Type) -> Type:
-        return self.complain(node, f"expected type '{expected}' but found '{found}'")
+    def report_type_mismatch(self, node: syntax.Node, expected: Type, found: Type) -> Type:
+        return self.report_error(node, f"expected type '{expected}' but found '{found}'")
 
-    def assignable(self, given: Type, wanted: Type) -> bool:
+    def is_assignable(self, given: Type, wanted: Type) -> bool:
         return self.bindings.unify((given,), (wanted,))
 
-    def unbound(self) -> Type:
+    def new_type_variable(self) -> Type:
         self.fresh += 1
-        return parameter(f"_var{self.fresh - 1}")
+        return type_parameter(f"_var{self.fresh - 1}")
 
-    def declared(self, name: str) -> Type | None:
+    def lookup_type(self, name: str) -> Type | None:
         """Returns the type of a variable or a type name, or None if the name is undeclared."""
         name = name.removeprefix(".")
         if (variable := self.variables.get(name)) is not None:
@@ -64,17 +76,19 @@ class Checker:
         named = self.types.get(name)
         return None if named is None else type_of(named)
 
-    def identifier(self, node: syntax.Identifier) -> Type:
-        return self.declared(node.name) or self.undeclared(node, node.name)
+    def check_identifier(self, node: syntax.Identifier) -> Type:
+        return self.lookup_type(node.name) or self.report_undeclared(node, node.name)
 
-    def select(self, node: syntax.Select) -> Type:
-        name = "" if node.test else syntax.qualified(node)
-        if name and "." in name and (found := self.declared(name)) is not None:
+    def check_select(self, node: syntax.Select) -> Type:
+        name = "" if node.test else syntax.qualified_name(node)
+        if name and "." in name and (found := self.lookup_type(name)) is not None:
             return found
-        selected = self.field(node, node.operand, node.field)
+        selected = self.check_field_access(node, node.operand, node.field)
         return BOOL if node.test else substitute(self.bindings, selected)
 
-    def field(self, node: syntax.Node, operand: syntax.Node, field: str, *, optional: bool = False) -> Type:
+    def check_field_access(
+        self, node: syntax.Node, operand: syntax.Node, field: str, *, optional: bool = False
+    ) -> Type:
         target = substitute(self.bindings, self.check(operand))
         if is_optional(target):
             target, optional = target.parameters[0], True
@@ -83,42 +97,44 @@ class Checker:
             found = target.parameters[1]
         elif target.kind is Kind.OBJECT:
             declared = target.fields.get(field)
-            found = declared.type if declared else self.complain(node, f"undefined field '{field}'")
+            found = declared.type if declared else self.report_error(node, f"undefined field '{field}'")
         elif target.kind is Kind.PARAMETER:
-            self.assignable(DYN, target)
+            self.is_assignable(DYN, target)
         elif target.name.startswith("kubernetes."):
             # cel-go treats these types as undeclared object types.
-            found = self.complain(node, f"unexpected failed resolution of '{target.name}'")
+            found = self.report_error(node, f"unexpected failed resolution of '{target.name}'")
         elif target.kind not in (Kind.DYN, Kind.ERROR):
-            self.complain(node, f"type '{target}' does not support field selection")
+            self.report_error(node, f"type '{target}' does not support field selection")
         return optional_of(found) if optional else found
 
-    def call(self, node: syntax.Call) -> Type:
+    def check_call(self, node: syntax.Call) -> Type:
         if node.function == "_?._":
             node.overloads = list(self.functions.get(node.function, ()))
             operand, field = node.arguments
             assert isinstance(field, syntax.Literal)
             self.check(field)
-            return substitute(self.bindings, self.field(node, operand, field.value, optional=True))
+            return substitute(
+                self.bindings, self.check_field_access(node, operand, field.value, optional=True)
+            )
         for argument in node.arguments:
             self.check(argument)
         if node.target is None:
-            return self.resolve(node, node.function.removeprefix("."))
-        prefix = syntax.qualified(node.target)
+            return self.resolve_overloads(node, node.function.removeprefix("."))
+        prefix = syntax.qualified_name(node.target)
         if prefix and f"{prefix}.{node.function}" in self.functions:
             node.function = f"{prefix}.{node.function}"
             node.target = None
-            return self.resolve(node, node.function)
+            return self.resolve_overloads(node, node.function)
         self.check(node.target)
-        return self.resolve(node, node.function)
+        return self.resolve_overloads(node, node.function)
 
-    def resolve(self, node: syntax.Call, name: str) -> Type:
+    def resolve_overloads(self, node: syntax.Call, name: str) -> Type:
         """Choose the matching overloads. If they return different types, the type of the call is `dyn`."""
         overloads = self.functions.get(name)
         if overloads is None:
-            return self.undeclared(node, name)
+            return self.report_undeclared(node, name)
         if name in ("_&&_", "_||_"):
-            return self.logical(node)
+            return self.check_logical_operator(node)
         member = node.target is not None
         target = [] if node.target is None else [node.target.type]
         given = (*target, *(argument.type for argument in node.arguments))
@@ -127,10 +143,10 @@ class Checker:
         for overload in overloads:
             if overload.member != member:
                 continue
-            if _unlike(given, overload.arguments):
+            if _obviously_incompatible(given, overload.arguments):
                 self.fresh += len(overload.parameters)  # Keep the numbering that error messages show.
                 continue
-            wanted, returned = self.instance(overload)
+            wanted, returned = self.instantiate_signature(overload)
             if not self.bindings.unify(given, wanted):
                 continue
             node.overloads.append(overload)
@@ -144,103 +160,103 @@ class Checker:
         shown = [str(substitute(self.bindings, found, rest_dyn=True)) for found in given]
         receiver = f"{shown.pop(0)}." if member else ""
         signature = f"{receiver}({', '.join(shown)})"
-        return self.complain(node, f"found no matching overload for '{name}' applied to '{signature}'")
+        return self.report_error(node, f"found no matching overload for '{name}' applied to '{signature}'")
 
-    def instance(self, overload: Overload) -> tuple[tuple[Type, ...], Type]:
+    def instantiate_signature(self, overload: Overload) -> tuple[tuple[Type, ...], Type]:
         """Returns the overload's signature with its type parameters replaced by fresh type variables."""
         if not overload.parameters:
             return overload.arguments, overload.result
-        fresh = {name: self.unbound() for name in overload.parameters}
+        fresh = {name: self.new_type_variable() for name in overload.parameters}
         return tuple(substitute(fresh, argument) for argument in overload.arguments), substitute(
             fresh, overload.result
         )
 
-    def logical(self, node: syntax.Call) -> Type:
+    def check_logical_operator(self, node: syntax.Call) -> Type:
         result = BOOL
         for argument in node.arguments:
-            if not self.assignable(argument.type, BOOL):
-                result = self.mismatch(argument, BOOL, argument.type)
+            if not self.is_assignable(argument.type, BOOL):
+                result = self.report_type_mismatch(argument, BOOL, argument.type)
         return result
 
-    def joined(self, previous: Type | None, current: Type) -> Type:
+    def join_types(self, previous: Type | None, current: Type) -> Type:
         """Returns the common type of an element and the preceding elements."""
         if previous is None:
             return current
-        if self.assignable(previous, current):
-            return general(previous, current)
+        if self.is_assignable(previous, current):
+            return most_general_type(previous, current)
         return DYN  # `validators` rejects mixed literals, except in the arguments of `format`.
 
-    def present(self, node: syntax.Node, *, optional: bool) -> Type:
+    def check_element(self, node: syntax.Node, *, optional: bool) -> Type:
         """Checks an element of a literal and returns its type. For an optional (`?`) element, the type is unwrapped."""
         found = self.check(node)
         if not optional or found.kind is Kind.DYN:
             return found
         if is_optional(found):
             return found.parameters[0]
-        self.mismatch(node, optional_of(found), found)
+        self.report_type_mismatch(node, optional_of(found), found)
         return found
 
-    def list_literal(self, node: syntax.ListLiteral) -> Type:
+    def check_list_literal(self, node: syntax.ListLiteral) -> Type:
         common: Type | None = None
         for index, element in enumerate(node.elements):
-            found = self.present(element, optional=index in node.optional)
-            common = self.joined(common, found)
-        return list_of(common or self.unbound())
+            found = self.check_element(element, optional=index in node.optional)
+            common = self.join_types(common, found)
+        return list_of(common or self.new_type_variable())
 
-    def map_literal(self, node: syntax.MapLiteral) -> Type:
+    def check_map_literal(self, node: syntax.MapLiteral) -> Type:
         keys: Type | None = None
         values: Type | None = None
         for entry in node.entries:
-            keys = self.joined(keys, self.check(entry.key))
-            found = self.present(entry.value, optional=entry.optional)
-            values = self.joined(values, found)
-        return map_of(keys or self.unbound(), values or self.unbound())
+            keys = self.join_types(keys, self.check(entry.key))
+            found = self.check_element(entry.value, optional=entry.optional)
+            values = self.join_types(values, found)
+        return map_of(keys or self.new_type_variable(), values or self.new_type_variable())
 
-    def object_literal(self, node: syntax.ObjectLiteral) -> Type:
+    def check_object_literal(self, node: syntax.ObjectLiteral) -> Type:
         name = node.name.removeprefix(".")
         found = self.types.get(name)
         if found is None:
             if name not in self.variables:
-                return self.undeclared(node, node.name)
-            return self.unusable(node, f"'{self.variables[name].name}' is not a type", name)
+                return self.report_undeclared(node, node.name)
+            return self.report_invalid_object_type(node, f"'{self.variables[name].name}' is not a type", name)
         if found.kind is not Kind.OBJECT:
-            return self.unusable(node, f"'{found.name}' is not a message type", name)
+            return self.report_invalid_object_type(node, f"'{found.name}' is not a message type", name)
         for entry in node.entries:
             assert isinstance(entry.key, syntax.Literal)
             field = found.fields.get(entry.key.value)
-            wanted = field.type if field else self.complain(entry, f"undefined field '{entry.key.value}'")
-            given = self.present(entry.value, optional=entry.optional)
-            if not self.assignable(wanted, given):
-                self.complain(
+            wanted = field.type if field else self.report_error(entry, f"undefined field '{entry.key.value}'")
+            given = self.check_element(entry.value, optional=entry.optional)
+            if not self.is_assignable(wanted, given):
+                self.report_error(
                     entry,
                     f"expected type of field '{entry.key.value}' is '{wanted}' but provided type is '{given}'",
                 )
         return found
 
-    def unusable(self, node: syntax.ObjectLiteral, message: str, name: str) -> Type:
-        self.complain(node, message)
+    def report_invalid_object_type(self, node: syntax.ObjectLiteral, message: str, name: str) -> Type:
+        self.report_error(node, message)
         for entry in node.entries:
-            self.complain(entry, f"unexpected failed resolution of '{name}'")
+            self.report_error(entry, f"unexpected failed resolution of '{name}'")
         return ERROR
 
-    def comprehension(self, node: syntax.Comprehension) -> Type:
+    def check_comprehension(self, node: syntax.Comprehension) -> Type:
         fold = node.fold
         self.check(node.over)
         accumulated = self.check(fold.initial)
         outer = self.variables
         self.variables = {**outer, fold.accumulator: accumulated}
         outside = self.variables
-        self.variables = {**outside, **self.loop_variables(node)}
+        self.variables = {**outside, **self.loop_variable_types(node)}
         for part, wanted in ((fold.condition, BOOL), (fold.step, accumulated)):
             found = self.check(part)
-            if not self.assignable(wanted, found):
-                self.mismatch(part, wanted, found)
+            if not self.is_assignable(wanted, found):
+                self.report_type_mismatch(part, wanted, found)
         self.variables = outside
         result = self.check(fold.result)
         self.variables = outer
         return substitute(self.bindings, result)
 
-    def loop_variables(self, node: syntax.Comprehension) -> dict[str, Type]:
+    def loop_variable_types(self, node: syntax.Comprehension) -> dict[str, Type]:
         over = substitute(self.bindings, node.over.type)
         first, second = node.variables
         if over.kind is Kind.MAP:
@@ -248,10 +264,10 @@ class Checker:
         elif over.kind is Kind.LIST:
             types = (INT if second else over.parameters[0], over.parameters[0])
         elif over.kind in (Kind.DYN, Kind.ERROR, Kind.PARAMETER):
-            self.assignable(DYN, over)
+            self.is_assignable(DYN, over)
             types = (DYN, DYN)
         else:
-            self.complain(
+            self.report_error(
                 node.over,
                 f"expression of type '{over}' cannot be range of a comprehension (must be list, map, or dynamic)",
             )
@@ -263,7 +279,7 @@ def is_optional(subject: Type) -> bool:
     return subject.kind is Kind.OPAQUE and subject.name == "optional_type"
 
 
-def _unlike(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
+def _obviously_incompatible(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
     """Returns whether the types obviously don't match. This quick test rules out most overloads of an operator."""
     return len(given) != len(wanted) or any(
         left.kind is not right.kind and left.kind not in _ADAPTABLE and right.kind not in _ADAPTABLE
@@ -273,12 +289,12 @@ def _unlike(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
 
 _ADAPTABLE: Final = (Kind.DYN, Kind.ERROR, Kind.NULL, Kind.PARAMETER)
 _CHECKS: Final[dict[type[syntax.Node], Callable[..., Type]]] = {
-    syntax.Call: Checker.call,
-    syntax.Comprehension: Checker.comprehension,
-    syntax.Identifier: Checker.identifier,
-    syntax.ListLiteral: Checker.list_literal,
+    syntax.Call: Checker.check_call,
+    syntax.Comprehension: Checker.check_comprehension,
+    syntax.Identifier: Checker.check_identifier,
+    syntax.ListLiteral: Checker.check_list_literal,
     syntax.Literal: lambda _, node: type_of_value(node.value),
-    syntax.MapLiteral: Checker.map_literal,
-    syntax.ObjectLiteral: Checker.object_literal,
-    syntax.Select: Checker.select,
+    syntax.MapLiteral: Checker.check_map_literal,
+    syntax.ObjectLiteral: Checker.check_object_literal,
+    syntax.Select: Checker.check_select,
 }

@@ -7,19 +7,19 @@ The behavior follows cel-go's `checker/cost.go`, including its quirks. Size limi
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from kube.cel.ranges import ONE, UNKNOWN, UNLIMITED, Range, exactly
+from kube.cel.ranges import ONE, UNKNOWN, UNLIMITED, Range, exact_range
 from kube.cel.standard_costs import STANDARD
 from kube.cel.syntax import tree as syntax
 from kube.cel.types import Kind, Type
 
-_NOTHING: Final = exactly(0)
-_NEW_LIST: Final = exactly(10)
-_NEW_MAP: Final = exactly(30)
-_NEW_OBJECT: Final = exactly(40)
+_NOTHING: Final = exact_range(0)
+_NEW_LIST: Final = exact_range(10)
+_NEW_MAP: Final = exact_range(30)
+_NEW_OBJECT: Final = exact_range(40)
 _SCALARS: Final = frozenset((Kind.BOOL, Kind.DOUBLE, Kind.DURATION, Kind.INT, Kind.TIMESTAMP, Kind.UINT))
 
 
-class _Entries(NamedTuple):
+class _EntrySizes(NamedTuple):
     """The size ranges of the keys and values in a list or map."""
 
     kind: Kind
@@ -30,15 +30,15 @@ class _Entries(NamedTuple):
 class _Variable(NamedTuple):
     path: tuple[str, ...]
     size: Range | None = None
-    entries: _Entries | None = None
+    entries: _EntrySizes | None = None
 
 
 def estimate(tree: syntax.Node, root: Type | None = None) -> Range:
     """Returns the cost of a checked expression. `root` is the type that the schema declares for `self`."""
-    return Sizes(root).cost(tree)
+    return CostEstimator(root).estimate_cost(tree)
 
 
-class Sizes:
+class CostEstimator:
     """Estimates the cost and result size of each node in one syntax tree."""
 
     def __init__(self, root: Type | None) -> None:
@@ -46,84 +46,86 @@ class Sizes:
         self._variables: dict[str, _Variable] = {}
         self._paths: dict[syntax.Node, tuple[str, ...]] = {}
         self._sizes: dict[syntax.Node, Range] = {}
-        self._entries: dict[syntax.Node, _Entries] = {}
+        self._entries: dict[syntax.Node, _EntrySizes] = {}
 
-    def size(self, node: syntax.Node) -> Range:
+    def estimate_size(self, node: syntax.Node) -> Range:
         """Returns the size range of a string, list or map. Other values have size 1, or 0 if a schema declares them."""
         return self._known_size(node) or UNKNOWN
 
     def element_size(self, node: syntax.Node) -> Range:
         """Returns the size range of a list's elements."""
-        path = self._path(node)
+        path = self._schema_path(node)
         return (self._declared_size((*path, "@items")) if path else None) or UNKNOWN
 
-    def cost(self, node: syntax.Node) -> Range:
+    def estimate_cost(self, node: syntax.Node) -> Range:
         return _COSTS[type(node)](self, node)
 
-    def name(self, node: syntax.Identifier) -> Range:
+    def identifier_cost(self, node: syntax.Identifier) -> Range:
         variable = self._variables.get(node.name)
         self._paths[node] = variable.path if variable else (node.name,)
         return ONE
 
-    def selection(self, node: syntax.Select) -> Range:
-        cost = self.cost(node.operand)
+    def select_cost(self, node: syntax.Select) -> Range:
+        cost = self.estimate_cost(node.operand)
         if node.test:
             return cost
-        self._paths[node] = (*self._path(node.operand), node.field)
+        self._paths[node] = (*self._schema_path(node.operand), node.field)
         return cost.plus(ONE) if node.operand.type.kind in (Kind.MAP, Kind.OBJECT, Kind.PARAMETER) else cost
 
-    def new_list(self, node: syntax.ListLiteral) -> Range:
-        costs, sizes = self._parts(node.elements)
-        self._entries[node] = _Entries(Kind.LIST, ONE, sizes)
+    def list_literal_cost(self, node: syntax.ListLiteral) -> Range:
+        costs, sizes = self._combined_cost_and_size(node.elements)
+        self._entries[node] = _EntrySizes(Kind.LIST, ONE, sizes)
         return costs.plus(_NEW_LIST)
 
-    def new_map(self, node: syntax.MapLiteral) -> Range:
-        keys, key_sizes = self._parts([entry.key for entry in node.entries])
-        values, value_sizes = self._parts([entry.value for entry in node.entries])
-        self._entries[node] = _Entries(Kind.MAP, key_sizes, value_sizes)
+    def map_literal_cost(self, node: syntax.MapLiteral) -> Range:
+        keys, key_sizes = self._combined_cost_and_size([entry.key for entry in node.entries])
+        values, value_sizes = self._combined_cost_and_size([entry.value for entry in node.entries])
+        self._entries[node] = _EntrySizes(Kind.MAP, key_sizes, value_sizes)
         return keys.plus(values).plus(_NEW_MAP)
 
-    def new_object(self, node: syntax.ObjectLiteral) -> Range:
-        return self._parts([entry.value for entry in node.entries])[0].plus(_NEW_OBJECT)
+    def object_literal_cost(self, node: syntax.ObjectLiteral) -> Range:
+        return self._combined_cost_and_size([entry.value for entry in node.entries])[0].plus(_NEW_OBJECT)
 
-    def _parts(self, nodes: list[syntax.Node]) -> tuple[Range, Range]:
+    def _combined_cost_and_size(self, nodes: list[syntax.Node]) -> tuple[Range, Range]:
         """Returns the sum of the nodes' costs and the union of their size ranges."""
         costs, sizes = _NOTHING, Range(UNLIMITED if nodes else 0, 0)
         for node in nodes:
-            costs = costs.plus(self.cost(node))
-            sizes = sizes.union(self.size(node))
+            costs = costs.plus(self.estimate_cost(node))
+            sizes = sizes.union(self.estimate_size(node))
         return costs, sizes
 
-    def loop(self, node: syntax.Comprehension) -> Range:
+    def comprehension_cost(self, node: syntax.Comprehension) -> Range:
         fold = node.fold
-        cost = self.cost(node.over).plus(self.cost(fold.initial))
+        cost = self.estimate_cost(node.over).plus(self.estimate_cost(fold.initial))
         outer = self._variables
         initial = _Variable(
-            self._path(fold.initial), self._known_size(fold.initial), self._known_entries(fold.initial)
+            self._schema_path(fold.initial),
+            self._known_size(fold.initial),
+            self._known_entry_sizes(fold.initial),
         )
         self._variables = outer | {fold.accumulator: initial}
         if node.macro == "bind":
-            cost = cost.plus(self.cost(fold.result))
+            cost = cost.plus(self.estimate_cost(fold.result))
             self._variables = outer
-            self._copy(fold.result, node)
+            self._copy_size_info(fold.result, node)
             return cost
         accumulating = self._variables
         self._variables = accumulating | self._loop_variables(node)
-        round_cost = self.cost(fold.condition).plus(self.cost(fold.step))
+        round_cost = self.estimate_cost(fold.condition).plus(self.estimate_cost(fold.step))
         self._variables = accumulating
-        cost = cost.plus(self.cost(fold.result))
+        cost = cost.plus(self.estimate_cost(fold.result))
         self._variables = outer
-        rounds = self.size(node.over)
+        rounds = self.estimate_size(node.over)
         if isinstance(fold.initial, syntax.Literal):
-            self._sizes[node] = self.size(fold.initial)
+            self._sizes[node] = self.estimate_size(fold.initial)
         else:
             self._sizes[node] = rounds
-            if entries := self._known_entries(fold.step):
+            if entries := self._known_entry_sizes(fold.step):
                 self._entries[node] = entries
         return cost.plus(rounds.times(round_cost))
 
     def _loop_variables(self, node: syntax.Comprehension) -> dict[str, _Variable]:
-        path, entries = self._path(node.over), self._known_entries(node.over)
+        path, entries = self._schema_path(node.over), self._known_entry_sizes(node.over)
         is_list = (entries.kind if entries else node.over.type.kind) is Kind.LIST
         keys, values = ("@indices", "@items") if is_list else ("@keys", "@values")
         key = _Variable((*path, keys), entries and entries.keys)
@@ -133,20 +135,20 @@ class Sizes:
             return {first: key, second: value}
         return {first: value if is_list else key}
 
-    def call(self, node: syntax.Call) -> Range:
+    def call_cost(self, node: syntax.Call) -> Range:
         if node.function == "dyn":
-            cost = self.cost(node.arguments[0]).plus(ONE)
-            self._copy(node.arguments[0], node)
+            cost = self.estimate_cost(node.arguments[0]).plus(ONE)
+            self._copy_size_info(node.arguments[0], node)
             return cost
         costs = []
         for argument in node.arguments:
-            costs.append(self.cost(argument))
+            costs.append(self.estimate_cost(argument))
             self._known_size(argument)
-        target = _NOTHING if node.target is None else self.cost(node.target)
+        target = _NOTHING if node.target is None else self.estimate_cost(node.target)
         if node.function in ("_&&_", "_||_"):
             return Range(costs[0].least, min(sum(cost.most for cost in costs), UNLIMITED))
         if node.function == "_?_:_":
-            return self._conditional(node, costs)
+            return self._conditional_cost(node, costs)
         operands = node.arguments if node.target is None else [node.target, *node.arguments]
         total, size = Range(UNLIMITED, 0), None
         for overload in node.overloads:
@@ -156,41 +158,41 @@ class Sizes:
             if result:
                 size = size.union(result) if size else result
             if overload.id in _INDEX:
-                entries = self._known_entries(operands[0])
+                entries = self._known_entry_sizes(operands[0])
                 size = entries.values if entries else None
-                self._paths[node] = (*self._path(operands[0]), _INDEX[overload.id])
+                self._paths[node] = (*self._schema_path(operands[0]), _INDEX[overload.id])
             size = size or self._known_size(node)
         if size:
             self._sizes[node] = size
         if node.function == "_+_":
-            self._joined_entries(node, *operands)
-        return _sum([target, total, *costs])
+            self._merge_entry_sizes(node, *operands)
+        return _sum_ranges([target, total, *costs])
 
-    def _conditional(self, node: syntax.Call, costs: list[Range]) -> Range:
+    def _conditional_cost(self, node: syntax.Call, costs: list[Range]) -> Range:
         _, then, otherwise = node.arguments
-        self._sizes[node] = self.size(then).union(self.size(otherwise))
-        self._joined_entries(node, then, otherwise)
+        self._sizes[node] = self.estimate_size(then).union(self.estimate_size(otherwise))
+        self._merge_entry_sizes(node, then, otherwise)
         return costs[0].plus(costs[1].union(costs[2]))
 
-    def _joined_entries(self, node: syntax.Node, left: syntax.Node, right: syntax.Node) -> None:
-        one, other = self._known_entries(left), self._known_entries(right)
+    def _merge_entry_sizes(self, node: syntax.Node, left: syntax.Node, right: syntax.Node) -> None:
+        one, other = self._known_entry_sizes(left), self._known_entry_sizes(right)
         if one and other:
-            self._entries[node] = _Entries(
+            self._entries[node] = _EntrySizes(
                 one.kind, one.keys.union(other.keys), one.values.union(other.values)
             )
 
-    def _copy(self, source: syntax.Node, target: syntax.Node) -> None:
+    def _copy_size_info(self, source: syntax.Node, target: syntax.Node) -> None:
         if size := self._known_size(source):
             self._sizes[target] = size
-        if entries := self._known_entries(source):
+        if entries := self._known_entry_sizes(source):
             self._entries[target] = entries
 
-    def _path(self, node: syntax.Node) -> tuple[str, ...]:
+    def _schema_path(self, node: syntax.Node) -> tuple[str, ...]:
         if isinstance(node, syntax.Identifier) and (variable := self._variables.get(node.name)):
             return variable.path
         return self._paths.get(node, ())
 
-    def _known_entries(self, node: syntax.Node) -> _Entries | None:
+    def _known_entry_sizes(self, node: syntax.Node) -> _EntrySizes | None:
         found = self._entries.get(node)
         if (
             found is None
@@ -205,7 +207,7 @@ class Sizes:
             return size
         if size := _literal_size(node):
             return size
-        if size := self._declared_size(self._path(node)):
+        if size := self._declared_size(self._schema_path(node)):
             self._sizes[node] = size
             return size
         if _is_scalar(node.type):
@@ -219,20 +221,20 @@ class Sizes:
         if not path or declared is None:
             return None
         for name in path[1:]:
-            declared = _inside(declared, name)
+            declared = _child_type(declared, name)
             if declared is None:
                 return None
         return Range(0, declared.max_elements or 0)
 
 
-def _sum(costs: list[Range]) -> Range:
+def _sum_ranges(costs: list[Range]) -> Range:
     total = _NOTHING
     for cost in costs:
         total = total.plus(cost)
     return total
 
 
-def _inside(declared: Type, name: str) -> Type | None:
+def _child_type(declared: Type, name: str) -> Type | None:
     if name in ("@items", "@values"):
         return declared.parameters[-1] if declared.kind in (Kind.LIST, Kind.MAP) else None
     if name == "@keys":
@@ -244,10 +246,10 @@ def _inside(declared: Type, name: str) -> Type | None:
 
 def _literal_size(node: syntax.Node) -> Range | None:
     if isinstance(node, syntax.Literal):
-        return exactly(len(node.value) if isinstance(node.value, (str, bytes)) else 1)
+        return exact_range(len(node.value) if isinstance(node.value, (str, bytes)) else 1)
     if isinstance(node, syntax.ListLiteral):
-        return exactly(len(node.elements))
-    return exactly(len(node.entries)) if isinstance(node, syntax.MapLiteral) else None
+        return exact_range(len(node.elements))
+    return exact_range(len(node.entries)) if isinstance(node, syntax.MapLiteral) else None
 
 
 def _is_scalar(declared: Type) -> bool:
@@ -257,13 +259,13 @@ def _is_scalar(declared: Type) -> bool:
 
 
 _COSTS: Final[dict[type[syntax.Node], Callable[..., Range]]] = {
-    syntax.Call: Sizes.call,
-    syntax.Comprehension: Sizes.loop,
-    syntax.Identifier: Sizes.name,
-    syntax.ListLiteral: Sizes.new_list,
+    syntax.Call: CostEstimator.call_cost,
+    syntax.Comprehension: CostEstimator.comprehension_cost,
+    syntax.Identifier: CostEstimator.identifier_cost,
+    syntax.ListLiteral: CostEstimator.list_literal_cost,
     syntax.Literal: lambda *_: _NOTHING,
-    syntax.MapLiteral: Sizes.new_map,
-    syntax.ObjectLiteral: Sizes.new_object,
-    syntax.Select: Sizes.selection,
+    syntax.MapLiteral: CostEstimator.map_literal_cost,
+    syntax.ObjectLiteral: CostEstimator.object_literal_cost,
+    syntax.Select: CostEstimator.select_cost,
 }
 _INDEX: Final = {"index_list": "@items", "index_map": "@values"}

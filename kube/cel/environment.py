@@ -4,18 +4,18 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, Final
 
-from kube.base.cost import LengthyError, allowance, spend
+from kube.base.cost import TooSlowForLoopError, remaining_budget, spend
 from kube.cel import optionals, standard
 from kube.cel.checker import Checker
-from kube.cel.errors import CompileError, CostExceeded, EvaluationError, Issue, report
+from kube.cel.errors import CompileError, CostExceeded, EvaluationError, Issue, build_compile_error
 from kube.cel.functions import Overload
 from kube.cel.interpreter.planner import Planner
-from kube.cel.interpreter.steps import MOST_WORK, WORK_PER_COST, Frame, Step, constant
+from kube.cel.interpreter.steps import MAX_WORK, WORK_PER_COST, Frame, Step, constant_step
 from kube.cel.library import functions as library
 from kube.cel.syntax.parser import parse
 from kube.cel.syntax.tree import Node
 from kube.cel.types import Type
-from kube.cel.validators import findings
+from kube.cel.validators import validate_literals
 
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
@@ -23,7 +23,7 @@ _COMPILATION: Final = 50
 """The compile time per source character, in `kube.base.cost` units."""
 
 
-def _by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
+def _group_by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
     named: dict[str, list[Overload]] = {}
     for overload in functions:
         named.setdefault(overload.name, []).append(overload)
@@ -31,16 +31,16 @@ def _by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
 
 
 @cache
-def _functions() -> dict[str, tuple[Overload, ...]]:
-    return _by_name((*standard.FUNCTIONS, *optionals.FUNCTIONS, *library.FUNCTIONS))
+def _builtin_functions() -> dict[str, tuple[Overload, ...]]:
+    return _group_by_name((*standard.FUNCTIONS, *optionals.FUNCTIONS, *library.FUNCTIONS))
 
 
-def _named(types: Mapping[str, Type]) -> dict[str, Step]:
+def _type_name_constants(types: Mapping[str, Type]) -> dict[str, Step]:
     """Returns the constant that each type name evaluates to in an expression."""
-    return {name: constant(Type(named.kind, named.name)) for name, named in types.items()}
+    return {name: constant_step(Type(named.kind, named.name)) for name, named in types.items()}
 
 
-_TYPE_NAMES: Final = _named(standard.TYPES)
+_TYPE_NAMES: Final = _type_name_constants(standard.TYPES)
 
 
 class Program:
@@ -62,15 +62,15 @@ class Program:
         The variables are JSON values, which are neither copied nor modified. Inside `offload`, raises
         LengthyError if the evaluation would block the event loop for too long.
         """
-        short = allowance()
+        short = remaining_budget()
         if short is None:
-            return self._evaluate(values, budget, [budget, MOST_WORK])
+            return self._evaluate(values, budget, [budget, MAX_WORK])
         most, work = min(budget, short), short * WORK_PER_COST
         frame: Frame = [most, work]
         try:
             return self._evaluate(values, most, frame)
         except CostExceeded:
-            raise LengthyError from None
+            raise TooSlowForLoopError from None
         finally:
             spend(max(most - frame[0], (work - frame[1]) // WORK_PER_COST))
 
@@ -110,9 +110,11 @@ class Environment:
         """`functions` are added to the built-in functions. `binds` enables the `cel.bind` macro."""
         self._binds = binds
         self.variables = dict(variables)
-        self._functions = _functions() | _by_name(functions) if functions else _functions()
+        self._functions = (
+            _builtin_functions() | _group_by_name(functions) if functions else _builtin_functions()
+        )
         self.types = standard.TYPES | dict(types or {})
-        self._constants = _TYPE_NAMES | _named(types or {})
+        self._constants = _TYPE_NAMES | _type_name_constants(types or {})
 
     def extend(self, variables: Mapping[str, Type]) -> "Environment":
         extended = Environment(self.variables | dict(variables), self.types, binds=self._binds)
@@ -131,13 +133,13 @@ class Environment:
         if without:
             functions = {name: each for name, each in functions.items() if name not in without}
         try:
-            issues = Checker(self.variables, functions, self.types).run(tree) or findings(tree)
+            issues = Checker(self.variables, functions, self.types).run(tree) or validate_literals(tree)
             if issues:
-                raise report(source, issues)
+                raise build_compile_error(source, issues)
             planner = Planner(self.variables, self._constants)
             step = planner.plan(tree)
         except RecursionError:
-            raise report(source, [Issue(-1, "max recursion depth exceeded")]) from None
+            raise build_compile_error(source, [Issue(-1, "max recursion depth exceeded")]) from None
         except EvaluationError as error:
             # Constant folding failed, as in `int('x')`.
             raise CompileError(str(error)) from None

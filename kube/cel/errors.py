@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-_MOST_REPORTED = 100
+_MAX_REPORTED_ISSUES = 100
 _LONGEST_SNIPPET = 16384
 
 
@@ -32,20 +32,20 @@ class Issue(NamedTuple):
     message: str
 
 
-def report(source: str, issues: list[Issue]) -> CompileError:
+def build_compile_error(source: str, issues: list[Issue]) -> CompileError:
     """Builds a CompileError that lists the issues in source order, each with its line and a caret."""
     lines = source.split("\n")
     starts = [0]
     for line in lines:
         starts.append(starts[-1] + len(line) + 1)
-    shown = sorted(issues[:_MOST_REPORTED], key=lambda issue: issue.position)
-    text = [_display(lines, starts, issue) for issue in shown]
-    if len(issues) > _MOST_REPORTED:
-        text.append(f"{len(issues) - _MOST_REPORTED} more errors were truncated")
+    shown = sorted(issues[:_MAX_REPORTED_ISSUES], key=lambda issue: issue.position)
+    text = [_format_issue(lines, starts, issue) for issue in shown]
+    if len(issues) > _MAX_REPORTED_ISSUES:
+        text.append(f"{len(issues) - _MAX_REPORTED_ISSUES} more errors were truncated")
     return CompileError("\n".join(text))
 
 
-def _display(lines: list[str], starts: list[int], issue: Issue) -> str:
+def _format_issue(lines: list[str], starts: list[int], issue: Issue) -> str:
     if issue.position < 0 or lines == [""]:
         return f"ERROR: <input>:{min(issue.position, 0) or 1}:0: {issue.message}"
     row = next(row for row, start in enumerate(starts[1:], 1) if issue.position < start or row == len(lines))

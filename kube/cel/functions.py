@@ -32,9 +32,11 @@ class Overload:
     """The names of the type parameters, such as A in `list(A)`."""
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "parameters", tuple(sorted(_parameters((*self.arguments, self.result)))))
+        object.__setattr__(
+            self, "parameters", tuple(sorted(_collect_type_parameters((*self.arguments, self.result))))
+        )
 
 
-def _parameters(types: tuple[Type, ...]) -> set[str]:
+def _collect_type_parameters(types: tuple[Type, ...]) -> set[str]:
     found = {subject.name for subject in types if subject.kind is Kind.PARAMETER}
-    return found.union(*(_parameters(subject.parameters) for subject in types))
+    return found.union(*(_collect_type_parameters(subject.parameters) for subject in types))

@@ -8,21 +8,21 @@ from typing import Any, Final
 
 from kube.cel.errors import CostExceeded
 
-_MOST: Final = 10_000_000
+_MAX_STEPS: Final = 10_000_000
 
 
-def limit(steps: int) -> None:
+def check_step_limit(steps: int) -> None:
     """Raises CostExceeded if ``steps`` is too large. A step is one output character or about 100 ns of work."""
-    if steps > _MOST:
+    if steps > _MAX_STEPS:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")
 
 
-def extent(value: Any, known: dict[int, int] | None = None) -> int:
+def count_nested_elements(value: Any, known: dict[int, int] | None = None) -> int:
     """Counts the elements of a list or map recursively. A list that appears several times is counted each time."""
     if isinstance(value, (str, bytes)) or not isinstance(value, (Mapping, Sequence)):
         return 1
     known = {} if known is None else known
     if id(value) not in known:
         inner = value.values() if isinstance(value, Mapping) else value
-        known[id(value)] = 1 + sum(extent(part, known) for part in inner)
+        known[id(value)] = 1 + sum(count_nested_elements(part, known) for part in inner)
     return known[id(value)]

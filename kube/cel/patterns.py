@@ -6,7 +6,7 @@ from kube.apimachinery.regexp import Regexp, RegexpError, compile_regexp
 from kube.cel.errors import EvaluationError
 
 
-def compiled(pattern: str) -> Regexp:
+def compile_pattern(pattern: str) -> Regexp:
     """Compiles a pattern. Raises EvaluationError if it is invalid."""
     try:
         return compile_regexp(pattern)
@@ -14,6 +14,6 @@ def compiled(pattern: str) -> Regexp:
         raise EvaluationError(str(error)) from None
 
 
-def matching(subject: str, pattern: str, _: Any = None) -> int:
+def regex_match_cost(subject: str, pattern: str, _: Any = None) -> int:
     """Returns the cost of a search with a regular expression."""
     return -(-(len(subject) + 1) // 10) * -(-len(pattern) // 4)

@@ -20,21 +20,21 @@ class Range(NamedTuple):
         return Range(min(self.least * other.least, UNLIMITED), min(self.most * other.most, UNLIMITED))
 
     def scaled(self, factor: float) -> "Range":
-        return Range(_scaled(self.least, factor), _scaled(self.most, factor))
+        return Range(_scale_saturating(self.least, factor), _scale_saturating(self.most, factor))
 
     def union(self, other: Self) -> "Range":
         return Range(min(self.least, other.least), max(self.most, other.most))
 
 
-def _scaled(length: int, factor: float) -> int:
+def _scale_saturating(length: int, factor: float) -> int:
     return min(math.ceil(float(length) * factor), UNLIMITED)
 
 
-def exactly(number: int) -> Range:
+def exact_range(number: int) -> Range:
     return Range(number, number)
 
 
-ONE: Final = exactly(1)
+ONE: Final = exact_range(1)
 UNKNOWN: Final = Range(0, UNLIMITED)
 TRAVERSAL: Final = 0.1
 """The cost of reading one character."""

@@ -25,43 +25,43 @@ from kube.cel.types import (
     Type,
     list_of,
     map_of,
-    parameter,
+    type_parameter,
 )
 from kube.cel.values import Timestamp, equal, size
 
-_A: Final = parameter("A")
-_B: Final = parameter("B")
+_A: Final = type_parameter("A")
+_B: Final = type_parameter("B")
 _LIST: Final = list_of(_A)
 _MAP: Final = map_of(_A, _B)
 
 
-def traversal(length: int) -> int:
+def traversal_cost(length: int) -> int:
     """Returns the cost of traversing a string of this length: 0.1 per character, rounded up."""
     return -(-length // 10)
 
 
-def _first(subject: Any, *_: Any) -> int:
-    return traversal(size(subject))
+def _first_argument_cost(subject: Any, *_: Any) -> int:
+    return traversal_cost(size(subject))
 
 
-def _shorter(left: Any, right: Any, _: Any) -> int:
-    return traversal(min(size(left), size(right)))
+def _comparison_cost(left: Any, right: Any, _: Any) -> int:
+    return traversal_cost(min(size(left), size(right)))
 
 
-def _both(left: Any, right: Any, _: Any) -> int:
-    return traversal(size(left) + size(right))
+def _concatenation_cost(left: Any, right: Any, _: Any) -> int:
+    return traversal_cost(size(left) + size(right))
 
 
-def _search(subject: str, wanted: str, _: Any) -> int:
-    return traversal(len(subject)) * traversal(len(wanted))
+def _substring_search_cost(subject: str, wanted: str, _: Any) -> int:
+    return traversal_cost(len(subject)) * traversal_cost(len(wanted))
 
 
-def unevaluated(*_: Any) -> Any:
+def placeholder_implementation(*_: Any) -> Any:
     """A placeholder implementation for overloads that the planner implements itself."""
     raise EvaluationError("no such overload")
 
 
-def _comparisons() -> list[Overload]:
+def _comparison_overloads() -> list[Overload]:
     """Returns the overloads of the four ordering operators for all comparable pairs of types."""
     names = {BOOL: "bool", INT: "int64", UINT: "uint64", DOUBLE: "double"}
     others = {STRING: "string", BYTES: "bytes", TIMESTAMP: "timestamp", DURATION: "duration"}
@@ -86,19 +86,19 @@ def _comparisons() -> list[Overload]:
             (left, right),
             BOOL,
             compare,
-            cost=_shorter if left in (STRING, BYTES) else 1,
+            cost=_comparison_cost if left in (STRING, BYTES) else 1,
         )
         for sign, verb, compare in operators
         for left, right, name in pairs
     ]
 
 
-def _add_time(left: Any, right: Any) -> Timestamp:
+def _add_timestamp_and_duration(left: Any, right: Any) -> Timestamp:
     moment, span = (left, right) if isinstance(left, Timestamp) else (right, left)
-    return times.timestamp(moment.nanoseconds + span, moment.offset)
+    return times.checked_timestamp(moment.nanoseconds + span, moment.offset)
 
 
-def _arithmetic() -> list[Overload]:
+def _arithmetic_overloads() -> list[Overload]:
     double = (
         ("_+_", "add", operator.add),
         ("_-_", "subtract", operator.sub),
@@ -115,23 +115,29 @@ def _arithmetic() -> list[Overload]:
     rows = [Overload(sign, f"{verb}_double", (DOUBLE, DOUBLE), DOUBLE, call) for sign, verb, call in double]
     for sign, verb, call, unsigned in signed:
         rows.append(Overload(sign, f"{verb}_int64", (INT, INT), INT, call))
-        rows.append(Overload(sign, f"{verb}_uint64", (UINT, UINT), UINT, arithmetic.for_unsigned(unsigned)))
+        rows.append(
+            Overload(sign, f"{verb}_uint64", (UINT, UINT), UINT, arithmetic.wrap_unsigned_operation(unsigned))
+        )
     return rows
 
 
-def _time_parts() -> list[Overload]:
+def _time_getter_overloads() -> list[Overload]:
     """Returns the overloads of the timestamp getters (with and without a time zone) and the duration getters."""
     parts: list[tuple[str, str, Callable[..., int]]] = [
-        ("getFullYear", "year", times.part(lambda day: day.year)),
-        ("getMonth", "month", times.part(lambda day: day.month - 1)),
-        ("getDayOfYear", "day_of_year", times.part(lambda day: day.timetuple().tm_yday - 1)),
-        ("getDayOfMonth", "day_of_month", times.part(lambda day: day.day - 1)),
-        ("getDate", "day_of_month_1_based", times.part(lambda day: day.day)),
-        ("getDayOfWeek", "day_of_week", times.part(lambda day: day.isoweekday() % 7)),
-        ("getHours", "hours", times.part(lambda day: day.hour)),
-        ("getMinutes", "minutes", times.part(lambda day: day.minute)),
-        ("getSeconds", "seconds", times.part(lambda day: day.second)),
-        ("getMilliseconds", "milliseconds", times.milliseconds),
+        ("getFullYear", "year", times.build_timestamp_getter(lambda day: day.year)),
+        ("getMonth", "month", times.build_timestamp_getter(lambda day: day.month - 1)),
+        (
+            "getDayOfYear",
+            "day_of_year",
+            times.build_timestamp_getter(lambda day: day.timetuple().tm_yday - 1),
+        ),
+        ("getDayOfMonth", "day_of_month", times.build_timestamp_getter(lambda day: day.day - 1)),
+        ("getDate", "day_of_month_1_based", times.build_timestamp_getter(lambda day: day.day)),
+        ("getDayOfWeek", "day_of_week", times.build_timestamp_getter(lambda day: day.isoweekday() % 7)),
+        ("getHours", "hours", times.build_timestamp_getter(lambda day: day.hour)),
+        ("getMinutes", "minutes", times.build_timestamp_getter(lambda day: day.minute)),
+        ("getSeconds", "seconds", times.build_timestamp_getter(lambda day: day.second)),
+        ("getMilliseconds", "milliseconds", times.get_milliseconds),
     ]
     units = {"hours": 3600 * 10**9, "minutes": 60 * 10**9, "seconds": 10**9, "milliseconds": 10**6}
     rows = []
@@ -140,12 +146,12 @@ def _time_parts() -> list[Overload]:
         rows.append(Overload(name, f"timestamp_to_{part}", (TIMESTAMP,), INT, get, member=True))
         rows.append(Overload(name, zoned, (TIMESTAMP, STRING), INT, get, member=True))
         if part in units:
-            count = times.in_units(units[part])
+            count = times.build_duration_getter(units[part])
             rows.append(Overload(name, f"duration_to_{part}", (DURATION,), INT, count, member=True))
     return rows
 
 
-def _sizes() -> list[Overload]:
+def _size_overloads() -> list[Overload]:
     rows = []
     for kind, name in ((BYTES, "bytes"), (_LIST, "list"), (_MAP, "map"), (STRING, "string")):
         rows.append(Overload("size", f"size_{name}", (kind,), INT, len))
@@ -158,10 +164,10 @@ def _in_list(value: Any, elements: list[Any]) -> bool:
 
 
 def _in_map(key: Any, entries: Mapping[Any, Any]) -> bool:
-    return find_key(entries, key)
+    return contains_key(entries, key)
 
 
-def find_key(entries: Mapping[Any, Any], key: Any) -> bool:
+def contains_key(entries: Mapping[Any, Any], key: Any) -> bool:
     """Returns whether the map has the key. Unlike Python, CEL does not treat `True` and 1 as the same key."""
     try:
         return key in entries and (key not in (0, 1) or any(equal(key, found) for found in entries))
@@ -171,68 +177,96 @@ def find_key(entries: Mapping[Any, Any], key: Any) -> bool:
 
 _ARITHMETIC: Final = sorted(
     (
-        *_arithmetic(),
-        Overload("_+_", "add_bytes", (BYTES, BYTES), BYTES, operator.add, cost=_both),
-        Overload("_+_", "add_string", (STRING, STRING), STRING, operator.add, cost=_both),
+        *_arithmetic_overloads(),
+        Overload("_+_", "add_bytes", (BYTES, BYTES), BYTES, operator.add, cost=_concatenation_cost),
+        Overload("_+_", "add_string", (STRING, STRING), STRING, operator.add, cost=_concatenation_cost),
         Overload("_+_", "add_list", (_LIST, _LIST), _LIST, operator.add),
         Overload(
-            "_+_", "add_duration_duration", (DURATION, DURATION), DURATION, lambda a, b: times.duration(a + b)
+            "_+_",
+            "add_duration_duration",
+            (DURATION, DURATION),
+            DURATION,
+            lambda a, b: times.checked_duration(a + b),
         ),
-        Overload("_+_", "add_duration_timestamp", (DURATION, TIMESTAMP), TIMESTAMP, _add_time),
-        Overload("_+_", "add_timestamp_duration", (TIMESTAMP, DURATION), TIMESTAMP, _add_time),
+        Overload(
+            "_+_", "add_duration_timestamp", (DURATION, TIMESTAMP), TIMESTAMP, _add_timestamp_and_duration
+        ),
+        Overload(
+            "_+_", "add_timestamp_duration", (TIMESTAMP, DURATION), TIMESTAMP, _add_timestamp_and_duration
+        ),
         Overload(
             "_-_",
             "subtract_duration_duration",
             (DURATION, DURATION),
             DURATION,
-            lambda a, b: times.duration(a - b),
+            lambda a, b: times.checked_duration(a - b),
         ),
         Overload(
             "_-_",
             "subtract_timestamp_duration",
             (TIMESTAMP, DURATION),
             TIMESTAMP,
-            lambda moment, span: times.timestamp(moment.nanoseconds - span, moment.offset),
+            lambda moment, span: times.checked_timestamp(moment.nanoseconds - span, moment.offset),
         ),
         Overload(
             "_-_",
             "subtract_timestamp_timestamp",
             (TIMESTAMP, TIMESTAMP),
             DURATION,
-            lambda left, right: times.duration(left.nanoseconds - right.nanoseconds),
+            lambda left, right: times.checked_duration(left.nanoseconds - right.nanoseconds),
         ),
         Overload("-_", "negate_double", (DOUBLE,), DOUBLE, operator.neg),
-        Overload("-_", "negate_int64", (INT,), INT, lambda value: arithmetic.integer(-value)),
+        Overload("-_", "negate_int64", (INT,), INT, lambda value: arithmetic.check_int64(-value)),
     ),
     key=lambda row: row.id,
 )
 """The arithmetic overloads, in cel-go's order. The order matters because the first match binds an unknown type."""
 
 FUNCTIONS: Final = (
-    Overload("_?_:_", "conditional", (BOOL, _A, _A), _A, unevaluated),
-    Overload("_&&_", "logical_and", (BOOL, BOOL), BOOL, unevaluated),
-    Overload("_||_", "logical_or", (BOOL, BOOL), BOOL, unevaluated),
+    Overload("_?_:_", "conditional", (BOOL, _A, _A), _A, placeholder_implementation),
+    Overload("_&&_", "logical_and", (BOOL, BOOL), BOOL, placeholder_implementation),
+    Overload("_||_", "logical_or", (BOOL, BOOL), BOOL, placeholder_implementation),
     Overload("!_", "logical_not", (BOOL,), BOOL, operator.not_),
-    Overload("@not_strictly_false", "not_strictly_false", (BOOL,), BOOL, unevaluated),
-    Overload("_==_", "equals", (_A, _A), BOOL, unevaluated),
-    Overload("_!=_", "not_equals", (_A, _A), BOOL, unevaluated),
-    *_comparisons(),
+    Overload("@not_strictly_false", "not_strictly_false", (BOOL,), BOOL, placeholder_implementation),
+    Overload("_==_", "equals", (_A, _A), BOOL, placeholder_implementation),
+    Overload("_!=_", "not_equals", (_A, _A), BOOL, placeholder_implementation),
+    *_comparison_overloads(),
     *_ARITHMETIC,
-    Overload("_[_]", "index_list", (_LIST, INT), _A, unevaluated),
-    Overload("_[_]", "index_map", (_MAP, _A), _B, unevaluated),
+    Overload("_[_]", "index_list", (_LIST, INT), _A, placeholder_implementation),
+    Overload("_[_]", "index_map", (_MAP, _A), _B, placeholder_implementation),
     Overload("@in", "in_list", (_A, _LIST), BOOL, _in_list, cost=lambda _, elements, __: len(elements)),
     Overload("@in", "in_map", (_A, _MAP), BOOL, _in_map),
-    *_sizes(),
+    *_size_overloads(),
     Overload(
-        "contains", "contains_string", (STRING, STRING), BOOL, operator.contains, member=True, cost=_search
+        "contains",
+        "contains_string",
+        (STRING, STRING),
+        BOOL,
+        operator.contains,
+        member=True,
+        cost=_substring_search_cost,
     ),
-    Overload("endsWith", "ends_with_string", (STRING, STRING), BOOL, str.endswith, member=True, cost=_first),
     Overload(
-        "startsWith", "starts_with_string", (STRING, STRING), BOOL, str.startswith, member=True, cost=_first
+        "endsWith",
+        "ends_with_string",
+        (STRING, STRING),
+        BOOL,
+        str.endswith,
+        member=True,
+        cost=_first_argument_cost,
     ),
-    Overload("matches", "matches", (STRING, STRING), BOOL, unevaluated),
-    Overload("matches", "matches_string", (STRING, STRING), BOOL, unevaluated, member=True),
-    *_time_parts(),
+    Overload(
+        "startsWith",
+        "starts_with_string",
+        (STRING, STRING),
+        BOOL,
+        str.startswith,
+        member=True,
+        cost=_first_argument_cost,
+    ),
+    Overload("matches", "matches", (STRING, STRING), BOOL, placeholder_implementation),
+    Overload("matches", "matches_string", (STRING, STRING), BOOL, placeholder_implementation, member=True),
+    *_time_getter_overloads(),
     *conversions.FUNCTIONS,
 )
 

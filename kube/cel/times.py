@@ -20,14 +20,14 @@ _RFC3339: Final = re.compile(
 )
 
 
-def timestamp(nanoseconds: int, offset: int = 0) -> Timestamp:
+def checked_timestamp(nanoseconds: int, offset: int = 0) -> Timestamp:
     """Creates a timestamp. Raises EvaluationError unless the year is between 1 and 9999."""
     if not _FIRST * _SECOND <= nanoseconds < (_LAST + 1) * _SECOND:
         raise EvaluationError("timestamp overflow")
     return Timestamp(nanoseconds, offset)
 
 
-def duration(nanoseconds: int) -> Duration:
+def checked_duration(nanoseconds: int) -> Duration:
     if not -(1 << 63) <= nanoseconds < 1 << 63:
         raise EvaluationError("duration overflow")
     return Duration(nanoseconds)
@@ -50,7 +50,7 @@ def parse_timestamp(text: str) -> Timestamp | None:
         offset = (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
     span = moment - _EPOCH
     seconds = span.days * 86400 + span.seconds - offset
-    return timestamp(seconds * _SECOND + int((fraction or "0")[:9].ljust(9, "0")), offset)
+    return checked_timestamp(seconds * _SECOND + int((fraction or "0")[:9].ljust(9, "0")), offset)
 
 
 def parse_duration(text: str) -> Duration | None:
@@ -61,7 +61,7 @@ def parse_duration(text: str) -> Duration | None:
         return None
 
 
-def local(moment: Timestamp, offset: int) -> datetime:
+def to_local_datetime(moment: Timestamp, offset: int) -> datetime:
     """Converts a timestamp to a datetime at a UTC offset, dropping fractional seconds."""
     seconds = moment.nanoseconds // _SECOND
     try:
@@ -71,7 +71,7 @@ def local(moment: Timestamp, offset: int) -> datetime:
 
 
 def format_timestamp(moment: Timestamp) -> str:
-    text = local(moment, moment.offset).strftime("%Y-%m-%dT%H:%M:%S").zfill(19)
+    text = to_local_datetime(moment, moment.offset).strftime("%Y-%m-%dT%H:%M:%S").zfill(19)
     fraction = f".{moment.nanoseconds % _SECOND:09d}".rstrip("0").rstrip(".")
     if not moment.offset:
         return f"{text}{fraction}Z"
@@ -98,24 +98,24 @@ def _zone_offset(moment: Timestamp, zone: str) -> int:
     return round(found.total_seconds()) if found else 0
 
 
-def part(read: Callable[[datetime], int]) -> Callable[..., int]:
+def build_timestamp_getter(read: Callable[[datetime], int]) -> Callable[..., int]:
     """Builds a getter for one timestamp field. The getter takes an optional time zone, which defaults to UTC."""
 
-    def get(moment: Timestamp, zone: str = "UTC") -> int:
-        return read(local(moment, _zone_offset(moment, zone)))
+    def get_field(moment: Timestamp, zone: str = "UTC") -> int:
+        return read(to_local_datetime(moment, _zone_offset(moment, zone)))
 
-    return get
+    return get_field
 
 
-def milliseconds(moment: Timestamp, zone: str = "UTC") -> int:
+def get_milliseconds(moment: Timestamp, zone: str = "UTC") -> int:
     _zone_offset(moment, zone)
     return moment.nanoseconds % _SECOND // 1_000_000
 
 
-def in_units(unit: int) -> Callable[[Duration], int]:
+def build_duration_getter(unit: int) -> Callable[[Duration], int]:
     """Builds a function that converts a duration to whole units, rounding towards zero."""
 
-    def get(span: Duration) -> int:
+    def to_whole_units(span: Duration) -> int:
         return span // unit if span >= 0 else -(-span // unit)
 
-    return get
+    return to_whole_units

@@ -121,11 +121,11 @@ def type_of(value: Type) -> Type:
     return Type(Kind.TYPE, "type", (value,))
 
 
-def opaque(name: str) -> Type:
+def opaque_type(name: str) -> Type:
     """Returns a type whose values are accessible only through functions, such as `kubernetes.Quantity`."""
     return Type(Kind.OPAQUE, name)
 
 
-def parameter(name: str) -> Type:
+def type_parameter(name: str) -> Type:
     """Returns a type parameter, such as A in `list(A)`. It is bound separately for each function call."""
     return Type(Kind.PARAMETER, name)

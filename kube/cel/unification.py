@@ -26,7 +26,7 @@ class Bindings(dict[str, Type]):
         and returns False.
         """
         self._changes.clear()
-        if _all_fit(self, given, wanted):
+        if _all_assignable(self, given, wanted):
             return True
         for name, previous in reversed(self._changes):
             if previous is None:
@@ -46,21 +46,21 @@ def substitute(bindings: Mapping[str, Type], subject: Type, *, rest_dyn: bool = 
     if not subject.parameters:
         return subject
     replaced = tuple(substitute(bindings, inner, rest_dyn=rest_dyn) for inner in subject.parameters)
-    if all(map(_is, replaced, subject.parameters)):
+    if all(map(_is_same_object, replaced, subject.parameters)):
         return subject  # Preserve the fields and limits of a schema type.
     return Type(subject.kind, subject.name, replaced)
 
 
-def _is(left: object, right: object) -> bool:
+def _is_same_object(left: object, right: object) -> bool:
     return left is right
 
 
-def general(left: Type, right: Type) -> Type:
+def most_general_type(left: Type, right: Type) -> Type:
     """Returns the more general of two compatible types."""
-    return left if _no_more_specific(left, right) else right
+    return left if _is_equal_or_less_specific(left, right) else right
 
 
-def _no_more_specific(left: Type, right: Type) -> bool:
+def _is_equal_or_less_specific(left: Type, right: Type) -> bool:
     if left.kind in (Kind.DYN, Kind.PARAMETER):
         return True
     if right.kind in (Kind.DYN, Kind.PARAMETER) or left.kind is not right.kind:
@@ -69,24 +69,24 @@ def _no_more_specific(left: Type, right: Type) -> bool:
         return (
             left.name == right.name
             and len(left.parameters) == len(right.parameters)
-            and all(map(_no_more_specific, left.parameters, right.parameters))
+            and all(map(_is_equal_or_less_specific, left.parameters, right.parameters))
         )
     return left.kind is Kind.TYPE or left == right
 
 
-def _all_fit(bindings: Bindings, given: Sequence[Type], wanted: Sequence[Type]) -> bool:
+def _all_assignable(bindings: Bindings, given: Sequence[Type], wanted: Sequence[Type]) -> bool:
     return len(given) == len(wanted) and all(
-        _fits(bindings, left, right) for left, right in zip(given, wanted, strict=True)
+        _is_assignable(bindings, left, right) for left, right in zip(given, wanted, strict=True)
     )
 
 
-def _fits(bindings: Bindings, given: Type, wanted: Type) -> bool:
+def _is_assignable(bindings: Bindings, given: Type, wanted: Type) -> bool:
     if wanted.kind is Kind.PARAMETER:
-        valid, bound = _binds(bindings, given, wanted)
+        valid, bound = _try_bind(bindings, given, wanted)
         if valid or bound:
             return valid
     if given.kind is Kind.PARAMETER:
-        return _binds(bindings, wanted, given)[0]
+        return _try_bind(bindings, wanted, given)[0]
     if given.kind in _UNKNOWN or wanted.kind in _UNKNOWN:
         return True
     if given.kind is Kind.NULL or wanted.kind is Kind.NULL:
@@ -95,34 +95,34 @@ def _fits(bindings: Bindings, given: Type, wanted: Type) -> bool:
     if given.kind is not wanted.kind:
         return False
     if given.kind in _COMPOUND:
-        return given.name == wanted.name and _all_fit(bindings, given.parameters, wanted.parameters)
+        return given.name == wanted.name and _all_assignable(bindings, given.parameters, wanted.parameters)
     return given.kind is Kind.TYPE or given.name == wanted.name
 
 
-def _binds(bindings: Bindings, subject: Type, parameter: Type) -> tuple[bool, bool]:
+def _try_bind(bindings: Bindings, subject: Type, parameter: Type) -> tuple[bool, bool]:
     """Tries to bind ``parameter`` to ``subject``. Returns (success, whether the parameter was already bound)."""
     if subject == parameter:
         return True, True
     bound = bindings.get(parameter.name)
     if bound is None:
-        if _occurs(bindings, parameter, subject):
+        if _occurs_in(bindings, parameter, subject):
             return False, False
         bindings.bind(parameter.name, subject)
         return True, False
     if subject.kind is bound.kind and subject == bound:
         return True, True
-    if not _fits(bindings, subject, bound):
+    if not _is_assignable(bindings, subject, bound):
         return False, True
-    wider = general(subject, bound)
-    if not _occurs(bindings, parameter, wider):
+    wider = most_general_type(subject, bound)
+    if not _occurs_in(bindings, parameter, wider):
         bindings.bind(parameter.name, wider)
     return True, True
 
 
-def _occurs(bindings: Bindings, parameter: Type, within: Type) -> bool:
+def _occurs_in(bindings: Bindings, parameter: Type, within: Type) -> bool:
     if parameter == within:
         return True
     if within.kind is Kind.PARAMETER:
         bound = bindings.get(within.name)
-        return bound is not None and _occurs(bindings, parameter, bound)
-    return any(_occurs(bindings, parameter, inner) for inner in within.parameters)
+        return bound is not None and _occurs_in(bindings, parameter, bound)
+    return any(_occurs_in(bindings, parameter, inner) for inner in within.parameters)

@@ -7,82 +7,82 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from kube.cel.errors import EvaluationError, Issue
-from kube.cel.library.formatting import ACCEPTED, interpolate, refusal
-from kube.cel.patterns import compiled
-from kube.cel.syntax.tree import Call, ListLiteral, Literal, MapLiteral, Node, parts
+from kube.cel.library.formatting import ACCEPTED, interpolate, unsupported_type_error
+from kube.cel.patterns import compile_pattern
+from kube.cel.syntax.tree import Call, ListLiteral, Literal, MapLiteral, Node, child_nodes
 from kube.cel.types import Kind, Type
 
 
-def findings(tree: Node) -> list[Issue]:
-    return [*_literals(tree), *_mixtures(tree)]
+def validate_literals(tree: Node) -> list[Issue]:
+    return [*_find_invalid_arguments(tree), *_find_mixed_literals(tree)]
 
 
-def _literals(node: Node) -> Iterator[Issue]:
+def _find_invalid_arguments(node: Node) -> Iterator[Issue]:
     """Finds invalid literal arguments, such as in `duration('x')`."""
     if isinstance(node, Call) and node.arguments:
         if node.function == "format":
-            yield from _format(node)
+            yield from _validate_format_call(node)
         elif (check := _CHECKS.get(node.function)) and isinstance(argument := node.arguments[0], Literal):
             try:
                 check(node, argument.value)
             except EvaluationError:
                 yield Issue(argument.position, f"invalid {node.function} argument")
-    for part in parts(node):
-        yield from _literals(part)
+    for part in child_nodes(node):
+        yield from _find_invalid_arguments(part)
 
 
-def _convert(node: Call, value: object) -> None:
+def _try_conversion(node: Call, value: object) -> None:
     node.overloads[0].implementation(value)
 
 
 _CHECKS: Final[dict[str, Callable[[Call, str], object]]] = {
-    "duration": _convert,
-    "matches": lambda _, pattern: compiled(pattern),
-    "timestamp": _convert,
+    "duration": _try_conversion,
+    "matches": lambda _, pattern: compile_pattern(pattern),
+    "timestamp": _try_conversion,
 }
 
 
-def _mixtures(node: Node) -> Iterator[Issue]:
+def _find_mixed_literals(node: Node) -> Iterator[Issue]:
     """Finds list and map literals with mixed element types, which are allowed only in `format` arguments."""
     if isinstance(node, Call) and node.function == "format":
         return
     if isinstance(node, ListLiteral):
-        yield from _mixed([(element, index in node.optional) for index, element in enumerate(node.elements)])[
-            :1
-        ]
+        yield from _find_type_mismatches(
+            [(element, index in node.optional) for index, element in enumerate(node.elements)]
+        )[:1]
     elif isinstance(node, MapLiteral):
-        yield from _mixed([(entry.key, False) for entry in node.entries])
-        yield from _mixed([(entry.value, entry.optional) for entry in node.entries])
-    for part in parts(node):
-        yield from _mixtures(part)
+        yield from _find_type_mismatches([(entry.key, False) for entry in node.entries])
+        yield from _find_type_mismatches([(entry.value, entry.optional) for entry in node.entries])
+    for part in child_nodes(node):
+        yield from _find_mixed_literals(part)
 
 
-def _mixed(elements: list[tuple[Node, bool]]) -> list[Issue]:
+def _find_type_mismatches(elements: list[tuple[Node, bool]]) -> list[Issue]:
     types = [element.type.parameters[0] if optional else element.type for element, optional in elements]
     return [
         Issue(element.position, f"expected type '{types[0]}' but found '{found}'")
         for (element, _), found in zip(elements, types, strict=True)
-        if not _equivalent(types[0], found)
+        if not _are_types_equivalent(types[0], found)
     ]
 
 
-def _equivalent(left: Type, right: Type) -> bool:
+def _are_types_equivalent(left: Type, right: Type) -> bool:
     """Whether types are equal, except for the names of type parameters."""
     return (
         left.kind is right.kind
         and (left.kind is Kind.PARAMETER or left.name == right.name)
         and len(left.parameters) == len(right.parameters)
-        and all(map(_equivalent, left.parameters, right.parameters))
+        and all(map(_are_types_equivalent, left.parameters, right.parameters))
     )
 
 
-class _Refused(Exception):  # noqa: N818 - carries an issue and is not a program error
+class _InvalidFormatArgument(Exception):  # noqa: N818 - carries an issue and is not a program error
     def __init__(self, node: Node, reason: EvaluationError) -> None:
         super().__init__()
         self.issue = Issue(node.position, str(reason))
 
 
-def _format(node: Call) -> Iterator[Issue]:
+def _validate_format_call(node: Call) -> Iterator[Issue]:
     """Checks the arguments of `'...'.format([...])` if both the string and the list are literals."""
     text, values = node.target, node.arguments[0]
     if not (isinstance(text, Literal) and isinstance(text.value, str) and isinstance(values, ListLiteral)):
@@ -92,13 +92,13 @@ def _format(node: Call) -> Iterator[Issue]:
     def check(index: int, verb: str, _: int | None) -> str:
         nonlocal used
         used = index + 1
-        if wrong := _unfit(values.elements[index], verb.lower()):
-            raise _Refused(wrong, refusal(verb, wrong.type))
+        if wrong := _find_unformattable(values.elements[index], verb.lower()):
+            raise _InvalidFormatArgument(wrong, unsupported_type_error(verb, wrong.type))
         return ""
 
     try:
         interpolate(text.value, len(values.elements), check)
-    except _Refused as refused:
+    except _InvalidFormatArgument as refused:
         yield refused.issue
     except EvaluationError as error:
         yield Issue(node.position, str(error))
@@ -108,10 +108,10 @@ def _format(node: Call) -> Iterator[Issue]:
             yield Issue(node.position, f"too many arguments supplied to string.format {count}")
 
 
-def _unfit(node: Node, verb: str) -> Node | None:
+def _find_unformattable(node: Node, verb: str) -> Node | None:
     """Returns the argument or nested element that ``verb`` cannot format, or None."""
     if node.type.kind is not Kind.DYN and node.type.kind not in ACCEPTED[verb][0]:
         return node
     if verb != "s" or not isinstance(node, ListLiteral | MapLiteral):
         return None
-    return next((wrong for part in parts(node) if (wrong := _unfit(part, verb))), None)
+    return next((wrong for part in child_nodes(node) if (wrong := _find_unformattable(part, verb))), None)

@@ -102,7 +102,7 @@ def type_of(value: Any) -> Type:
     return _MAP if isinstance(value, Mapping) else _LIST
 
 
-class Seen:
+class VisitedPairs:
     """Tracks the pairs of lists and maps that an equality check has visited, and counts their elements.
 
     An expression can build a deeply nested list that contains the same list many times, so each pair is
@@ -115,7 +115,7 @@ class Seen:
         self.elements = 0
         self.pairs: dict[tuple[int, int], tuple[Any, Any]] = {}
 
-    def before(self, left: Any, right: Any) -> bool:
+    def check_and_add(self, left: Any, right: Any) -> bool:
         """Records the pair and returns whether it was already visited. It keeps a reference so that the ids
         are not reused.
         """
@@ -127,7 +127,7 @@ class Seen:
         return False
 
 
-def equal(left: Any, right: Any, seen: Seen | None = None) -> bool:
+def equal(left: Any, right: Any, seen: VisitedPairs | None = None) -> bool:
     """Implements CEL's `==`. Numbers of different types compare by value, and any other type mismatch is false."""
     kind = type(left)
     if left is right:
@@ -137,8 +137,8 @@ def equal(left: Any, right: Any, seen: Seen | None = None) -> bool:
             return bool(left == right)
         if len(left) != len(right):
             return False
-        seen = seen or Seen()
-        if seen.before(left, right):
+        seen = seen or VisitedPairs()
+        if seen.check_and_add(left, right):
             return True
         if kind is list:
             return all(equal(one, other, seen) for one, other in zip(left, right, strict=True))
@@ -147,17 +147,17 @@ def equal(left: Any, right: Any, seen: Seen | None = None) -> bool:
         return bool(left == right)
     if isinstance(left, Mapping) and isinstance(right, Mapping):
         return equal(dict(left), dict(right), seen)
-    if _is_view(left) and _is_view(right):
+    if _is_list_like(left) and _is_list_like(right):
         # Set and map lists define their own equality, which applies only when they are the left operand.
         return equal(left, list(right), seen) if kind is list else bool(left == right)
     return False
 
 
-def _is_view(value: Any) -> bool:
+def _is_list_like(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, (str, bytes))
 
 
-def less(left: Any, right: Any) -> bool:
+def is_less_than(left: Any, right: Any) -> bool:
     """Implements CEL's `<` for numbers, strings, bytes, booleans, timestamps and durations."""
     kind = type(left)
     if (kind is type(right) and kind in _ORDERED) or (kind in _NUMBERS and type(right) in _NUMBERS):

@@ -10,14 +10,14 @@ import click
 PACKAGE = Path(__file__).parents[1]
 
 
-class _Unparsed(click.Command):
+class _PassthroughCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Passes the arguments through, because click's parser would drop the ``--`` before an operator's command."""
         ctx.params["arguments"] = tuple(args)
         return []
 
 
-@click.command(cls=_Unparsed, add_help_option=False)
+@click.command(cls=_PassthroughCommand, add_help_option=False)
 def bench(arguments: tuple[str, ...]) -> None:
     """Run benchmarks, and compare their results. kube bench --help lists them, and each has a --help of its own."""
     if "benchmarks" not in sys.modules:

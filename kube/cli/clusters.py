@@ -18,8 +18,8 @@ from typing import Any, Final
 
 import click
 
-from kube.base.processes import has_ended, process_mark
-from kube.base.table import table
+from kube.base.processes import has_exited, process_identity
+from kube.base.table import format_table
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import output_option
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
@@ -27,14 +27,14 @@ from kube.store.wal.disk import DirectoryLockedError, OsDisk
 OWN_KUBECONFIG: Final = Path("~/.kube/config")
 FOLDER: Final = Path("~/.kube/kube-actors")
 DEFAULT: Final = "default"
-FACTS: Final = "cluster.json"
+INFO_FILE: Final = "cluster.json"
 STOP_SECONDS: Final = 30
 GUARD_SECONDS: Final = 10
 COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
 
 Facts = dict[str, Any]
-"""The output of ``kube up --output json``, plus the ``process_mark`` of the cluster's process under the key
-``process``.
+"""The output of ``kube up --output json``, plus the ``process_identity`` of the cluster's process under the
+key ``process``.
 """
 
 
@@ -49,29 +49,29 @@ class NamedCluster:
         self._lock: OsDisk | None = None
 
     @property
-    def folder(self) -> Path:
+    def directory(self) -> Path:
         return self.log.parent.expanduser()
 
     @property
     def is_taken(self) -> bool:
         return self._lock is not None
 
-    def take(self) -> None:
-        """Reserves the name until this process exits or calls ``leave``. Raises DirectoryLockedError, with
-        the owner's PID, if it is taken.
+    def reserve_name(self) -> None:
+        """Reserves the name until this process exits or calls ``release_name``. Raises DirectoryLockedError,
+        with the owner's PID, if it is taken.
         """
-        disk = OsDisk(self.folder)
-        with self._guarded():
+        disk = OsDisk(self.directory)
+        with self._hold_guard_lock():
             disk.lock()
             self._lock = disk
-            self.forget()
+            self.unregister()
 
     @contextlib.contextmanager
-    def _guarded(self) -> Iterator[None]:
-        """Holds a short-lived guard lock. ``runs`` probes the name's lock by acquiring it, and the guard
-        keeps a starting cluster from mistaking that for another cluster. Raises CommandError.
+    def _hold_guard_lock(self) -> Iterator[None]:
+        """Holds a short-lived guard lock. ``is_running`` probes the name's lock by acquiring it, and the
+        guard keeps a starting cluster from mistaking that for another cluster. Raises CommandError.
         """
-        with contextlib.closing(OsDisk(self.folder / "guard")) as guard:
+        with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_SECONDS * 100)):
                 try:
                     guard.lock()
@@ -84,65 +84,65 @@ class NamedCluster:
                     time.sleep(0.01)
             yield
 
-    def leave(self) -> None:
+    def release_name(self) -> None:
         """Releases the name."""
         if self._lock is not None:
             self._lock.close()
 
     @contextlib.contextmanager
-    def listed(self, facts: Facts) -> Iterator[None]:
+    def register(self, facts: Facts) -> Iterator[None]:
         """Shows the cluster in ``kube list`` for the duration of the block. An unnamed cluster (only
         --kubeconfig was given) is not listed.
         """
         if self._lock is None:
             yield
             return
-        new = self.folder / "new"
-        new.write_text(json.dumps({**facts, "process": process_mark()}))
-        new.replace(self.folder / FACTS)  # atomic, so that readers never see a partial file
+        new = self.directory / "new"
+        new.write_text(json.dumps({**facts, "process": process_identity()}))
+        new.replace(self.directory / INFO_FILE)  # atomic, so that readers never see a partial file
         try:
             yield
         finally:
-            self.forget()
+            self.unregister()
 
-    def forget(self) -> None:
+    def unregister(self) -> None:
         """Remove the cluster of this name from ``kube list``."""
-        (self.folder / FACTS).unlink(missing_ok=True)
+        (self.directory / INFO_FILE).unlink(missing_ok=True)
 
-    def facts(self) -> Facts | None:
+    def read_info(self) -> Facts | None:
         """Returns the recorded cluster info. Returns None unless the cluster is running or died without being
         stopped.
         """
         try:
-            facts: Facts = json.loads((self.folder / FACTS).read_bytes())
+            facts: Facts = json.loads((self.directory / INFO_FILE).read_bytes())
         except FileNotFoundError:
             return None
         return facts
 
-    def runs(self, facts: Facts) -> bool:
+    def is_running(self, facts: Facts) -> bool:
         """Returns whether the process that recorded ``facts`` still holds the name's lock."""
-        with self._guarded(), contextlib.closing(OsDisk(self.folder)) as disk:
+        with self._hold_guard_lock(), contextlib.closing(OsDisk(self.directory)) as disk:
             try:
                 disk.lock()
             except DirectoryLockedError as error:
                 return bool(error.pid == facts["pid"])
         return False
 
-    def forget_ended(self, facts: Facts) -> None:
+    def unregister_if_unchanged(self, facts: Facts) -> None:
         """Removes an exited cluster from ``kube list``, unless a new cluster has taken its name."""
-        with self._guarded():
-            if self.facts() == facts:
-                self.forget()
+        with self._hold_guard_lock():
+            if self.read_info() == facts:
+                self.unregister()
 
 
-def take(name: str | None) -> NamedCluster:
+def reserve_cluster_name(name: str | None) -> NamedCluster:
     """Reserves the given name, or else the first free name out of default, default-2, and so on. Raises
     CommandError.
     """
     for number in count(1):
         cluster = NamedCluster(name or (DEFAULT if number == 1 else f"{DEFAULT}-{number}"))
         try:
-            cluster.take()
+            cluster.reserve_name()
         except DirectoryLockedError as error:
             if name:
                 raise CommandError(
@@ -168,15 +168,15 @@ def check_name(_context: click.Context, _parameter: click.Parameter, value: Any)
     return value
 
 
-def _known() -> list[tuple[NamedCluster, Facts]]:
+def _list_known_clusters() -> list[tuple[NamedCluster, Facts]]:
     """Returns all recorded clusters, whether running or dead."""
-    clusters = [NamedCluster(path.parent.name) for path in sorted(FOLDER.expanduser().glob(f"*/{FACTS}"))]
-    return [(cluster, facts) for cluster in clusters if (facts := cluster.facts())]
+    clusters = [NamedCluster(path.parent.name) for path in sorted(FOLDER.expanduser().glob(f"*/{INFO_FILE}"))]
+    return [(cluster, facts) for cluster in clusters if (facts := cluster.read_info())]
 
 
-def running() -> list[Facts]:
+def list_running_clusters() -> list[Facts]:
     """Returns the running clusters, with the default cluster first."""
-    found = [facts for cluster, facts in _known() if cluster.runs(facts)]
+    found = [facts for cluster, facts in _list_known_clusters() if cluster.is_running(facts)]
     return sorted(found, key=lambda facts: facts["name"] != DEFAULT)
 
 
@@ -187,14 +187,17 @@ def list_(output: str) -> None:
 
     A cluster with the status "died" exited without being stopped. kube down removes it from the list.
     """
-    known = [{**facts, "status": "running" if cluster.runs(facts) else "died"} for cluster, facts in _known()]
+    known = [
+        {**facts, "status": "running" if cluster.is_running(facts) else "died"}
+        for cluster, facts in _list_known_clusters()
+    ]
     if output == "json":
         click.echo(json.dumps(known))
         return
     if not known:
         click.echo("No clusters found. Start one with: kube up", err=True)
         return
-    click.echo(table(COLUMNS, ([str(each[name]) for name in COLUMNS] for each in known)))
+    click.echo(format_table(COLUMNS, ([str(each[name]) for name in COLUMNS] for each in known)))
 
 
 @click.command()
@@ -207,34 +210,34 @@ def down(names: tuple[str, ...], everything: bool) -> None:
     start.
     """
     if everything:
-        names = tuple(cluster.name for cluster, _ in _known())
+        names = tuple(cluster.name for cluster, _ in _list_known_clusters())
     for name in names or (() if everything else (DEFAULT,)):
-        _stop(NamedCluster(name))
+        _stop_cluster(NamedCluster(name))
 
 
-def _stop(cluster: NamedCluster) -> None:
+def _stop_cluster(cluster: NamedCluster) -> None:
     """Raises CommandError."""
-    facts = cluster.facts()
+    facts = cluster.read_info()
     if facts is None:
-        others = ", ".join(each["name"] for each in running())
+        others = ", ".join(each["name"] for each in list_running_clusters())
         hint = f" These are: {others}" if others else ""
         click.echo(f'No cluster with the name "{cluster.name}" is running.{hint}', err=True)
         return
-    if not cluster.runs(facts):
-        cluster.forget_ended(facts)
+    if not cluster.is_running(facts):
+        cluster.unregister_if_unchanged(facts)
         log = f" Its log is {cluster.log}" if cluster.log.expanduser().exists() else ""
         click.echo(f'The cluster "{cluster.name}" had already stopped.{log}')
         return
     pid = facts["pid"]
-    ended = has_ended(facts["process"]) if facts["process"] else False
+    ended = has_exited(facts["process"]) if facts["process"] else False
     if ended is None:  # with a shared home directory, the PID may belong to an unrelated local process
         raise CommandError(f'"{cluster.name}" runs on another machine or in another container: stop it there')
     if not ended:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
     for _ in range(STOP_SECONDS * 20):
-        if not cluster.runs(facts):
-            cluster.forget_ended(facts)
+        if not cluster.is_running(facts):
+            cluster.unregister_if_unchanged(facts)
             click.echo(f'Stopped the cluster "{cluster.name}".')
             return
         time.sleep(0.05)

@@ -6,7 +6,14 @@ import click
 
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
-from kube.cri.runtimes import AUTO, NAMES, Choice, Verdict, best, examine
+from kube.cri.runtimes import (
+    AUTO,
+    NAMES,
+    RuntimeCheckResult,
+    RuntimeChoice,
+    check_runtime,
+    choose_best_runtime,
+)
 
 
 @click.command()
@@ -17,7 +24,7 @@ def doctor(output: str) -> None:
     Each runtime runs one container as your user, in separate namespaces. Nothing is installed, changed or
     left behind. The exit code is 0 even if a runtime does not work.
     """
-    verdicts, auto = run(_examine_all())
+    verdicts, auto = run(_check_all_runtimes())
     if output == "json":
         runtimes = [
             {"name": name, "works": works, "found": text, "remedy": remedy, "command": command}
@@ -39,10 +46,10 @@ def doctor(output: str) -> None:
     click.echo(f"{AUTO:12}chooses {auto.name}{hint}")
 
 
-async def _examine_all() -> tuple[dict[str, Verdict], Choice]:
-    verdicts = {name: await examine(name) for name in NAMES if name != AUTO}
+async def _check_all_runtimes() -> tuple[dict[str, RuntimeCheckResult], RuntimeChoice]:
+    verdicts = {name: await check_runtime(name) for name in NAMES if name != AUTO}
 
-    async def known(name: str) -> Verdict:
+    async def get_cached_result(name: str) -> RuntimeCheckResult:
         return verdicts[name]
 
-    return verdicts, await best(known)
+    return verdicts, await choose_best_runtime(get_cached_result)

@@ -14,6 +14,6 @@ def warn(warnings: Iterable[str]) -> None:
         click.echo(f"Warning: {warning}", err=True)
 
 
-def in_file(path: object, error: Exception) -> CommandError:
+def error_with_path(path: object, error: Exception) -> CommandError:
     """Prefix the error's message with the path, if a path is given and the message lacks it."""
     return CommandError(str(error) if path is None or str(path) in str(error) else f"{path}: {error}")

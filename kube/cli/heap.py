@@ -16,7 +16,7 @@ TRIM_SECONDS: Final = 30.0
 """The interval between heap trims. A trim takes up to 10 ms to free tens of megabytes, and almost no time otherwise."""
 
 
-def trimmer() -> Callable[[int], int] | None:
+def find_malloc_trim() -> Callable[[int], int] | None:
     """Returns glibc's malloc_trim, or None without glibc. Its argument is the number of bytes to leave at the
     top of the heap.
     """
@@ -27,12 +27,12 @@ def trimmer() -> Callable[[int], int] | None:
     return trim
 
 
-async def tend_heap() -> None:
+async def trim_heap_periodically() -> None:
     """Trims the heap periodically until cancelled. Exits after the first interval if the C library has no
     malloc_trim.
     """
     await asyncio.sleep(TRIM_SECONDS)
-    trim = trimmer()
+    trim = find_malloc_trim()
     while trim is not None:
         trim(0)
         await asyncio.sleep(TRIM_SECONDS)

@@ -16,12 +16,12 @@ from rich.progress import BarColumn, DownloadColumn, TextColumn
 from rich.progress import Progress as Bars
 
 from kube.api.helpers.images import parse_image_name
-from kube.base.table import table
+from kube.base.table import format_table
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.directory import DATA_DIRECTORY
-from kube.cli.flags.options import IMAGE_DIRECTORY, IMAGE_VARIABLE, output_option, registry_options
-from kube.cri.images.credential_helpers import helper_credentials
-from kube.cri.images.keyring import KeyringError, file_credentials, file_helper
+from kube.cli.flags.options import IMAGE_DIR_ENV_VAR, IMAGE_DIRECTORY, output_option, registry_options
+from kube.cri.images.credential_helpers import query_credential_helper
+from kube.cri.images.keyring import KeyringError, credentials_from_config_file, find_credential_helper
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
 from kube.cri.registries import RegistrySettings
 
@@ -38,7 +38,7 @@ image_directory_option: Final = click.option(
     "folder",
     type=DATA_DIRECTORY,
     default=IMAGE_DIRECTORY,
-    envvar=IMAGE_VARIABLE,
+    envvar=IMAGE_DIR_ENV_VAR,
     show_default=True,
     show_envvar=True,
     help="The directory with the images. Nodes on this machine share it.",
@@ -70,12 +70,12 @@ def pull(
 
     async def run(store: "ImageStore") -> None:
         for name in names:
-            credentials = _credentials(authfile, name)
-            with _progress() as watcher:
-                record = await _try_each(credentials, partial(store.pull, name, watcher=watcher))
+            credentials = _load_credentials(authfile, name)
+            with _show_progress_bars() as watcher:
+                record = await _pull_with_credentials(credentials, partial(store.pull, name, watcher=watcher))
             click.echo(record.id)
 
-    _run(folder, run, registries=RegistrySettings.of(plain_http, registry_mirrors))
+    _run_with_image_store(folder, run, registries=RegistrySettings.from_options(plain_http, registry_mirrors))
 
 
 @image.command("ls")
@@ -83,11 +83,11 @@ def pull(
 @image_directory_option
 def ls(output: str, folder: Path) -> None:
     """List the images."""
-    images = _run(folder, lambda store: store.list_images())
+    images = _run_with_image_store(folder, lambda store: store.list_images())
     if output == "json":
         click.echo(msgspec.json.encode(images).decode())
         return
-    click.echo(table(_COLUMNS, [row for each in images for row in _rows(each)]))
+    click.echo(format_table(_COLUMNS, [row for each in images for row in _image_table_rows(each)]))
 
 
 @image.command()
@@ -107,7 +107,7 @@ def rm(names: tuple[str, ...], folder: Path) -> None:
             await store.remove_image(ImageSpec(name))
             click.echo(found.id)
 
-    _run(folder, run)
+    _run_with_image_store(folder, run)
 
 
 @image.command("import")
@@ -119,13 +119,13 @@ def import_(file: Path, name: str, folder: Path) -> None:
 
     Use - as the FILE to read standard input: docker save app | kube image import -
     """
-    with _seekable(file, folder.expanduser()) as archive:
-        for record in _run(folder, lambda store: store.import_archive(archive, name)):
+    with _open_seekable(file, folder.expanduser()) as archive:
+        for record in _run_with_image_store(folder, lambda store: store.import_archive(archive, name)):
             click.echo(f"{record.id} {' '.join(record.repo_tags)}".rstrip())
 
 
 @contextmanager
-def _seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
+def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
     """Yields the file, or a temporary copy of piped input, because an archive's index is at its end. The copy
     goes in ``folder``, since /tmp may be in memory. Raises CommandError.
     """
@@ -152,7 +152,7 @@ def _seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
         yield copy
 
 
-def _run(folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: Any) -> T:
+def _run_with_image_store(folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: Any) -> T:
     """Raises CommandError."""
     from kube.cri.images.store import ImageStore  # noqa: PLC0415  # needs aiohttp, and fcntl, which Windows lacks
 
@@ -167,24 +167,24 @@ def _run(folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: 
         raise CommandError(str(error)) from None
 
 
-def _credentials(authfile: Path | None, name: str) -> tuple[AuthConfig, ...]:
+def _load_credentials(authfile: Path | None, name: str) -> tuple[AuthConfig, ...]:
     """Raises CommandError."""
     parsed = parse_image_name(name)
     if authfile is None or parsed is None:
         return ()
     question = authfile.read_bytes(), parsed.repository, str(authfile)
     try:
-        written, (helper, server) = file_credentials(*question), file_helper(*question)
+        written, (helper, server) = credentials_from_config_file(*question), find_credential_helper(*question)
     except KeyringError as error:
         raise CommandError(str(error)) from None
     try:
-        return (*helper_credentials(helper, server), *written) if helper else written
+        return (*query_credential_helper(helper, server), *written) if helper else written
     except KeyringError as error:
         warn([f"{authfile}: {error}"])  # the image may need no credentials
         return written
 
 
-async def _try_each(
+async def _pull_with_credentials(
     credentials: tuple[AuthConfig, ...], pull: Callable[[AuthConfig | None], Awaitable[T]]
 ) -> T:
     """Tries each credential in turn until the pull succeeds, as the kubelet does."""
@@ -197,7 +197,7 @@ async def _try_each(
 
 
 @contextmanager
-def _progress() -> Iterator["Watcher"]:
+def _show_progress_bars() -> Iterator["Watcher"]:
     """Shows a progress bar for each layer if standard error is a terminal."""
     console = Console(stderr=True)
     columns = (
@@ -209,15 +209,17 @@ def _progress() -> Iterator["Watcher"]:
     with Bars(*columns, console=console, disable=not console.is_terminal) as bars:
         tasks: dict[str, Any] = {}
 
-        def watch(progress: "Progress") -> None:
+        def update_bar(progress: "Progress") -> None:
             if progress.layer not in tasks:
-                tasks[progress.layer] = bars.add_task(_short(progress.layer), total=progress.size, state="")
+                tasks[progress.layer] = bars.add_task(
+                    _short_digest(progress.layer), total=progress.size, state=""
+                )
             bars.update(tasks[progress.layer], completed=progress.received, state=progress.state)
 
-        yield watch
+        yield update_bar
 
 
-def _rows(image: Image) -> Iterator[tuple[str, str, str, str]]:
+def _image_table_rows(image: Image) -> Iterator[tuple[str, str, str, str]]:
     """Yields one table row for each of the image's names."""
     size = f"{image.size / 1e6:.3g}MB"
     names = [each.rpartition(":")[::2] for each in image.repo_tags]
@@ -225,8 +227,8 @@ def _rows(image: Image) -> Iterator[tuple[str, str, str, str]]:
         names or [(each.partition("@")[0], "<none>") for each in image.repo_digests] or [("<none>", "<none>")]
     )
     for name, tag in names:
-        yield name, tag, _short(image.id), size
+        yield name, tag, _short_digest(image.id), size
 
 
-def _short(digest: str) -> str:
+def _short_digest(digest: str) -> str:
     return digest.partition(":")[2][:13]

@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Sequence
 from typing import Final
 
-from kube.cli.clusters import running
+from kube.cli.clusters import list_running_clusters
 from kube.cli.errors import CommandError
 from kube.cli.target import find_kubeconfig
 
@@ -15,21 +15,21 @@ VERBS: Final = frozenset((
     "explain", "expose", "get", "kustomize", "label", "logs", "patch", "port-forward", "replace", "rollout", "run",
     "scale", "set", "taint", "top", "uncordon", "wait",
 ))  # fmt: skip
-_OF_KIND: Final = {"create cluster": "up", "delete cluster": "down", "get clusters": "list"}
+_KIND_EQUIVALENTS: Final = {"create cluster": "up", "delete cluster": "down", "get clusters": "list"}
 _DOWNLOAD: Final = "https://kubernetes.io/docs/tasks/tools/"
 
 
-def refuse_kubectl(arguments: Sequence[str]) -> None:
+def reject_kubectl_command(arguments: Sequence[str]) -> None:
     """Raises CommandError if the arguments look like a kubectl command, where flags may precede the verb."""
     verb = next((each for each in arguments if each in VERBS), None)
     if verb is None or not (arguments[0] == verb or arguments[0].startswith("-")):
         return
-    if own := _OF_KIND.get(" ".join(arguments[:2])):
+    if own := _KIND_EQUIVALENTS.get(" ".join(arguments[:2])):
         raise CommandError(f"{arguments[0]} {arguments[1]} is a command of kind. Here it is: kube {own}")
     lines = [f"{verb} is a command of kubectl. Run:"]
     if not any(each.startswith("--kubeconfig") for each in arguments):
         path = find_kubeconfig(None)
-        if path and running():
+        if path and list_running_clusters():
             arguments = ["--kubeconfig", str(path), *arguments]
         elif path:
             lines.append("  kube up --detach --merge")

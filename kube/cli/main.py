@@ -13,7 +13,7 @@ from typing import Any, Final
 import click
 
 from kube.base.version import VERSION
-from kube.cli.flags.text import with_checked_texts
+from kube.cli.flags.text import require_utf8_arguments
 
 COMMANDS: Final = {
     "up": ("kube.cli.up.command", "Run a cluster, in the foreground unless --detach is given."),
@@ -74,7 +74,7 @@ COMMANDS: Final = {
 """Maps each command to its module and one-line help, so that ``kube --help`` needs no imports."""
 
 
-def _imported(name: str) -> ModuleType:
+def _import_interruptibly(name: str) -> ModuleType:
     """Imports a module with SIGINT set to kill the process, because the import system can swallow a
     KeyboardInterrupt.
     """
@@ -96,9 +96,9 @@ class LazyGroup(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if ctx.parent is None and args and args[0] not in (*self._table, *ctx.help_option_names, "--version"):
-            from kube.cli.kubectl import refuse_kubectl  # noqa: PLC0415  # only needed for unknown commands
+            from kube.cli.kubectl import reject_kubectl_command  # noqa: PLC0415  # only needed for unknown commands
 
-            refuse_kubectl(args)
+            reject_kubectl_command(args)
         return super().parse_args(ctx, args)
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002  # click's signature
@@ -107,9 +107,9 @@ class LazyGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002  # click's signature
         if cmd_name not in self._table:
             return None
-        objects = vars(_imported(self._table[cmd_name][0])).values()
+        objects = vars(_import_interruptibly(self._table[cmd_name][0])).values()
         command = next(each for each in objects if isinstance(each, click.Command) and each.name == cmd_name)
-        return with_checked_texts(command)
+        return require_utf8_arguments(command)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002  # click's signature
         with formatter.section("Commands"):

@@ -11,17 +11,17 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from kube.actors.runtime.errors import HopelessError, RestartIntensityError, StopTimeoutError
+from kube.actors.runtime.errors import RestartIntensityError, StopTimeoutError, UnrecoverableError
 from kube.base import descriptors
 from kube.cli.errors import CommandError
-from kube.cli.heap import tend_heap
+from kube.cli.heap import trim_heap_periodically
 
 T = TypeVar("T")
 
 
-def end_at_ctrl_c() -> None:
-    """Makes Ctrl-C kill the process immediately, until ``at_signals`` is called. Nothing needs cleanup before
-    then.
+def exit_on_ctrl_c() -> None:
+    """Makes Ctrl-C kill the process immediately, until ``install_stop_handlers`` is called. Nothing needs
+    cleanup before then.
 
     A KeyboardInterrupt could be lost, because Python ignores exceptions in import system callbacks. Windows
     still uses KeyboardInterrupt.
@@ -30,7 +30,7 @@ def end_at_ctrl_c() -> None:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
-def at_signals(stop: Callable[[], object]) -> None:
+def install_stop_handlers(stop: Callable[[], object]) -> None:
     """Calls ``stop`` on the running loop on SIGINT or SIGTERM, or when the reader of a stdout pipe exits
     (``kube up | head -1``). Does nothing on Windows.
     """
@@ -69,7 +69,7 @@ def run(main: Coroutine[Any, Any, T]) -> T:
         raise CommandError(str(error)) from None
 
 
-async def until(
+async def run_until_stopped(
     stopped: asyncio.Event, work: Coroutine[Any, Any, object], *beside: Coroutine[Any, Any, None]
 ) -> bool:
     """Runs ``work`` until it finishes (returns True) or ``stopped`` is set (returns False). The ``beside``
@@ -80,10 +80,10 @@ async def until(
     working = asyncio.ensure_future(work)  # noqa: TID251  # awaited below
     waiting = asyncio.ensure_future(stopped.wait())  # noqa: TID251  # cancelled below
     waiting.add_done_callback(lambda _: working.cancel())
-    others = [asyncio.ensure_future(each) for each in (tend_heap(), *beside)]  # noqa: TID251  # cancelled below
+    others = [asyncio.ensure_future(each) for each in (trim_heap_periodically(), *beside)]  # noqa: TID251  # cancelled below
     try:
         await working
-    except (HopelessError, RestartIntensityError) as error:  # the log has the details
+    except (UnrecoverableError, RestartIntensityError) as error:  # the log has the details
         raise CommandError(str(error)) from None
     except asyncio.CancelledError:
         if not stopped.is_set():

@@ -15,8 +15,8 @@ PYTHON: Final = (sys.executable, "-P", "-m")
 _HEAD: Final = b"#!/bin/sh\nexec "
 
 
-def is_foreign(path: Path) -> bool:
-    """Returns whether ``path`` is an existing file that ``write_programs`` did not write."""
+def is_unmanaged_file(path: Path) -> bool:
+    """Returns whether ``path`` is an existing file that ``write_wrapper_scripts`` did not write."""
     try:
         with path.open("rb") as file:
             text = file.read(8192)
@@ -27,7 +27,9 @@ def is_foreign(path: Path) -> bool:
     return not (text.startswith(_HEAD) and text.endswith(b' "$@"\n') and text.count(b"\n") == 2)
 
 
-def write_programs(tool: str, programs: Mapping[str, Sequence[str]], folder: Path | None = None) -> Path:
+def write_wrapper_scripts(
+    tool: str, programs: Mapping[str, Sequence[str]], folder: Path | None = None
+) -> Path:
     """Writes a wrapper script for each command in ``programs``. Returns the directory, which is under
     ~/.cache by default. Raises CommandError.
     """
@@ -39,7 +41,7 @@ def write_programs(tool: str, programs: Mapping[str, Sequence[str]], folder: Pat
         # directory.
         choice = sha256(repr(programs).encode()).hexdigest()[:12]
         folder = Path("~/.cache/kube-actors", tool).expanduser() / choice
-    elif taken := [folder / name for name in programs if is_foreign(folder / name)]:
+    elif taken := [folder / name for name in programs if is_unmanaged_file(folder / name)]:
         raise CommandError(f"{taken[0]} is another program: remove it, or {remedy}")
     try:
         folder.mkdir(parents=True, exist_ok=True)

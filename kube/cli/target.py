@@ -10,7 +10,7 @@ from typing import Final
 
 import click
 
-from kube.cli.clusters import DEFAULT, NamedCluster, check_name, running
+from kube.cli.clusters import DEFAULT, NamedCluster, check_name, list_running_clusters
 from kube.cli.errors import CommandError, warn
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
@@ -34,14 +34,14 @@ def find_own_kubeconfig(given: Path | None, name: str | None) -> Path:
     """
     if given is not None:
         return given.expanduser()
-    if name is None and (path := _from_environment()):
+    if name is None and (path := _kubeconfig_from_environment()):
         return path
-    cluster = NamedCluster(name or _running_name())
-    return Path((cluster.facts() or {}).get("kubeconfig", cluster.kubeconfig)).expanduser()
+    cluster = NamedCluster(name or _default_running_cluster_name())
+    return Path((cluster.read_info() or {}).get("kubeconfig", cluster.kubeconfig)).expanduser()
 
 
-def _running_name() -> str:
-    names = [facts["name"] for facts in running()] or [DEFAULT]
+def _default_running_cluster_name() -> str:
+    names = [facts["name"] for facts in list_running_clusters()] or [DEFAULT]
     if len(names) > 1 and DEFAULT not in names:
         raise CommandError(
             f"several clusters are running ({', '.join(names)}): set $KUBECONFIG to the file that kube list shows for "
@@ -50,7 +50,7 @@ def _running_name() -> str:
     return str(names[0])
 
 
-def _from_environment() -> Path | None:
+def _kubeconfig_from_environment() -> Path | None:
     """Return the file that ``kube up`` wrote for the cluster that $KUBECONFIG selects."""
     if not os.environ.get("KUBECONFIG"):
         return None
@@ -60,7 +60,7 @@ def _from_environment() -> Path | None:
     except KubeconfigError as error:
         warn([f"$KUBECONFIG is not used: {error}"])
         return None
-    for facts in running():
+    for facts in list_running_clusters():
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)

@@ -9,8 +9,8 @@ import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.private_files import write_private
-from kube.base.table import table
-from kube.cli.errors import CommandError, in_file
+from kube.base.table import format_table
+from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
 from kube.cli.target import DEFAULT_HELP, find_kubeconfig
@@ -55,7 +55,7 @@ def add(kubeconfig: Path | None, **fields: Any) -> None:
     ACTION is fail, delay, drop, lose-answer, delay-watches, break-watches or expire-watches.
     """
     rule = {name: value for name, value in fields.items() if value is not None}
-    click.echo(json.loads(call(kubeconfig, "POST", "faults", body=json.dumps(rule).encode()))["id"])
+    click.echo(json.loads(call_testbench(kubeconfig, "POST", "faults", body=json.dumps(rule).encode()))["id"])
 
 
 @fault.command("list")
@@ -63,12 +63,12 @@ def add(kubeconfig: Path | None, **fields: Any) -> None:
 @output_option
 def list_(kubeconfig: Path | None, output: str) -> None:
     """List the rules and their hit counts."""
-    answer, first = call(kubeconfig, "GET", "faults"), ("id", "hits", "action")
+    answer, first = call_testbench(kubeconfig, "GET", "faults"), ("id", "hits", "action")
     rows = (
         [*(str(rule.pop(key)) for key in first), " ".join(f"{key}={value}" for key, value in rule.items())]
         for rule in json.loads(answer)
     )
-    click.echo(answer.decode() if output == "json" else table((*first, "settings"), rows))
+    click.echo(answer.decode() if output == "json" else format_table((*first, "settings"), rows))
 
 
 @fault.command()
@@ -79,7 +79,7 @@ def delete(number: int | None, everything: bool, kubeconfig: Path | None) -> Non
     """Delete the rule with this number."""
     if everything == (number is not None):
         raise click.UsageError("give either the number of a rule or --all")
-    call(kubeconfig, "DELETE", "faults", {"id": number})
+    call_testbench(kubeconfig, "DELETE", "faults", {"id": number})
 
 
 @click.command()
@@ -97,14 +97,14 @@ def requests(
     if (clear and (role or writes or any(who.values()))) or (role and (writes or output == "json")):
         raise click.UsageError("--clear takes no other options, and --role only --user and --agent")
     if clear:
-        call(kubeconfig, "DELETE", "requests")
+        call_testbench(kubeconfig, "DELETE", "requests")
     elif role:
-        click.echo(call(kubeconfig, "GET", "role", {"name": role, **who}), nl=False)
+        click.echo(call_testbench(kubeconfig, "GET", "role", {"name": role, **who}), nl=False)
     else:
-        answer = call(kubeconfig, "GET", "requests", {"writes": str(writes).lower(), **who})
+        answer = call_testbench(kubeconfig, "GET", "requests", {"writes": str(writes).lower(), **who})
         columns = ("user", "agent", "verb", "resource", "namespace", "name", "status", "changed")
         rows = ([str(each[key]) for key in columns] for each in json.loads(answer)["items"])
-        click.echo(answer.decode() if output == "json" else table(columns, rows))
+        click.echo(answer.decode() if output == "json" else format_table(columns, rows))
 
 
 @click.command()
@@ -113,7 +113,7 @@ def requests(
 @kubeconfig_option
 def settled(quiet: str, timeout: str, kubeconfig: Path | None) -> None:
     """Wait until writes to the cluster stop. On timeout, report which clients keep writing what."""
-    call(kubeconfig, "GET", "settled", {"quiet": quiet, "within": timeout})
+    call_testbench(kubeconfig, "GET", "settled", {"quiet": quiet, "within": timeout})
 
 
 # So that -5m is reported as a negative duration.
@@ -125,7 +125,7 @@ def advance(duration: tuple[str, ...], kubeconfig: Path | None) -> None:
 
     All timers that become due fire in order. The cluster needs --test-bench, or must come from kube envtest.
     """
-    click.echo(json.loads(call(kubeconfig, "POST", "advance", {"by": " ".join(duration)}))["now"])
+    click.echo(json.loads(call_testbench(kubeconfig, "POST", "advance", {"by": " ".join(duration)}))["now"])
 
 
 @click.command()
@@ -138,12 +138,12 @@ def snapshot(file: Path, kubeconfig: Path | None) -> None:
     --test-bench, or must come from kube envtest.
     """
     try:
-        write_private(file.expanduser(), call(kubeconfig, "GET", "snapshot"))
+        write_private(file.expanduser(), call_testbench(kubeconfig, "GET", "snapshot"))
     except OSError as error:
         raise CommandError(f"cannot write {file}: {error.strerror}") from None
 
 
-def call(
+def call_testbench(
     path: Path | None, method: str, route: str, query: Mapping[str, object] | None = None, body: bytes = b""
 ) -> bytes:
     """Call a route of the test bench and return its response. None parameters are omitted. Raises CommandError."""
@@ -162,7 +162,7 @@ def call(
     except ConfigNotFoundError as error:
         raise CommandError(f"{error}; start a cluster first: kube up --test-bench") from None
     except KubeconfigError as error:
-        raise in_file(path, error) from None
+        raise error_with_path(path, error) from None
     except ApiError as error:
         raise CommandError(error.message) from None
     if status == 200:

@@ -12,51 +12,51 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.wire import certificate as x509
 from kube.base.wire import pem
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.exec_credential import Credential
-from kube.client.signing_request import signing_request
+from kube.client.signing_request import generate_key_and_csr
 from kube.client.typed import TypedClient
-from kube.client.wait import until_seen
+from kube.client.wait import wait_until_observed
 
 RETRY: Final = Backoff(2.0, 120.0, factor=2.0, jitter=0.1)
-DECISION_SECONDS: Final = 900.0
+CSR_TIMEOUT_SECONDS: Final = 900.0
 """If a CSR is neither signed nor denied within this time, a new CSR is created, because the cluster deletes
 old ones.
 """
 _CHECK_SECONDS: Final = 60.0
 """The longest single sleep. Waking up regularly detects clock changes and host suspension."""
-_RENEWED: Final = (0.7, 0.9)
+_RENEWAL_WINDOW: Final = (0.7, 0.9)
 """A certificate is renewed at a random point between these fractions of its lifetime."""
 
 
-class Purpose(NamedTuple):
+class CertificatePurpose(NamedTuple):
     signer: str
     usage: str
 
 
-CLIENT: Final = Purpose("kubernetes.io/kube-apiserver-client-kubelet", "client auth")
-SERVING: Final = Purpose("kubernetes.io/kubelet-serving", "server auth")
+CLIENT: Final = CertificatePurpose("kubernetes.io/kube-apiserver-client-kubelet", "client auth")
+SERVING: Final = CertificatePurpose("kubernetes.io/kubelet-serving", "server auth")
 
 
-class RequestRefusedError(Exception):
+class CSRRejectedError(Exception):
     """The certificate signing request was denied or failed."""
 
 
 async def request_certificate(
-    client: TypedClient, purpose: Purpose, node: str, addresses: Iterable[str] = ()
+    client: TypedClient, purpose: CertificatePurpose, node: str, addresses: Iterable[str] = ()
 ) -> Credential:
     """Generates a key and waits until its certificate is signed. ``addresses`` are the DNS names and IP
     addresses for a serving certificate. Raises ApiError or RequestRefusedError.
     """
     try:
-        request, key = signing_request(node, tuple(addresses))
+        request, key = generate_key_and_csr(node, tuple(addresses))
     except ValueError as error:
-        raise RequestRefusedError(f"cannot create a CSR for node {node}: {error}") from None
+        raise CSRRejectedError(f"cannot create a CSR for node {node}: {error}") from None
     spec = CertificateSigningRequestSpec(
         request=request, signer_name=purpose.signer, usages=("digital signature", purpose.usage)
     )
@@ -64,51 +64,51 @@ async def request_certificate(
         CertificateSigningRequest(metadata=ObjectMeta(generate_name="csr-"), spec=spec)
     )
     name = asked.metadata.name
-    await until_seen(client, CertificateSigningRequest, [("", name)], _is_decided)
+    await wait_until_observed(client, CertificateSigningRequest, [("", name)], _is_signed_or_rejected)
     status = (await client.get(CertificateSigningRequest, name)).status
     if status.certificate:
         return Credential(client_certificate_data=status.certificate.decode(), client_key_data=key)
     why = find_condition(status.conditions, "Denied") or find_condition(status.conditions, "Failed")
-    raise RequestRefusedError(
+    raise CSRRejectedError(
         f"certificate signing request {name} was refused: {'' if why is None else why.message or why.reason}"
     )
 
 
-def _is_decided(request: CertificateSigningRequest) -> bool:
+def _is_signed_or_rejected(request: CertificateSigningRequest) -> bool:
     types = {condition.type for condition in request.status.conditions}
     return bool(request.status.certificate) or bool(types & {"Denied", "Failed"})
 
 
-def validity(certificate: str) -> tuple[float, float]:
+def validity_period(certificate: str) -> tuple[float, float]:
     """Returns notBefore and notAfter of the first certificate in a PEM, in seconds since the epoch. Raises
     ValueError.
     """
-    leaf = x509.read(pem.encoded_certificates(certificate.encode())[0])
+    leaf = x509.read(pem.certificates_to_der(certificate.encode())[0])
     return leaf.not_before, leaf.not_after
 
 
-def renewal_time(certificate: str, chance: Chance) -> float:
+def renewal_time(certificate: str, chance: SeededRandom) -> float:
     """Returns the time at which to renew the certificate, in seconds since the epoch."""
-    begin, end = validity(certificate)
-    return begin + (end - begin) * chance.uniform(*_RENEWED)
+    begin, end = validity_period(certificate)
+    return begin + (end - begin) * chance.uniform(*_RENEWAL_WINDOW)
 
 
-async def _until_due(certificate: str, clock: Clock, chance: Chance) -> None:
+async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRandom) -> None:
     """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
     due = renewal_time(certificate, chance)
     # Renewing would not help a node whose clock always lags behind the signer's clock.
-    begin = min(validity(certificate)[0], clock.now() - _CHECK_SECONDS)
+    begin = min(validity_period(certificate)[0], clock.now() - _CHECK_SECONDS)
     while begin <= (now := clock.now()) < due:
         await clock.sleep(min(due - now, _CHECK_SECONDS))
 
 
-async def keep_valid(
+async def rotate_certificate(
     current: Credential | None,
     request: Callable[[], Awaitable[Credential]],
     use: Callable[[Credential], None],
     *,
     clock: Clock,
-    chance: Chance,
+    chance: SeededRandom,
 ) -> NoReturn:
     """Renews the certificate before each expiry, and passes every new certificate to ``use``.
 
@@ -117,13 +117,13 @@ async def keep_valid(
     log, attempts = get_logger(__name__), 0
     while True:
         if current is not None and not attempts:
-            await _until_due(current.client_certificate_data, clock, chance)
+            await _wait_until_renewal(current.client_certificate_data, clock, chance)
         try:
-            async with asyncio.timeout(DECISION_SECONDS):
+            async with asyncio.timeout(CSR_TIMEOUT_SECONDS):
                 current = await request()
             use(current)
             attempts = 0
-        except (ApiError, RequestRefusedError, KubeconfigError, OSError) as error:
+        except (ApiError, CSRRejectedError, KubeconfigError, OSError) as error:
             log.warning("certificate not renewed", error=str(error) or "the request was not signed in time")
             await clock.sleep(RETRY.delay(attempts, chance))
             attempts += 1

@@ -4,13 +4,13 @@ from typing import TYPE_CHECKING
 
 from kube.api.resources import ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
     from kube.api.apiextensions import rows as definitions
     from kube.api.apiextensions.rows import CustomResource
 else:
-    definitions = OnDemand("kube.api.apiextensions.rows")
+    definitions = LazyModule("kube.api.apiextensions.rows")
 
 
 class CustomKinds:
@@ -18,13 +18,13 @@ class CustomKinds:
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
-        self._rows: dict[str, tuple[CustomResource, ...]] = {}
+        self._resources_by_crd: dict[str, tuple[CustomResource, ...]] = {}
 
-    def rows(self) -> "tuple[CustomResource, ...]":
+    def served_resources(self) -> "tuple[CustomResource, ...]":
         """Returns one resource for each served kind."""
-        return tuple(rows[0] for rows in self._rows.values())
+        return tuple(rows[0] for rows in self._resources_by_crd.values())
 
-    def change(
+    def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
     ) -> "tuple[CustomResource | None, CustomResource | None]":
         """Applies a CRD change. Returns the resource that stopped being served and the one that started,
@@ -35,16 +35,18 @@ class CustomKinds:
         definition = new or old
         assert definition is not None
         name = definition.metadata.name
-        before = self._rows.pop(name, ())
+        before = self._resources_by_crd.pop(name, ())
         for row in before:
             self._table.remove(*row.gvr)
         after: tuple[CustomResource, ...] = ()
         if new is not None and definitions.is_served(new):
-            after = tuple(row for row in definitions.served_rows(new) if self._table.get(*row.gvr) is None)
+            after = tuple(
+                row for row in definitions.served_resources(new) if self._table.get(*row.gvr) is None
+            )
             for row in after:
                 self._table.add(row)
         if after:
-            self._rows[name] = after
+            self._resources_by_crd[name] = after
         gone, come = (next(iter(rows), None) for rows in (before, after))
         if gone is not None and come is not None and gone.gvk == come.gvk:
             return None, None

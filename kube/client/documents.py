@@ -9,12 +9,12 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from kube.apimachinery.config_files import line_of
+from kube.apimachinery.config_files import find_line
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.yaml import YamlError, yaml_to_json
 from kube.apimachinery.yaml.errors import EXCESSIVE_ALIASING
-from kube.apimachinery.yaml.remedies import remedy
+from kube.apimachinery.yaml.remedies import syntax_error_hint
 from kube.base import text as texts
 
 _SEPARATOR: Final = re.compile(r"^---(.*)\n?", re.MULTILINE)
@@ -22,7 +22,7 @@ _JSON_OBJECT: Final = re.compile(r'\{\s*["}]')
 _SPACE: Final = re.compile(r"[ \t\n]*")
 _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 """This decoder only finds where a value ends, so it leaves numbers unparsed."""
-_MAX_COMPLAINTS: Final = 20
+_MAX_REPORTED_ERRORS: Final = 20
 """Limits the reported errors, because each one takes a pass over the whole input."""
 _MAX_GROWTH: Final = 8
 """The maximum ratio of JSON size to YAML size, which only aliases can exceed. The per-document limit does not
@@ -44,27 +44,27 @@ class Document(NamedTuple):
 
     @property
     def line(self) -> int:
-        return _line(self.text, self.start)
+        return _line_number(self.text, self.start)
 
-    def line_of(self, steps: tuple[str | int, ...]) -> int:
+    def find_line(self, steps: tuple[str | int, ...]) -> int:
         """Returns the line of the value at this path of keys and indexes, or of its closest existing ancestor."""
         if not steps:
             return self.line
         indent = " " * (self.start - self.text.rfind("\n", 0, self.start) - 1)
-        return self.line + max(line_of((indent + self.text[self.start :]).encode(), steps) - 1, 0)
+        return self.line + max(find_line((indent + self.text[self.start :]).encode(), steps) - 1, 0)
 
 
-def documents(data: str | bytes, repeated: list[str] | None = None) -> Iterator[Document]:
+def parse_documents(data: str | bytes, repeated: list[str] | None = None) -> Iterator[Document]:
     """Yields all non-empty documents, or raises DocumentError. Duplicate keys are appended to ``repeated`` if
     it is given, and are an error otherwise.
     """
     try:
         text = texts.decode(data)
         room = MAX_BYTES + _MAX_GROWTH * len(text)
-        for start, found in _documents(text, repeated):
+        for start, found in _split_and_convert(text, repeated):
             room -= len(found)
             if room < 0:
-                raise _error(text, start, EXCESSIVE_ALIASING)
+                raise _error_at(text, start, EXCESSIVE_ALIASING)
             if found != b"null":
                 yield Document(found, text, start)
     except (texts.EncodingError, YamlError) as error:
@@ -73,15 +73,15 @@ def documents(data: str | bytes, repeated: list[str] | None = None) -> Iterator[
         raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
 
 
-def _documents(text: str, repeated: list[str] | None) -> Iterator[tuple[int, bytes]]:
-    for start, end in _between_separators(text):
-        values, problem = _json_values(text, start, end)
+def _split_and_convert(text: str, repeated: list[str] | None) -> Iterator[tuple[int, bytes]]:
+    for start, end in _split_at_separators(text):
+        values, problem = _scan_json_values(text, start, end)
         for first, last in values:
             yield first, text[first:last].encode()
         behind = values[-1][1] if values else start
-        first = _after_space(text, behind)
+        first = _skip_whitespace(text, behind)
         if len(values) > 1 and first < len(text):
-            raise _error(text, first, 'only JSON may follow JSON values that have no "---" between them')
+            raise _error_at(text, first, 'only JSON may follow JSON values that have no "---" between them')
         if first >= end:
             continue
         try:
@@ -89,10 +89,10 @@ def _documents(text: str, repeated: list[str] | None) -> Iterator[tuple[int, byt
         except YamlError:
             if problem is None or not _JSON_OBJECT.match(text, first):
                 raise
-            raise _error(text, start + problem.pos, f"json: {problem.msg}") from None
+            raise _error_at(text, start + problem.pos, f"json: {problem.msg}") from None
 
 
-def _between_separators(text: str) -> Iterator[tuple[int, int]]:
+def _split_at_separators(text: str) -> Iterator[tuple[int, int]]:
     start = 0
     for separator in _SEPARATOR.finditer(text):
         yield start, separator.start()
@@ -100,11 +100,11 @@ def _between_separators(text: str) -> Iterator[tuple[int, int]]:
         behind = separator[1].strip()
         if behind and not behind.startswith("#"):
             remedy = "indent it" if behind.startswith("-") else "begin the document on the next line"
-            raise _error(text, separator.start(), f"invalid Yaml document separator: {behind}: {remedy}")
+            raise _error_at(text, separator.start(), f"invalid Yaml document separator: {behind}: {remedy}")
     yield start, len(text)
 
 
-def _json_values(
+def _scan_json_values(
     text: str, start: int, end: int
 ) -> tuple[list[tuple[int, int]], json.JSONDecodeError | None]:
     """Returns the spans of consecutive JSON values, if the first is an object, and any parse error before
@@ -112,28 +112,28 @@ def _json_values(
     """
     values: list[tuple[int, int]] = []
     part = text[start:end]  # slice, or each JSONDecodeError would count the lines of all earlier documents
-    position = _after_space(part, 0)
+    position = _skip_whitespace(part, 0)
     while position < len(part) and (values or part[position] == "{"):
         try:
             _, stop = _JSON.raw_decode(part, position)
         except json.JSONDecodeError as error:
             return values, error
         values.append((start + position, start + stop))
-        position = _after_space(part, stop)
+        position = _skip_whitespace(part, stop)
     return values, None
 
 
-def _after_space(text: str, position: int) -> int:
+def _skip_whitespace(text: str, position: int) -> int:
     found = _SPACE.match(text, position)
     return found.end() if found else position
 
 
-def _line(text: str, position: int) -> int:
+def _line_number(text: str, position: int) -> int:
     return text.count("\n", 0, position) + 1
 
 
-def _error(text: str, position: int, why: str) -> DocumentError:
-    return DocumentError(f"line {_line(text, position)}: {why}")
+def _error_at(text: str, position: int, why: str) -> DocumentError:
+    return DocumentError(f"line {_line_number(text, position)}: {why}")
 
 
 def _yaml_to_json(text: str, start: int, end: int, repeated: list[str] | None) -> bytes:
@@ -141,7 +141,7 @@ def _yaml_to_json(text: str, start: int, end: int, repeated: list[str] | None) -
     complaints: list[str] = []
     try:
         found = yaml_to_json(document, complaints)
-        if not complaints or len(repeated or ()) >= _MAX_COMPLAINTS:
+        if not complaints or len(repeated or ()) >= _MAX_REPORTED_ERRORS:
             return found
     except YamlError:
         pass
@@ -152,7 +152,7 @@ def _yaml_to_json(text: str, start: int, end: int, repeated: list[str] | None) -
         complaint = complaints[0]
     except YamlError as error:
         complaint, repeated = str(error), None
-    complaint += remedy(complaint, text)
+    complaint += syntax_error_hint(complaint, text)
     if repeated is None:
         raise YamlError(complaint)
     repeated.append(complaint)

@@ -15,10 +15,10 @@ from msgspec import Struct
 from kube.api.types.core_v1 import Event, EventSource, ObjectReference
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
-from kube.base.cost import per_slice
+from kube.base.cost import items_per_slice
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
@@ -26,12 +26,12 @@ from kube.client.errors import ConnectionFailedError
 from kube.client.events import (
     EVENT_TYPES,
     EventCorrelator,
-    EventNames,
+    EventNameGenerator,
+    build_repeat_patch,
     event_template,
     is_repeated,
     make_event,
     reference_to,
-    repetition,
 )
 from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
@@ -39,11 +39,11 @@ from kube.client.typed import TypedClient
 MAX_QUEUED: Final = 30_000
 """This is enough for the events of 10,000 pods that start simultaneously on nodes that share a broadcaster."""
 CONCURRENT_WRITES: Final = 16
-CALM: Final = 64
+WRITES_BEFORE_CONCURRENCY: Final = 64
 """A single writer is used, as in client-go, until this many writes have started without a new event arriving.
 This keeps event writes from slowing down the startup of thousands of pods.
 """
-TIMEOUT: Final = 1.0
+STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
 on unreachable nodes.
 """
@@ -51,11 +51,11 @@ MAX_TRIES: Final = 12
 RETRY_SECONDS: Final = 10.0
 
 
-class UnwantedError(Exception):
+class EventsDisabledError(Exception):
     """Raised by a transport if nothing in the cluster can read events. The broadcaster then stops recording."""
 
 
-class _Record(Struct, eq=False, gc=False):
+class _EventRecord(Struct, eq=False, gc=False):
     """A recorded event, which is converted to an Event object shortly before it is written."""
 
     source: EventSource
@@ -67,7 +67,7 @@ class _Record(Struct, eq=False, gc=False):
     now: float
 
 
-class _Write(Struct, eq=False, gc=False):
+class _PendingWrite(Struct, eq=False, gc=False):
     """A pending write. A later event with the same name replaces ``event``, even while the write is in flight."""
 
     event: Event
@@ -87,7 +87,7 @@ class EventBroadcaster:
         self,
         client: TypedClient,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
         *,
         metrics: Metrics | None = None,
         max_queued: int = MAX_QUEUED,
@@ -97,29 +97,29 @@ class EventBroadcaster:
         """The clients of hosts that have their own identity."""
         self.clock = clock
         self.chance = chance
-        self._names = EventNames(chance)
+        self._names = EventNameGenerator(chance)
         self._max_queued = max_queued
         self._correlator = EventCorrelator()
-        self._queue: deque[_Record] = deque()
+        self._queue: deque[_EventRecord] = deque()
         """Events that have not been correlated yet."""
-        self._writes: dict[str, _Write] = {}
+        self._writes: dict[str, _PendingWrite] = {}
         """The pending and in-flight writes, by event name."""
-        self._due: deque[_Write] = deque()
+        self._ready_writes: deque[_PendingWrite] = deque()
         """The writes that are waiting for a writer task."""
         self._tasks = TaskOwner("events")
         self._writers = 0
-        self._silent_writers = 0
+        self._stalled_writers = 0
         """The number of writers that have waited too long for a response. They do not count towards the
         concurrency limit.
         """
         self._paused_writers = 0
         """The number of writers waiting at the checkpoint. Starting more writers would not shorten that wait."""
-        self._is_watched = False
-        self._calm = 0
+        self._is_detecting_stalls = False
+        self._writes_since_last_event = 0
         """The number of writes that have begun since the last event was recorded."""
-        self._unconnected: dict[str, deque[_Write]] = {}
+        self._held_by_host: dict[str, deque[_PendingWrite]] = {}
         """The writes held back for each disconnected host. Hosts without their own client share the key ""."""
-        self._is_called = False
+        self._is_writer_starting = False
         """Whether a writer has been started that has not looked at the queue yet."""
         self._idle = asyncio.Event()
         self._idle.set()
@@ -127,7 +127,7 @@ class EventBroadcaster:
         self.written = 0
         self.dropped = 0
         if metrics is not None:
-            metrics.reading(
+            metrics.register_callback(
                 "event_broadcaster_events_total",
                 "Events written, and events dropped.",
                 lambda: ((("written",), self.written), (("dropped",), self.dropped)),
@@ -152,7 +152,7 @@ class EventBroadcaster:
             self._clients[host] = client
         return Recorder(self, EventSource(component=component, host=host), actions)
 
-    def record(self, record: _Record) -> None:
+    def record(self, record: _EventRecord) -> None:
         """Queues an event. Never blocks or raises."""
         waiting = len(self._queue) + len(self._writes)
         if waiting >= self._max_queued or self._tasks.closed:
@@ -160,31 +160,31 @@ class EventBroadcaster:
             return
         self._queue.append(record)
         if waiting < self._max_queued // 2:  # a fuller queue needs more writers, or it would overflow
-            self._calm = 0
-        self._call_writer()
+            self._writes_since_last_event = 0
+        self._start_writer_if_needed()
 
-    def _call_writer(self) -> None:
-        is_alone = self._calm < CALM and not self._silent_writers
-        most = 1 if is_alone else self._silent_writers + CONCURRENT_WRITES
-        if not self._is_called and self._writers < most:
-            self._is_called = True
+    def _start_writer_if_needed(self) -> None:
+        is_alone = self._writes_since_last_event < WRITES_BEFORE_CONCURRENCY and not self._stalled_writers
+        most = 1 if is_alone else self._stalled_writers + CONCURRENT_WRITES
+        if not self._is_writer_starting and self._writers < most:
+            self._is_writer_starting = True
             self._writers += 1
             self._idle.clear()
-            self._tasks.start(self._work(), name="write")
-            if self._clients and not self._is_watched:
-                self._is_watched = True
-                self._tasks.start(self._watch_writers(), name="watch writers")
+            self._tasks.start(self._run_writer(), name="write")
+            if self._clients and not self._is_detecting_stalls:
+                self._is_detecting_stalls = True
+                self._tasks.start(self._detect_stalled_writers(), name="watch writers")
 
-    async def _watch_writers(self) -> None:
+    async def _detect_stalled_writers(self) -> None:
         """Allows more writers whenever all running writers are stalled. Returns when all writers have exited."""
         while self._writers:
             written = self.written
-            await self.clock.sleep(TIMEOUT)
+            await self.clock.sleep(STALL_TIMEOUT)
             if written == self.written and self._writers > self._paused_writers:
-                self._silent_writers = self._writers
-                self._call_writer()
-        self._silent_writers = 0
-        self._is_watched = False
+                self._stalled_writers = self._writers
+                self._start_writer_if_needed()
+        self._stalled_writers = 0
+        self._is_detecting_stalls = False
 
     async def flush(self) -> None:
         """Waits until all recorded events have been written or dropped."""
@@ -194,80 +194,80 @@ class EventBroadcaster:
         """Stops writing and drops all pending events."""
         self.dropped += len(self._queue) + len(self._writes)
         self._queue.clear()
-        self._due.clear()
+        self._ready_writes.clear()
         await self._tasks.aclose()
         self._writes.clear()
         self._idle.set()
 
-    async def _work(self) -> None:
+    async def _run_writer(self) -> None:
         """Writes events until the queue is empty. Starts another writer while there is a backlog."""
         try:
             while True:
-                if self._due or self._queue:
+                if self._ready_writes or self._queue:
                     self._paused_writers += 1
                     await checkpoint(queue="pods")  # pod work takes priority over its events
                     self._paused_writers -= 1
-                self._is_called = False
-                if not self._due:
-                    self._correlate()
-                if self._due:
-                    write = self._due.popleft()
-                    self._calm += 1
-                    if self._due:
-                        self._call_writer()
-                    if self._unconnected and self._host(write) in self._unconnected:
-                        self._keep(write, tries=0)
+                self._is_writer_starting = False
+                if not self._ready_writes:
+                    self._correlate_queued_events()
+                if self._ready_writes:
+                    write = self._ready_writes.popleft()
+                    self._writes_since_last_event += 1
+                    if self._ready_writes:
+                        self._start_writer_if_needed()
+                    if self._held_by_host and self._host_key(write) in self._held_by_host:
+                        self._hold_until_reconnect(write, tries=0)
                         continue
                     try:
                         await self._write(write)
                     except ConnectionFailedError:
-                        self._keep(write, tries=1)
+                        self._hold_until_reconnect(write, tries=1)
                 elif not self._queue:
                     return
         finally:
             self._writers -= 1
-            if not self._writers and not self._unconnected:
+            if not self._writers and not self._held_by_host:
                 self._idle.set()
 
-    def _correlate(self) -> None:
+    def _correlate_queued_events(self) -> None:
         """Turns queued records into pending writes. An event is merged into a pending write with the same name."""
         now = self.clock.monotonic()
-        for _ in range(min(len(self._queue), per_slice(16))):
-            event = self._correlator.correlate(self._event(self._queue.popleft()), now)
+        for _ in range(min(len(self._queue), items_per_slice(16))):
+            event = self._correlator.correlate(self._build_event(self._queue.popleft()), now)
             if event is None:
                 self.dropped += 1
                 continue
             name = event.metadata.name
             waiting = self._writes.get(name)
             if waiting is None:
-                waiting = self._writes[name] = _Write(event, not is_repeated(event))
-                self._due.append(waiting)
+                waiting = self._writes[name] = _PendingWrite(event, not is_repeated(event))
+                self._ready_writes.append(waiting)
             else:
                 waiting.event = event
 
-    def _event(self, record: _Record) -> Event:
+    def _build_event(self, record: _EventRecord) -> Event:
         name = self._names.next(record.about.name, record.now)
         template = event_template(record.source, record.type, record.reason, record.action)
         return make_event(template, record.about, record.message, name=name, now=record.now)
 
-    def _host(self, write: _Write) -> str:
+    def _host_key(self, write: _PendingWrite) -> str:
         host = write.event.source.host
         return host if host in self._clients else ""
 
-    def _keep(self, write: _Write, tries: int) -> None:
+    def _hold_until_reconnect(self, write: _PendingWrite, tries: int) -> None:
         """Holds back an event until its host reconnects. Events of other hosts are still written."""
-        host = self._host(write)
-        if host not in self._unconnected:
-            self._unconnected[host] = deque()
+        host = self._host_key(write)
+        if host not in self._held_by_host:
+            self._held_by_host[host] = deque()
             self._tasks.start(self._reconnect(host), name="reconnect")
         write.tries = tries
-        self._unconnected[host].append(write)
+        self._held_by_host[host].append(write)
 
     async def _reconnect(self, host: str) -> None:
         """Retries a host's first event until the server responds, then hands the remaining events back to the
         writers.
         """
-        waiting = self._unconnected[host]
+        waiting = self._held_by_host[host]
         # The first delay is random, so that the clients of a failed server do not all retry at the same time.
         seconds = RETRY_SECONDS * self.chance.random()
         while waiting:
@@ -279,16 +279,16 @@ class EventBroadcaster:
                 for write in waiting:
                     write.tries += 1
                 while waiting and waiting[0].tries >= MAX_TRIES:
-                    self._give_up(waiting[0].event, error)
+                    self._drop_event(waiting[0].event, error)
                     del self._writes[waiting.popleft().event.metadata.name]
             else:
                 waiting.popleft()
                 break
-        del self._unconnected[host]
-        self._due.extendleft(reversed(waiting))
-        self._call_writer()
+        del self._held_by_host[host]
+        self._ready_writes.extendleft(reversed(waiting))
+        self._start_writer_if_needed()
 
-    async def _write(self, write: _Write) -> None:
+    async def _write(self, write: _PendingWrite) -> None:
         """Writes an event, repeating the write if the event changed in the meantime. Raises ConnectionFailedError."""
         written = None
         while written is not write.event:
@@ -299,33 +299,37 @@ class EventBroadcaster:
                 write.is_new = write.is_new and error.refused  # else it may already exist
                 raise
             except ApiError as error:
-                self._give_up(written, error)
-            except UnwantedError:
+                self._drop_event(written, error)
+            except EventsDisabledError:
                 self._max_queued = 0
             else:
                 self.written += 1
                 write.is_new = False
         del self._writes[written.metadata.name]
 
-    def _send(self, write: _Write) -> Awaitable[Event]:
+    def _send(self, write: _PendingWrite) -> Awaitable[Event]:
         event = write.event
         client = self._clients.get(event.source.host, self._client)
-        return client.create(event) if write.is_new else self._update(client, event)
+        return client.create(event) if write.is_new else self._patch_or_recreate(client, event)
 
     @staticmethod
-    async def _update(client: TypedClient, event: Event) -> Event:
+    async def _patch_or_recreate(client: TypedClient, event: Event) -> Event:
         """Patches the count of an existing event, or recreates the event if it has expired."""
         metadata = event.metadata
         try:
             return await client.patch(
-                Event, metadata.name, repetition(event), type="strategic", namespace=metadata.namespace
+                Event,
+                metadata.name,
+                build_repeat_patch(event),
+                type="strategic",
+                namespace=metadata.namespace,
             )
         except ApiError as error:
             if not errors.is_not_found(error):
                 raise
         return await client.create(event)
 
-    def _give_up(self, event: Event, error: ApiError) -> None:
+    def _drop_event(self, event: Event, error: ApiError) -> None:
         self.dropped += 1
         lost_namespace = errors.is_not_found(error) or error.has_cause(errors.CAUSE_NAMESPACE_TERMINATING)
         expected = lost_namespace or errors.is_already_exists(error)
@@ -352,4 +356,4 @@ class Recorder:
         about = obj if isinstance(obj, ObjectReference) else reference_to(obj)
         now = self._broadcaster.clock.now()
         action = "" if self._actions is None else self._actions.get(reason, reason)
-        self._broadcaster.record(_Record(self.source, type_, reason, action, about, message, now))
+        self._broadcaster.record(_EventRecord(self.source, type_, reason, action, about, message, now))

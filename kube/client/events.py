@@ -21,7 +21,7 @@ from kube.apimachinery import time
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.names import DNS1123_SUBDOMAIN_MAX, SUBDOMAIN_RE
 from kube.base.cache import LruCache, memoize
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.keys import HasMetadata
 
 NORMAL: Final = "Normal"
@@ -31,7 +31,7 @@ EVENT_TYPES: Final = (NORMAL, WARNING)
 CACHE_ENTRIES: Final = 4096
 _CACHE_SIZE: Final = 64
 """The maximum number of reasons, and of distinct events, that are cached per object."""
-_LONGEST: Final = 1024
+_MAX_CACHED_MESSAGE_LENGTH: Final = 1024
 """Messages longer than this are cached by their digest, because a message may quote a whole object."""
 AGGREGATE_FROM: Final = 10
 AGGREGATE_INTERVAL: Final = 600.0
@@ -67,17 +67,17 @@ def reference_to(obj: Any, field_path: str = "") -> ObjectReference:
     )
 
 
-_SUFFIX: Final = 17
+_MAX_SUFFIX_LENGTH: Final = 17
 """The maximum length of the suffix that an event's name adds to its object's name."""
 
 
-class EventNames:
+class EventNameGenerator:
     """Generates event names of the form ``OBJECT.NANOSECONDS``, so that an object's events are listed
     chronologically.
     """
 
-    def __init__(self, chance: Chance) -> None:
-        self._chance = chance
+    def __init__(self, chance: SeededRandom) -> None:
+        self._rng = chance
         # All components in a simulation share one clock, so a random offset keeps their event names distinct.
         self._offset = chance.randrange(1_000_000)
         self._last = 0
@@ -87,8 +87,8 @@ class EventNames:
         UID if the name would be invalid.
         """
         self._last = max(int(now * 1e6) * 1000 + self._offset, self._last + 1)
-        is_prefix = len(name) <= DNS1123_SUBDOMAIN_MAX - _SUFFIX and SUBDOMAIN_RE.fullmatch(name)
-        return f"{name}.{self._last:x}" if is_prefix else self._chance.uid()
+        is_prefix = len(name) <= DNS1123_SUBDOMAIN_MAX - _MAX_SUFFIX_LENGTH and SUBDOMAIN_RE.fullmatch(name)
+        return f"{name}.{self._last:x}" if is_prefix else self._rng.uid()
 
 
 @memoize(CACHE_ENTRIES)
@@ -136,7 +136,7 @@ def is_repeated(event: Event) -> bool:
     return event.count > 1 or event.series is not None
 
 
-def repetition(event: Event) -> dict[str, Any]:
+def build_repeat_patch(event: Event) -> dict[str, Any]:
     """Returns the patch that updates the stored event for a repeat."""
     if (series := event.series) is not None:
         return {"series": {"count": series.count, "lastObservedTime": series.last_observed_time}}
@@ -151,7 +151,7 @@ class EventCorrelator:
     """
 
     def __init__(self, *, capacity: int = CACHE_ENTRIES) -> None:
-        self._histories: LruCache[tuple[str, ...], tuple[_Earlier, ...] | _History] = LruCache(
+        self._histories: LruCache[tuple[str, ...], tuple[_TimedEvent, ...] | _EventHistory] = LruCache(
             capacity, capacity * 512, lambda about, _: len("".join(about))
         )
         """The event history for each pair of source and object."""
@@ -159,20 +159,20 @@ class EventCorrelator:
     def correlate(self, event: Event, now: float) -> Event | None:
         """Returns the event to write, or None if the source has exceeded its rate limit for the object.
 
-        See ``is_repeated`` and ``repetition``.
+        See ``is_repeated`` and ``build_repeat_patch``.
         """
-        if len(event.message) > _LONGEST:
+        if len(event.message) > _MAX_CACHED_MESSAGE_LENGTH:
             return self._correlate_by_digest(event, now)
         of = event.involved_object
         reporter = event.reporting_component, event.reporting_instance
         about = (*reporter, of.kind, of.namespace, of.name, of.uid, of.api_version)
         history = self._histories.get(about, ())
         if isinstance(history, tuple):
-            this = _Earlier(event, now)
+            this = _TimedEvent(event, now)
             if len(history) < AGGREGATE_FROM - 1 and _content_of(this) not in map(_content_of, history):
                 self._histories[about] = (*history, this)
                 return event  # too few distinct events to aggregate or drop
-            earlier, history = history, _History(history[0].at)
+            earlier, history = history, _EventHistory(history[0].at)
             for each in earlier:
                 history.add(each.event, each.at)
         self._histories[about] = history
@@ -184,7 +184,7 @@ class EventCorrelator:
         return found and replace(found, message=found.message.replace(digest, event.message))
 
 
-class _Earlier(Struct, frozen=True, gc=False):
+class _TimedEvent(Struct, frozen=True, gc=False):
     """One of the first events about an object. Most objects have only a few distinct events and need no full
     history.
     """
@@ -198,32 +198,32 @@ _content_of: Final = attrgetter(
 )
 
 
-class _Group(Struct, frozen=True, gc=False):
+class _SimilarEvents(Struct, frozen=True, gc=False):
     """Events that differ only in their messages."""
 
     messages: tuple[str, ...]
     last: float
 
 
-class _Seen(Struct, frozen=True, gc=False):
+class _EventCount(Struct, frozen=True, gc=False):
     name: str
     since: Any
     count: int
 
 
-class _History(Struct, eq=False, gc=False):
+class _EventHistory(Struct, eq=False, gc=False):
     """The events of one source about one object."""
 
     at: float
     """The time of the last event."""
     tokens: float = SPAM_BURST
-    groups: LruCache[Any, _Group] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
-    seen: LruCache[Any, _Seen] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
+    groups: LruCache[Any, _SimilarEvents] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
+    seen: LruCache[Any, _EventCount] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
 
     def add(self, event: Event, now: float) -> Event | None:
         event, key = self._aggregate(event, now)
-        event = self._count(event, key)
-        return event if self._accept(now) else None
+        event = self._count_repeats(event, key)
+        return event if self._try_take_token(now) else None
 
     def _aggregate(self, event: Event, now: float) -> tuple[Event, Any]:
         """Returns the event, aggregated if its group has many messages, and a key that identical events share."""
@@ -235,12 +235,12 @@ class _History(Struct, eq=False, gc=False):
         if message not in messages:
             messages = (*messages, message)
         is_combined = len(messages) >= AGGREGATE_FROM
-        self.groups[key] = _Group(messages[1:] if is_combined else messages, now)
+        self.groups[key] = _SimilarEvents(messages[1:] if is_combined else messages, now)
         if is_combined:
             return replace(event, message=f"{COMBINED}{message}"), key
         return event, (*key, message, event.involved_object.field_path)
 
-    def _count(self, event: Event, key: Any) -> Event:
+    def _count_repeats(self, event: Event, key: Any) -> Event:
         """Returns the event with its repeat count and the name of its first occurrence."""
         seen = self.seen.get(key)
         count = 1 if seen is None else seen.count + 1
@@ -252,10 +252,10 @@ class _History(Struct, eq=False, gc=False):
             else:
                 event = replace(event, metadata=metadata, first_timestamp=seen.since, count=count)
         since = event.event_time if event.action else event.first_timestamp
-        self.seen[key] = _Seen(event.metadata.name, since, count)
+        self.seen[key] = _EventCount(event.metadata.name, since, count)
         return event
 
-    def _accept(self, now: float) -> bool:
+    def _try_take_token(self, now: float) -> bool:
         self.tokens = min(self.tokens + (now - self.at) * SPAM_RATE, SPAM_BURST)
         self.at = now
         if self.tokens < 1:

@@ -22,21 +22,21 @@ T = TypeVar("T")
 _CALLS_PER_YIELD: Final = 32
 
 
-def copy_of(obj: T) -> T:
+def deep_copy(obj: T) -> T:
     """Returns a canonical deep copy, made by encoding and decoding the object. Raises DecodeError."""
     return serializer.decode(type(obj), serializer.encode(obj))
 
 
-def _checked_copy(obj: T, field_validation: str) -> T:
+def _validate_and_copy(obj: T, field_validation: str) -> T:
     """Copies an object that a program writes. An unknown dict key causes a warning, or a DecodeError with
     Strict field validation.
     """
     try:
         decoded = serializer.decode_strict(type(obj), serializer.encode(obj), encoded=True)
     except serializer.DecodeError:
-        return copy_of(obj)  # the lenient decoder accepts larger numbers
+        return deep_copy(obj)  # the lenient decoder accepts larger numbers
     if decoded.problems and field_validation == serializer.STRICT:
-        raise serializer.DecodeError(serializer.strict_failure(decoded.problems))
+        raise serializer.DecodeError(serializer.strict_decoding_message(decoded.problems))
     if decoded.problems and field_validation != serializer.IGNORE:
         from kube.client.mistakes import warn_of_unknown_keys  # noqa: PLC0415  # rarely needed
 
@@ -60,7 +60,7 @@ class IsolatedTransport:
         self._calls += 1
         must_yield = not self._calls % _CALLS_PER_YIELD  # yield after the call, to preserve order
         try:
-            answer = await self._inner.call(_isolated(request))
+            answer = await self._inner.call(_copy_request(request))
         except ApiError as error:
             if must_yield:
                 await asyncio.sleep(0)
@@ -71,12 +71,12 @@ class IsolatedTransport:
             await asyncio.sleep(0)
         if isinstance(answer, ObjectList):
             return ObjectList(
-                tuple(map(copy_of, answer.items)),
+                tuple(map(deep_copy, answer.items)),
                 answer.resource_version,
                 answer.continue_,
                 answer.remaining_item_count,
             )
-        return copy_of(answer)
+        return deep_copy(answer)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         await asyncio.sleep(0)
@@ -96,20 +96,20 @@ class _IsolatedSink:
         self._inner = inner
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
-        return self._inner.deliver([WatchEvent(event.type, copy_of(event.object)) for event in events])
+        return self._inner.deliver([WatchEvent(event.type, deep_copy(event.object)) for event in events])
 
     def closed(self, error: ApiError | None) -> None:
         self._inner.closed(error)
 
 
-def _isolated(request: Request) -> Request:
+def _copy_request(request: Request) -> Request:
     body = request.body
     if body is None or isinstance(body, Patch):
         return request
     try:
-        body = _checked_copy(body, request.options.field_validation)
+        body = _validate_and_copy(body, request.options.field_validation)
     except serializer.DecodeError as error:
         kind = request.body.kind
         version = GroupVersion.parse(request.body.api_version).version
-        raise serializer.cannot_be_handled(kind, version, kind, error) from None
+        raise serializer.undecodable_body_error(kind, version, kind, error) from None
     return replace(request, body=body)

@@ -18,7 +18,7 @@ class HasMetadata(Protocol):
     def metadata(self) -> ObjectMeta: ...
 
 
-def key_of(namespace: str, name: str) -> Key:
+def object_key(namespace: str, name: str) -> Key:
     return f"{namespace}/{name}" if namespace else name
 
 

@@ -22,9 +22,9 @@ Kind = type[T] | str | Resource | tuple[str, str, str]
 """
 
 
-def declared(kind: type[Any]) -> tuple[str, str]:
+def get_api_version_and_kind(kind: type[Any]) -> tuple[str, str]:
     """Returns the apiVersion and kind of a top-level type. Raises TypeError for any other type."""
-    values = dict(_own_values(kind))
+    values = dict(_type_meta_defaults(kind))
     api_version, name = values.get("api_version"), values.get("kind")
     if not (isinstance(api_version, str) and isinstance(name, str) and api_version and name):
         given = getattr(kind, "__name__", f"a value of type {type(kind).__name__}")
@@ -34,7 +34,7 @@ def declared(kind: type[Any]) -> tuple[str, str]:
     return api_version, name
 
 
-def _own_values(kind: type[Any]) -> Iterator[tuple[str, Any]]:
+def _type_meta_defaults(kind: type[Any]) -> Iterator[tuple[str, Any]]:
     """Yields the defaults of ``api_version`` and ``kind``. This avoids ``msgspec.structs.fields``, which
     takes 0.2 ms per kind to resolve all annotations.
     """
@@ -47,14 +47,14 @@ def _own_values(kind: type[Any]) -> Iterator[tuple[str, Any]]:
             yield name, default if factory is None else factory()
 
 
-def resource_of(resources: ResourceTable, kind: Kind[Any]) -> Resource:
+def resolve_resource(resources: ResourceTable, kind: Kind[Any]) -> Resource:
     """Returns the resource for a kind. Raises LookupError if it is not in the table."""
     if isinstance(kind, Resource):
         return kind
     if isinstance(kind, str):
-        return _named(resources, kind)
+        return _resolve_resource_name(resources, kind)
     if not isinstance(kind, tuple):
-        return row_of_object(resources, *declared(kind))
+        return resource_for_kind(resources, *get_api_version_and_kind(kind))
     if len(kind) != 3:
         raise TypeError(
             f'pass a group, a version and a plural, as in ("apps", "v1", "deployments"), not {kind!r}'
@@ -65,7 +65,7 @@ def resource_of(resources: ResourceTable, kind: Kind[Any]) -> Resource:
     return row
 
 
-def row_of_object(resources: ResourceTable, api_version: str, kind: str) -> Resource:
+def resource_for_kind(resources: ResourceTable, api_version: str, kind: str) -> Resource:
     """Raises LookupError if the table does not have the kind."""
     row = resources.by_api_version(api_version, kind)
     if row is None:
@@ -76,7 +76,7 @@ def row_of_object(resources: ResourceTable, api_version: str, kind: str) -> Reso
     return row
 
 
-def _named(resources: ResourceTable, name: str) -> Resource:
+def _resolve_resource_name(resources: ResourceTable, name: str) -> Resource:
     """Looks up a plural, singular, short name or kind, ignoring case. The name may be followed by ``.GROUP``
     or ``.VERSION.GROUP``.
     """

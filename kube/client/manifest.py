@@ -15,15 +15,15 @@ from kube.apimachinery.errors import bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.version import GroupVersionKind
-from kube.apimachinery.yaml.remedies import deceptive
-from kube.client.documents import DocumentError, documents
-from kube.client.mistakes import steps_to
+from kube.apimachinery.yaml.remedies import find_ascii_lookalike
+from kube.client.documents import DocumentError, parse_documents
+from kube.client.mistakes import find_error_path
 
-_MAX_LISTS: Final = 10
+_MAX_LIST_DEPTH: Final = 10
 """The maximum nesting depth of lists. Each level copies the JSON that it contains."""
 
 
-class _List(msgspec.Struct, frozen=True):
+class _RawList(msgspec.Struct, frozen=True):
     items: tuple[msgspec.Raw, ...] | None = None
 
 
@@ -44,13 +44,13 @@ def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the man
     """
     found: list[Any] = []
     try:
-        for document in documents(text):
+        for document in parse_documents(text):
             try:
                 found += decode(document.json, resources)
             except RecursionError:
                 raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
             except ValueError as error:
-                line = document.line_of(error.steps if isinstance(error, WrongFieldError) else ())
+                line = document.find_line(error.steps if isinstance(error, WrongFieldError) else ())
                 raise bad_request(f"error decoding {source}: line {line}: {error}") from None
     except DocumentError as error:
         raise bad_request(f"error parsing {source}: {error}") from None
@@ -60,11 +60,11 @@ def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the man
 def decode(data: bytes, resources: ResourceTable) -> tuple[Any, ...]:
     """Decodes a JSON object, or the items of a list. Raises ValueError, with a suggested fix if one is known."""
     try:
-        return tuple(_objects(data, resources))
+        return tuple(_decode_objects(data, resources))
     except WrongFieldError:
         raise
     except (msgspec.MsgspecError, ValueError) as error:
-        raise ValueError(f"{error}{_remedy(error)}") from None
+        raise ValueError(f"{error}{_suggest_fix(error)}") from None
 
 
 _UNQUOTED: Final = ("int32", "int64", "float64", "bool")
@@ -74,8 +74,8 @@ _ESCAPE: Final = re.compile(r"\\u([0-9a-f]{4})")
 """Matches the escape sequence for an unprintable character in a quoted name."""
 
 
-def _remedy(problem: Exception) -> str:
-    if sign := deceptive(_ESCAPE.sub(lambda escape: chr(int(escape[1], 16)), str(problem))):
+def _suggest_fix(problem: Exception) -> str:
+    if sign := find_ascii_lookalike(_ESCAPE.sub(lambda escape: chr(int(escape[1], 16)), str(problem))):
         return f": there is {sign} in it"
     mismatch = problem.mismatch if isinstance(problem, serializer.DecodeError) else None
     if mismatch is None:
@@ -87,7 +87,7 @@ def _remedy(problem: Exception) -> str:
     return ""
 
 
-def _objects(
+def _decode_objects(
     data: bytes, resources: ResourceTable, element: Resource | None = None, depth: int = 0
 ) -> Iterator[Any]:
     """Yields the object, or the items of a list. ``element`` is the resource to assume for items without
@@ -95,26 +95,28 @@ def _objects(
     """
     if not data.startswith(b"{"):
         raise ValueError(f"this is not a Kubernetes object: {data[:40].decode(errors='replace')}")
-    meta = serializer.peek(data)
+    meta = serializer.peek_type_meta(data)
     if element is None or meta.kind or meta.api_version:
         if not meta.kind or not meta.api_version:
             raise ValueError("apiVersion or kind not set")
-        kind = GroupVersionKind.of(meta.api_version, meta.kind)
+        kind = GroupVersionKind.from_api_version(meta.api_version, meta.kind)
         element = resources.by_kind(kind.group, kind.version, kind.kind)
         if element is None:
-            yield from _items(data, kind, resources, depth)
+            yield from _decode_list_items(data, kind, resources, depth)
             return
     try:
         decoded = element.objects.decode_strict(data, serializer.STRICT)
         if decoded.problems:
-            raise serializer.DecodeError(serializer.strict_failure(decoded.problems))
+            raise serializer.DecodeError(serializer.strict_decoding_message(decoded.problems))
     except serializer.DecodeError as error:
-        steps = steps_to(str(error), data, element.objects.type)
-        raise WrongFieldError(f"{error}{_remedy(error)}", steps) from None
+        steps = find_error_path(str(error), data, element.objects.type)
+        raise WrongFieldError(f"{error}{_suggest_fix(error)}", steps) from None
     yield decoded.object
 
 
-def _items(data: bytes, kind: GroupVersionKind, resources: ResourceTable, depth: int) -> Iterator[Any]:
+def _decode_list_items(
+    data: bytes, kind: GroupVersionKind, resources: ResourceTable, depth: int
+) -> Iterator[Any]:
     """Yields the items of a ``List``, which exists in every group version, or of a typed list such as
     ``ConfigMapList``.
     """
@@ -125,13 +127,13 @@ def _items(data: bytes, kind: GroupVersionKind, resources: ResourceTable, depth:
         raise ValueError(
             f"no matches for kind {quote(kind.kind)} in version {quote(kind.api_version)}{there}"
         )
-    if depth == _MAX_LISTS:
-        raise ValueError(f"more than {_MAX_LISTS} lists are nested in each other")
-    items = msgspec.json.decode(data, type=_List).items
+    if depth == _MAX_LIST_DEPTH:
+        raise ValueError(f"more than {_MAX_LIST_DEPTH} lists are nested in each other")
+    items = msgspec.json.decode(data, type=_RawList).items
     if items is None:
         raise ValueError(f"the {kind.kind} has no items")
     for index, item in enumerate(items):
         try:
-            yield from _objects(bytes(item), resources, element, depth + 1)
+            yield from _decode_objects(bytes(item), resources, element, depth + 1)
         except WrongFieldError as error:
             raise WrongFieldError(str(error), ("items", index, *error.steps)) from None

@@ -19,45 +19,45 @@ import msgspec
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery import serializer
-from kube.apimachinery.arguments import Conversions, as_given
+from kube.apimachinery.arguments import Conversions, no_conversion
 from kube.apimachinery.errors import ApiError, InvalidError, bad_request
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.client import models
 
-_SHOWN: Final = 5
+_MAX_ERRORS_SHOWN: Final = 5
 _UNKNOWN: Final = re.compile(r'unknown field "(.*?)"')
 _STEP: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 
-TOLERATED: Final[Conversions] = {
+ARGUMENT_CONVERSIONS: Final[Conversions] = {
     # These arguments are converted, because existing programs may pass other types.
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    "name": models.manifest,  # receives the patch in patch(obj, model)
-    "preconditions": lambda given: msgspec.convert(given, serializer.prepared(Preconditions)),
+    "name": models.to_manifest,  # receives the patch in patch(obj, model)
+    "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
     # These arguments are validated later, with better error messages.
-    "field_selector": as_given,
-    "label_selector": as_given,
-    "patch": as_given,
+    "field_selector": no_conversion,
+    "label_selector": no_conversion,
+    "patch": no_conversion,
 }
 """The ``Client`` arguments for which a value of the wrong type is not rejected immediately."""
 
 
-def refusal(obj: Any, kind: type) -> ApiError | None:
+def explain_invalid_object(obj: Any, kind: type) -> ApiError | None:
     """Returns a 400 error that explains why a typed object or dict is not a valid ``kind``, or None if no
     problem is found.
     """
-    found = list(_mistakes(obj, kind, ""))
+    found = list(_find_type_errors(obj, kind, ""))
     if isinstance(obj, msgspec.Struct) and isinstance(getattr(obj, "metadata", None), Mapping):
         found.insert(0, "metadata: pass ObjectMeta, not dict, or give the whole object as a dict")
     name = obj.get("kind") if isinstance(obj, Mapping) else getattr(obj, "kind", "")
-    return bad_request(f"{name or kind.__name__}: {'; '.join(found[:_SHOWN])}") if found else None
+    return bad_request(f"{name or kind.__name__}: {'; '.join(found[:_MAX_ERRORS_SHOWN])}") if found else None
 
 
 @contextmanager
-def noting_wrong_types(patch: Any, resource: Resource, subresource: str) -> Iterator[None]:
+def annotate_patch_errors(patch: Any, resource: Resource, subresource: str) -> Iterator[None]:
     """Adds notes about wrongly typed patch fields to an InvalidError, because the server does not always name
     the field.
     """
@@ -66,13 +66,13 @@ def noting_wrong_types(patch: Any, resource: Resource, subresource: str) -> Iter
     except InvalidError as error:
         if isinstance(patch, Mapping) and not resource.is_custom and subresource in ("", "status"):
             # Ignore unknown fields, because valid directives such as $patch are also reported as unknown.
-            found = [why for why in _mistakes(patch, resource.type, "") if not _UNKNOWN.match(why)]
-            for why in found[:_SHOWN]:
+            found = [why for why in _find_type_errors(patch, resource.type, "") if not _UNKNOWN.match(why)]
+            for why in found[:_MAX_ERRORS_SHOWN]:
                 error.add_note(why)
         raise
 
 
-def note_missing_status(error: ApiError, resource: Resource, subresource: str) -> None:
+def add_status_subresource_hint(error: ApiError, resource: Resource, subresource: str) -> None:
     """Adds a hint to a 404, which the server returns both for a missing object and for a CRD without the
     status subresource.
     """
@@ -96,7 +96,7 @@ def warn_of_unknown_keys(obj: Any) -> None:
     """Warns about unknown keys in the dicts inside a typed object. Existing programs may rely on such keys
     being dropped.
     """
-    for why in filter(_UNKNOWN.match, _mistakes(obj, type(obj), "")):
+    for why in filter(_UNKNOWN.match, _find_type_errors(obj, type(obj), "")):
         _warn(f"{type(obj).__name__} is written without the {why}")
 
 
@@ -104,13 +104,15 @@ def warn_of_dropped_fields(answers: Iterable[str], written: Any) -> None:
     """Re-issues the server's unknown-field warnings with a suggested field name. ``written`` is the stored object."""
     for why in answers:
         if unknown := _UNKNOWN.search(why):
-            _warn(f"{written.kind} is written without the {unknown[0]}{_nearest(type(written), unknown[1])}")
+            _warn(
+                f"{written.kind} is written without the {unknown[0]}{_suggest_field_name(type(written), unknown[1])}"
+            )
 
 
-def _nearest(form: Any, path: str) -> str:
+def _suggest_field_name(form: Any, path: str) -> str:
     """Returns a "did you mean" hint for the first unknown field in the path, or "" if no field has a similar name."""
     for index, _, name in _STEP.findall(path):
-        form = _members(form)[0]
+        form = _union_members(form)[0]
         if index and get_origin(form) is tuple:
             form = get_args(form)[0]
         elif _is_struct(form):
@@ -125,7 +127,7 @@ def _nearest(form: Any, path: str) -> str:
     return ""
 
 
-def steps_to(complaint: str, data: bytes, kind: type) -> tuple[str | int, ...]:
+def find_error_path(complaint: str, data: bytes, kind: type) -> tuple[str | int, ...]:
     """Returns the path (keys and indexes) of the field that a decoder error refers to, or () if it is not
     found. For type errors, the decoder's own path omits indexes and map keys.
     """
@@ -133,7 +135,7 @@ def steps_to(complaint: str, data: bytes, kind: type) -> tuple[str | int, ...]:
         path = unknown[1]
     else:
         try:
-            found = _mistakes(msgspec.json.decode(data), kind, "")
+            found = _find_type_errors(msgspec.json.decode(data), kind, "")
             path = next((each for each in found if not _UNKNOWN.match(each)), "").partition(": ")[0]
         except (msgspec.DecodeError, RecursionError, TypeError):
             return ()
@@ -148,67 +150,67 @@ def _warn(text: str) -> None:
     warnings.warn(text, stacklevel=level)
 
 
-def _mistakes(value: Any, form: Any, path: str) -> Iterator[str]:
+def _find_type_errors(value: Any, form: Any, path: str) -> Iterator[str]:
     if value is None:
         return
-    forms = _members(form)
+    forms = _union_members(form)
     origin = get_origin(forms[0]) or forms[0]
     if origin is tuple and isinstance(value, list | tuple):
         for index, item in enumerate(value):
-            yield from _mistakes(item, get_args(forms[0])[0], f"{path}[{index}]")
+            yield from _find_type_errors(item, get_args(forms[0])[0], f"{path}[{index}]")
     elif origin is Mapping and isinstance(value, Mapping):
         for key, item in value.items():
-            yield from _mistakes(item, get_args(forms[0])[1], f"{path}[{key!r}]")
+            yield from _find_type_errors(item, get_args(forms[0])[1], f"{path}[{key!r}]")
     elif _is_struct(origin) and isinstance(value, (origin, Mapping)):
-        yield from _in_fields(value, origin, f"{path}." if path else "")
-    elif why := "another type" if _is_struct(origin) else _misfit(value, form):
+        yield from _find_field_errors(value, origin, f"{path}." if path else "")
+    elif why := "another type" if _is_struct(origin) else _get_decode_error(value, form):
         if origin is bytes and isinstance(value, str):
             why = "pass bytes or base64; the plain text of a Secret belongs in string_data (stringData)"
-        elif not _is_like(value, forms):
-            why = f"pass {' or '.join(map(_name, forms))}, not {type(value).__name__}"
+        elif not _has_expected_type(value, forms):
+            why = f"pass {' or '.join(map(_describe_type, forms))}, not {type(value).__name__}"
         yield f"{path}: {why}"
 
 
-def _in_fields(value: Any, kind: type[msgspec.Struct], path: str) -> Iterator[str]:
+def _find_field_errors(value: Any, kind: type[msgspec.Struct], path: str) -> Iterator[str]:
     fields = msgspec.structs.fields(kind)
     if not isinstance(value, Mapping):
         for field in fields:
-            yield from _mistakes(getattr(value, field.name), field.type, path + field.name)
+            yield from _find_type_errors(getattr(value, field.name), field.type, path + field.name)
         return
     forms = {field.encode_name: field.type for field in fields}
     for name, item in value.items():
         if name in forms:
-            yield from _mistakes(item, forms[name], path + name)
+            yield from _find_type_errors(item, forms[name], path + name)
         else:
             near = difflib.get_close_matches(str(name), forms, 1)
             hint = f"did you mean {near[0]}?" if near else f"{kind.__name__} has {', '.join(forms)}"
             yield f'unknown field "{path}{name}": {hint}'
 
 
-def _misfit(value: Any, form: Any) -> str:
+def _get_decode_error(value: Any, form: Any) -> str:
     """Returns the decoder's error message for the value, or "" if it is valid."""
     try:
         msgspec.json.decode(
-            serializer.encode(value), type=serializer.prepared(form), dec_hook=serializer.dec_hook
+            serializer.encode(value), type=serializer.ensure_decoder(form), dec_hook=serializer.dec_hook
         )
     except (TypeError, msgspec.ValidationError) as error:
         return str(error)
     return ""
 
 
-def _is_like(value: Any, forms: list[Any]) -> bool:
+def _has_expected_type(value: Any, forms: list[Any]) -> bool:
     """Returns whether the value has one of the expected types, regardless of its content."""
     return not isinstance(value, bool) and any(
         form in (Any, msgspec.Raw) or isinstance(value, get_origin(form) or form) for form in forms
     )
 
 
-def _members(form: Any) -> list[Any]:
+def _union_members(form: Any) -> list[Any]:
     """Returns the members of a union type, without None and ``Annotated`` wrappers."""
     if get_origin(form) is Annotated:
-        return _members(get_args(form)[0])
+        return _union_members(get_args(form)[0])
     if get_origin(form) in (Union, UnionType):
-        return [member for each in get_args(form) if each is not NoneType for member in _members(each)]
+        return [member for each in get_args(form) if each is not NoneType for member in _union_members(each)]
     return [form]
 
 
@@ -216,7 +218,9 @@ def _is_struct(form: Any) -> bool:
     return isinstance(form, type) and issubclass(form, msgspec.Struct)
 
 
-def _name(form: Any) -> str:
+def _describe_type(form: Any) -> str:
     if container := {tuple: "a list", Mapping: "a dict"}.get(get_origin(form)):
-        return f"{container} of {_name(_members(get_args(form)[get_origin(form) is Mapping])[0])}"
+        return (
+            f"{container} of {_describe_type(_union_members(get_args(form)[get_origin(form) is Mapping])[0])}"
+        )
     return "str" if issubclass(form, str) else str(form.__name__)

@@ -17,25 +17,25 @@ def is_model(value: object) -> bool:
     return hasattr(type(value), "attribute_map")
 
 
-def plain(value: Any) -> Any:
+def to_builtins(value: Any) -> Any:
     """Recursively replaces each model in the value with a dict."""
     if is_model(value):
         fields = ((name, getattr(value, attribute)) for attribute, name in value.attribute_map.items())
-        return {name: plain(each) for name, each in fields if each is not None}
+        return {name: to_builtins(each) for name, each in fields if each is not None}
     if isinstance(value, datetime):
         return value.astimezone(UTC).isoformat().replace("+00:00", "Z")
     if isinstance(value, Mapping):
-        return {name: plain(each) for name, each in value.items()}
-    return [plain(each) for each in value] if isinstance(value, list | tuple) else value
+        return {name: to_builtins(each) for name, each in value.items()}
+    return [to_builtins(each) for each in value] if isinstance(value, list | tuple) else value
 
 
-def manifest(model: Any) -> dict[str, Any]:
+def to_manifest(model: Any) -> dict[str, Any]:
     """Converts a top-level model to a dict. Models usually lack ``apiVersion`` and ``kind``, so these are
     derived from the class name.
     """
     if not is_model(model):
         raise TypeError(f"{type(model).__name__} is not a model of the official client")
-    tree: dict[str, Any] = plain(model)
+    tree: dict[str, Any] = to_builtins(model)
     if parts := _CLASS_NAME.fullmatch(type(model).__name__):
         prefix, version, kind = parts.groups("")
         for row in builtin_table():

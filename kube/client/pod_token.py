@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Pod, ServiceAccount, ServiceAccountTokenProje
 from kube.client.typed import TypedClient
 
 
-async def pod_token(
+async def request_pod_token(
     client: TypedClient, pod: Pod, projection: ServiceAccountTokenProjection
 ) -> TokenRequestStatus:
     """Returns the token and its expiry time. A kubelet refreshes it after 80% of its lifetime. Raises ApiError."""

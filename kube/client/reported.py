@@ -12,7 +12,7 @@ from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 T = TypeVar("T")
 
 
-class ReportingTransport:
+class ErrorLoggingTransport:
     """Logs each failed request, unless the previous request with the same verb and resource failed with the
     same status.
     """
@@ -23,15 +23,15 @@ class ReportingTransport:
         self._failures: dict[tuple[str, str], int] = {}
 
     async def call(self, request: Request) -> Any:
-        return await self._reported(request, self._inner.call(request))
+        return await self._await_and_log_failure(request, self._inner.call(request))
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
-        return await self._reported(request, self._inner.watch(request, sink))
+        return await self._await_and_log_failure(request, self._inner.watch(request, sink))
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
-    async def _reported(self, request: Request, response: Awaitable[T]) -> T:
+    async def _await_and_log_failure(self, request: Request, response: Awaitable[T]) -> T:
         what = request.verb, request.resource.group_resource
         try:
             result = await response

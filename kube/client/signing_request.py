@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 
-def signing_request(node: str, addresses: tuple[str, ...] = ()) -> tuple[bytes, str]:
+def generate_key_and_csr(node: str, addresses: tuple[str, ...] = ()) -> tuple[bytes, str]:
     """Returns a CSR and its private key, both as PEM. ``addresses`` are the DNS names and IP addresses for a
     serving certificate.
 
@@ -24,13 +24,13 @@ def signing_request(node: str, addresses: tuple[str, ...] = ()) -> tuple[bytes, 
     )
     builder = x509.CertificateSigningRequestBuilder().subject_name(subject)
     if addresses:
-        names = x509.SubjectAlternativeName([_general_name(address) for address in addresses])
+        names = x509.SubjectAlternativeName([_to_general_name(address) for address in addresses])
         builder = builder.add_extension(names, critical=False)
     private = key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
     return builder.sign(key, SHA256()).public_bytes(Encoding.PEM), private.decode()
 
 
-def _general_name(address: str) -> x509.GeneralName:
+def _to_general_name(address: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ip_address(address))
     except ValueError:

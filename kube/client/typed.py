@@ -12,7 +12,7 @@ from kube.apimachinery import fields, serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
 from kube.base.callbacks import require_sync
 from kube.client.interface import NO_OPTIONS, ObjectList, Options, Patch, PatchType, Request, Transport, Verb
-from kube.client.kinds import Kind, T, resource_of, row_of_object
+from kube.client.kinds import Kind, T, resolve_resource, resource_for_kind
 
 _BUILT_IN: Final = "kube.api.types."
 """The package of the types that have patch strategies."""
@@ -40,7 +40,7 @@ Warnings = list[str] | None
 _SELECTORS: Final = (("label_selector", "app=web,tier!=cache"), ("field_selector", "metadata.name=web"))
 
 
-def options_of(**given: Any) -> Options:
+def build_options(**given: Any) -> Options:
     """Builds Options from the non-empty arguments. Returns the shared ``NO_OPTIONS`` if all are empty."""
     given = {
         name: value
@@ -51,15 +51,15 @@ def options_of(**given: Any) -> Options:
         return NO_OPTIONS
     for name, example in _SELECTORS:
         if not isinstance(given.get(name, ""), str):
-            given[name] = _selector_of(name, given[name], example)
+            given[name] = _format_selector(name, given[name], example)
     return Options(**given)
 
 
-def _selector_of(name: str, given: object, example: str) -> str:
+def _format_selector(name: str, given: object, example: str) -> str:
     if not isinstance(given, Mapping) or not all(isinstance(each, str) for each in given.values()):
         raise TypeError(f'{name} is a dict of strings, or a string as in "{example}", not {given!r}')
     if name == "field_selector":
-        return ",".join(fields.equals(key, value) for key, value in given.items())
+        return ",".join(fields.equality_selector(key, value) for key, value in given.items())
     if any("," in f"{key}{value}" for key, value in given.items()):  # a comma separates requirements
         raise ValueError(
             f'a label cannot contain a comma: select several values with "app in (a, b)", not {given!r}'
@@ -67,13 +67,17 @@ def _selector_of(name: str, given: object, example: str) -> str:
     return ",".join(f"{key}={value}" for key, value in given.items())
 
 
-def _write_options(dry_run: bool, field_manager: str = "", field_validation: str = "") -> Options:
+def _build_write_options(dry_run: bool, field_manager: str = "", field_validation: str = "") -> Options:
     if not (dry_run or field_manager or field_validation):  # the common case
         return NO_OPTIONS
-    return options_of(dry_run=dry_run, field_manager=field_manager, field_validation=_mode(field_validation))
+    return build_options(
+        dry_run=dry_run,
+        field_manager=field_manager,
+        field_validation=_normalize_field_validation(field_validation),
+    )
 
 
-def _mode(field_validation: str) -> str:
+def _normalize_field_validation(field_validation: str) -> str:
     """Normalizes and checks the mode, because an in-process server does not parse a query. kubectl's
     lower-case spelling is accepted.
     """
@@ -110,7 +114,7 @@ class TypedClient:
             (lambda: table) if isinstance(table, ResourceTable) else table
         )
         self.namespace = namespace
-        self._rows: dict[type, Resource] = {}
+        self._resources_by_type: dict[type, Resource] = {}
 
     @property
     def resources(self) -> ResourceTable:
@@ -130,8 +134,8 @@ class TypedClient:
         """Returns the latest state of an object. ``resource_version="0"`` lets the server respond from its
         cache instead.
         """
-        options = options_of(resource_version=resource_version) if resource_version else NO_OPTIONS
-        return await self._named("get", kind, name, namespace, options)
+        options = build_options(resource_version=resource_version) if resource_version else NO_OPTIONS
+        return await self._send_named_request("get", kind, name, namespace, options)
 
     async def list(
         self,
@@ -148,7 +152,7 @@ class TypedClient:
         """Lists objects. With ``limit``, returns one page. Pass the result's ``continue_`` to get the next
         page, until that token is empty.
         """
-        options = options_of(
+        options = build_options(
             label_selector=label_selector,
             field_selector=field_selector,
             limit=limit,
@@ -156,7 +160,7 @@ class TypedClient:
             resource_version=resource_version,
             resource_version_match=resource_version_match,
         )
-        return await self._collection("list", kind, namespace, options)
+        return await self._send_collection_request("list", kind, namespace, options)
 
     # Writing
 
@@ -172,8 +176,8 @@ class TypedClient:
         """Creates an object and returns it as stored. The server generates a name if
         ``metadata.generate_name`` is used.
         """
-        options = _write_options(dry_run, field_manager, field_validation)
-        written: T = await self._write("create", obj, namespace, options)
+        options = _build_write_options(dry_run, field_manager, field_validation)
+        written: T = await self._send_write("create", obj, namespace, options)
         return written
 
     async def create_subresource(
@@ -187,14 +191,18 @@ class TypedClient:
         dry_run: bool = False,
     ) -> Any:
         """Posts to a subresource such as ``pods/binding``, ``pods/eviction`` or ``serviceaccounts/token``."""
-        options = _write_options(dry_run)
-        return await self._named("create", kind, name, namespace, options, subresource=subresource, body=body)
+        options = _build_write_options(dry_run)
+        return await self._send_named_request(
+            "create", kind, name, namespace, options, subresource=subresource, body=body
+        )
 
     async def get_subresource(
         self, kind: Kind[Any], name: str, subresource: str, *, namespace: str | None = None
     ) -> Any:
         """Returns a subresource's object, such as the Scale of ``deployments/scale``."""
-        return await self._named("get", kind, name, namespace, NO_OPTIONS, subresource=subresource)
+        return await self._send_named_request(
+            "get", kind, name, namespace, NO_OPTIONS, subresource=subresource
+        )
 
     async def update_subresource(
         self,
@@ -207,8 +215,10 @@ class TypedClient:
         dry_run: bool = False,
     ) -> Any:
         """Replaces a subresource that has its own kind, such as ``deployments/scale``."""
-        options = _write_options(dry_run)
-        return await self._named("update", kind, name, namespace, options, subresource=subresource, body=body)
+        options = _build_write_options(dry_run)
+        return await self._send_named_request(
+            "update", kind, name, namespace, options, subresource=subresource, body=body
+        )
 
     async def update(
         self,
@@ -221,8 +231,8 @@ class TypedClient:
         field_validation: str = "",
     ) -> T:
         """Replaces the object. Raises ApiError (Conflict) if its resourceVersion is set and stale."""
-        options = _write_options(dry_run, field_manager, field_validation)
-        written: T = await self._write("update", obj, namespace, options, subresource)
+        options = _build_write_options(dry_run, field_manager, field_validation)
+        written: T = await self._send_write("update", obj, namespace, options, subresource)
         return written
 
     async def update_status(
@@ -234,8 +244,8 @@ class TypedClient:
         field_manager: str = "",
     ) -> T:
         """Writes only the status. All other fields of ``obj`` except its metadata are ignored."""
-        options = _write_options(dry_run, field_manager)
-        written: T = await self._write("update", obj, namespace, options, "status")
+        options = _build_write_options(dry_run, field_manager)
+        written: T = await self._send_write("update", obj, namespace, options, "status")
         return written
 
     async def patch(
@@ -258,14 +268,16 @@ class TypedClient:
         The type ``apply`` performs a server-side apply, which needs a ``field_manager``. With ``force``, it
         takes over conflicting fields from other managers instead of failing.
         """
-        options = options_of(
+        options = build_options(
             dry_run=dry_run,
             field_manager=field_manager,
-            field_validation=_mode(field_validation),
+            field_validation=_normalize_field_validation(field_validation),
             force=force,
         )
-        body = patch if isinstance(patch, Patch) else _patch(patch, type, await self.discover(kind))
-        return await self._named("patch", kind, name, namespace, options, subresource=subresource, body=body)
+        body = patch if isinstance(patch, Patch) else _encode_patch(patch, type, await self.discover(kind))
+        return await self._send_named_request(
+            "patch", kind, name, namespace, options, subresource=subresource, body=body
+        )
 
     async def delete(
         self,
@@ -281,8 +293,10 @@ class TypedClient:
         """Deletes an object. Returns the object if it still exists (graceful deletion, finalizers), and
         otherwise the deleted object or a Status.
         """
-        how = _deletion(grace_period_seconds, propagation_policy, preconditions)
-        return await self._named("delete", kind, name, namespace, options_of(dry_run=dry_run, delete=how))
+        how = _build_delete_options(grace_period_seconds, propagation_policy, preconditions)
+        return await self._send_named_request(
+            "delete", kind, name, namespace, build_options(dry_run=dry_run, delete=how)
+        )
 
     async def delete_collection(
         self,
@@ -298,22 +312,22 @@ class TypedClient:
         """Deletes the matching objects in one namespace, by default the client's. Without selectors, all
         objects match.
         """
-        options = options_of(
+        options = build_options(
             dry_run=dry_run,
-            delete=_deletion(grace_period_seconds, propagation_policy, None),
+            delete=_build_delete_options(grace_period_seconds, propagation_policy, None),
             label_selector=label_selector,
             field_selector=field_selector,
         )
-        namespace = self._namespace(await self.discover(kind), namespace)
-        return await self._collection("deletecollection", kind, namespace, options)
+        namespace = self._resolve_namespace(await self.discover(kind), namespace)
+        return await self._send_collection_request("deletecollection", kind, namespace, options)
 
     # Subresources with their own request types
 
     def bind(self, binding: Binding, *, dry_run: bool = False) -> Coroutine[Any, Any, Any]:
         """Binds the pod named in the Binding's metadata to the target node."""
         metadata = binding.metadata
-        options = _write_options(dry_run)
-        return self._named(
+        options = _build_write_options(dry_run)
+        return self._send_named_request(
             "create", Pod, metadata.name, metadata.namespace, options, subresource="binding", body=binding
         )
 
@@ -322,27 +336,29 @@ class TypedClient:
     def resource(self, kind: Kind[Any]) -> Resource:
         """Returns the resource for a kind. Raises LookupError if it is not in the client's resource table."""
         if isinstance(kind, type):
-            row = self._rows.get(kind)
+            row = self._resources_by_type.get(kind)
             if row is None:
-                row = self._rows[kind] = resource_of(self.resources, kind)
+                row = self._resources_by_type[kind] = resolve_resource(self.resources, kind)
             return row
-        return resource_of(self.resources, kind)
+        return resolve_resource(self.resources, kind)
 
     async def discover(self, kind: Kind[Any]) -> Resource:
         """Like ``resource``, but a Client that uses HTTP queries the server for unknown kinds."""
         return self.resource(kind)
 
-    def _resource_of(self, obj: Any) -> Resource:
-        """Looks up an object's resource, and caches it in ``_rows`` for built-in types. Raises LookupError."""
-        row = row_of_object(self.resources, obj.api_version, obj.kind)
+    def _lookup_resource(self, obj: Any) -> Resource:
+        """Looks up an object's resource, and caches it in ``_resources_by_type`` for built-in types. Raises
+        LookupError.
+        """
+        row = resource_for_kind(self.resources, obj.api_version, obj.kind)
         if not row.is_custom and row.type is type(obj):  # all custom kinds share one type
-            self._rows[type(obj)] = row
+            self._resources_by_type[type(obj)] = row
         return row
 
-    def _namespace(self, resource: Resource, namespace: str | None) -> str:
+    def _resolve_namespace(self, resource: Resource, namespace: str | None) -> str:
         return namespace or self.namespace if resource.namespaced else ""
 
-    def _write(
+    def _send_write(
         self,
         verb: Verb,
         obj: Any,
@@ -356,11 +372,14 @@ class TypedClient:
         """Sends a write request for a typed object. The override in ``Client`` also accepts dicts. ``body``,
         if given, is sent instead of ``obj``.
         """
-        resource, metadata = self._rows.get(type(obj)) or self._resource_of(obj), obj.metadata
+        resource, metadata = (
+            self._resources_by_type.get(type(obj)) or self._lookup_resource(obj),
+            obj.metadata,
+        )
         request = Request(
             verb=verb,
             resource=resource,
-            namespace=self._namespace(resource, namespace or metadata.namespace),
+            namespace=self._resolve_namespace(resource, namespace or metadata.namespace),
             name=metadata.name if verb == "update" else "",
             subresource=subresource,
             body=obj if body is None else body,
@@ -370,7 +389,7 @@ class TypedClient:
         )
         return self.transport.call(request)
 
-    def _named(
+    def _send_named_request(
         self,
         verb: Verb,
         kind: Kind[T],
@@ -388,7 +407,7 @@ class TypedClient:
         request = Request(
             verb=verb,
             resource=resource,
-            namespace=self._namespace(resource, namespace),
+            namespace=self._resolve_namespace(resource, namespace),
             name=name,
             subresource=subresource,
             body=body,
@@ -398,7 +417,7 @@ class TypedClient:
         )
         return self.transport.call(request)
 
-    def _collection(
+    def _send_collection_request(
         self, verb: Verb, kind: Kind[T], namespace: str | None, options: Options
     ) -> Coroutine[Any, Any, ObjectList[T]]:
         resource = self.resource(kind)
@@ -412,7 +431,9 @@ class TypedClient:
         return self.transport.call(request)
 
 
-def _patch(patch: bytes | Mapping[str, Any] | Sequence[Any], name: PatchName | None, of: Resource) -> Patch:
+def _encode_patch(
+    patch: bytes | Mapping[str, Any] | Sequence[Any], name: PatchName | None, of: Resource
+) -> Patch:
     if isinstance(patch, str):
         raise TypeError("a patch is a dict, a list, or JSON as bytes, not a str")
     if name is None:
@@ -426,7 +447,7 @@ def _patch(patch: bytes | Mapping[str, Any] | Sequence[Any], name: PatchName | N
     return Patch(PATCH_TYPES[name], data)
 
 
-def _deletion(
+def _build_delete_options(
     grace_period_seconds: int | None,
     propagation_policy: str | None,
     preconditions: Preconditions | None,

@@ -18,24 +18,24 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
 from kube.client.errors import ClientClosedError, WatchFellBehindError
 from kube.client.interface import Options, Request
-from kube.client.typed import TypedClient, options_of
+from kube.client.typed import TypedClient, build_options
 from kube.client.watch import Watch
 
-WATCH_AGAIN: Final = Backoff(0.1, 2.0)
+REWATCH_BACKOFF: Final = Backoff(0.1, 2.0)
 """The backoff after a failed request, or after a watch that ended without any event."""
 WATCH_SECONDS: Final = 60
 """The watch timeout, which bounds how long a dead connection can go unnoticed."""
 
 
-class Retries:
+class WatchRetrier:
     """Decides which failed list and watch requests are retried, and backs off between attempts."""
 
     def __init__(self) -> None:
         self.failure: ApiError | None = None
         """The last error, which is cleared when the server accepts a watch again."""
-        self._pauses = BackoffState(WATCH_AGAIN)
+        self._pauses = BackoffState(REWATCH_BACKOFF)
 
-    def tolerate(self, error: ApiError | WatchFellBehindError) -> None:
+    def raise_unless_retryable(self, error: ApiError | WatchFellBehindError) -> None:
         """Raises the error unless a retry may succeed."""
         if isinstance(error, WatchFellBehindError) or is_resource_version_too_old(error):
             return
@@ -48,7 +48,7 @@ class Retries:
             get_logger(__name__).warning("request failed while waiting, retrying", error=str(error))
         self.failure = error
 
-    async def pause(self, *, saw_event: bool) -> None:
+    async def back_off(self, *, saw_event: bool) -> None:
         if saw_event and self.failure is None:
             self._pauses.reset()
         else:
@@ -56,8 +56,12 @@ class Retries:
             await asyncio.sleep(max(self._pauses.next(), asked))
 
 
-async def states_of(
-    client: TypedClient, resource: Resource, namespace: str, selectors: Mapping[str, Any], retries: Retries
+async def watch_object_states(
+    client: TypedClient,
+    resource: Resource,
+    namespace: str,
+    selectors: Mapping[str, Any],
+    retries: WatchRetrier,
 ) -> AsyncGenerator[Collection[Any], None]:
     """Yields the current set of matching objects after each change, restarting the watch as often as necessary."""
     objects: dict[str, Any] = {}
@@ -70,7 +74,7 @@ async def states_of(
                 version = listed.resource_version
                 objects = {each.metadata.name: each for each in listed}
                 yield objects.values()
-            options = options_of(resource_version=version, timeout_seconds=WATCH_SECONDS, **selectors)
+            options = build_options(resource_version=version, timeout_seconds=WATCH_SECONDS, **selectors)
             request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
             async with Watch[Any](client.transport, request) as events:
                 retries.failure = None
@@ -81,12 +85,12 @@ async def states_of(
                         del objects[name]
                     yield objects.values()
         except (ApiError, WatchFellBehindError) as error:
-            retries.tolerate(error)
+            retries.raise_unless_retryable(error)
             version = ""
-        await retries.pause(saw_event=saw_event)
+        await retries.back_off(saw_event=saw_event)
 
 
-class Wait:
+class ObjectWaiter:
     """Waits for one named object, or for all objects that match the selectors. After a timeout, ``last`` and
     ``retries`` describe the last observed state.
     """
@@ -97,12 +101,14 @@ class Wait:
         self.resource, self.name, self.namespace = resource, name, namespace
         self.objects: Collection[Any] = ()
         self.last: Any = None
-        """The object that ``until`` checked most recently."""
-        self.retries = Retries()
-        self.selectors = {"field_selector": fields.equals("metadata.name", name)} if name else selectors
-        self._states = states_of(client, resource, namespace, self.selectors, self.retries)
+        """The object that ``wait_until`` checked most recently."""
+        self.retries = WatchRetrier()
+        self.selectors = (
+            {"field_selector": fields.equality_selector("metadata.name", name)} if name else selectors
+        )
+        self._states = watch_object_states(client, resource, namespace, self.selectors, self.retries)
 
-    async def until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
+    async def wait_until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
         """Waits until ``done`` is true for every object. Returns False on timeout.
 
         ``done`` may be ``async``. While no object exists, it is called with None.
@@ -125,7 +131,7 @@ class Wait:
         return True
 
 
-async def until_seen(
+async def wait_until_observed(
     client: TypedClient,
     kind: type[Any],
     names: Iterable[tuple[str, str]],
@@ -138,9 +144,9 @@ async def until_seen(
     request = Request(verb="watch", resource=client.resource(kind))
     if len(waiting) == 1:  # a node may watch only its own objects
         ((namespace, name),) = waiting
-        options = Options(field_selector=fields.equals("metadata.name", name))
+        options = Options(field_selector=fields.equality_selector("metadata.name", name))
         request = replace(request, namespace=namespace, options=options)
-    retries, was_accepted = Retries(), False
+    retries, was_accepted = WatchRetrier(), False
     while waiting:
         try:
             async with Watch[Any](client.transport, request, buffer=1024 + 8 * len(waiting)) as events:
@@ -154,8 +160,8 @@ async def until_seen(
         except (ApiError, WatchFellBehindError) as error:
             if not was_accepted:
                 raise
-            retries.tolerate(error)
-        await retries.pause(saw_event=False)
+            retries.raise_unless_retryable(error)
+        await retries.back_off(saw_event=False)
 
 
 def is_deleted(uid: str) -> Callable[[Any], bool]:
@@ -163,17 +169,17 @@ def is_deleted(uid: str) -> Callable[[Any], bool]:
     means the first object seen.
     """
 
-    def holds(obj: Any) -> bool:
+    def predicate(obj: Any) -> bool:
         nonlocal uid
         if obj is None:
             return True
         uid = uid or obj.metadata.uid
         return bool(obj.metadata.uid != uid)
 
-    return holds
+    return predicate
 
 
-def _conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
+def _iter_conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
     """Yields the type, status and observed generation (0 if unknown) of each condition."""
     status = getattr(obj, "status", None)
     if isinstance(status, dict):  # a custom resource
@@ -182,7 +188,7 @@ def _conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
         for condition in conditions if isinstance(conditions, list) else ():
             if isinstance(condition, dict):
                 observed = condition.get("observedGeneration", 0) or generation
-                yield str(condition.get("type", "")), condition.get("status", ""), _number(observed)
+                yield str(condition.get("type", "")), condition.get("status", ""), _parse_generation(observed)
     else:
         generation = getattr(status, "observed_generation", 0)
         for condition in getattr(status, "conditions", ()):
@@ -190,20 +196,20 @@ def _conditions(obj: Any) -> Iterator[tuple[str, str, int]]:
             yield condition.type, condition.status, observed
 
 
-def _number(generation: object) -> int:
+def _parse_generation(generation: object) -> int:
     """Returns the generation as an int, or 0. Some operators report it as a string, or as a hash that cannot
     be compared.
     """
     return int(str(generation)) if str(generation).isdecimal() else 0
 
 
-def _phase(obj: Any) -> str:
+def _get_phase(obj: Any) -> str:
     return getattr(getattr(obj, "status", None), "phase", None) or ""
 
 
 def condition_names(obj: Any) -> Iterator[str]:
     """Returns the object's phase and condition types, which are the names that ``has_condition`` accepts."""
-    return filter(None, (_phase(obj), *(kind for kind, _, _ in _conditions(obj))))
+    return filter(None, (_get_phase(obj), *(kind for kind, _, _ in _iter_conditions(obj))))
 
 
 def has_condition(name: str, value: str = "True") -> Callable[[Any], bool]:
@@ -213,10 +219,10 @@ def has_condition(name: str, value: str = "True") -> Callable[[Any], bool]:
     """
     wanted = name.lower()
 
-    def holds(obj: Any) -> bool:
-        for kind, status, observed in _conditions(obj):
+    def predicate(obj: Any) -> bool:
+        for kind, status, observed in _iter_conditions(obj):
             if kind.lower() == wanted and status == value:
                 return not observed or observed >= obj.metadata.generation
-        return bool(wanted) and value == "True" and _phase(obj).lower() == wanted
+        return bool(wanted) and value == "True" and _get_phase(obj).lower() == wanted
 
-    return holds
+    return predicate

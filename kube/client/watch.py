@@ -69,7 +69,7 @@ class Watch(Generic[T]):
         """Closes the stream and drops unread events. This method is idempotent."""
         self._ended = True
         self._events.clear()
-        self._wake()
+        self._wake_reader()
         if self._handle is not None:
             self._handle.cancel()
 
@@ -94,13 +94,13 @@ class Watch(Generic[T]):
         await self.start()
         while not self._events:
             if self._ended:
-                self._finish()
-            await self._wait()
+                self._raise_end_of_stream()
+            await self._wait_for_events()
         event = self._events.popleft()
         self.resource_version = event.object.metadata.resource_version
         return event
 
-    def _finish(self) -> None:
+    def _raise_end_of_stream(self) -> None:
         """Raises the error that ended the stream on the first call, and StopAsyncIteration afterwards."""
         error, self._error = self._error, None
         fell_behind, self._fell_behind = self._fell_behind, False
@@ -110,7 +110,7 @@ class Watch(Generic[T]):
             raise WatchFellBehindError(self.resource_version)
         raise StopAsyncIteration
 
-    async def _wait(self) -> None:
+    async def _wait_for_events(self) -> None:
         if self._reader is not None:
             raise RuntimeError("a watch can be read by only one task at a time")
         self._reader = asyncio.get_running_loop().create_future()
@@ -119,7 +119,7 @@ class Watch(Generic[T]):
         finally:
             self._reader = None
 
-    def _wake(self) -> None:
+    def _wake_reader(self) -> None:
         if self._reader is not None and not self._reader.done():
             self._reader.set_result(None)
 
@@ -132,7 +132,7 @@ class Watch(Generic[T]):
             self._ended = self._fell_behind = True
             return False
         self._events.extend(events)
-        self._wake()
+        self._wake_reader()
         return True
 
     def closed(self, error: ApiError | None) -> None:
@@ -140,4 +140,4 @@ class Watch(Generic[T]):
         if not self._ended:
             self._ended = True
             self._error = error
-            self._wake()
+            self._wake_reader()

@@ -2,7 +2,7 @@
 
 Modelled on client-go's util/workqueue. A key that is added several times is handed out once. A key that is
 added while it is being processed is queued after `done`. The queue never sleeps or blocks: `get` returns None
-if no key is ready, and `next_ready` returns the time until one is. The workers and the timer are in
+if no key is ready, and `seconds_until_ready` returns the time until one is. The workers and the timer are in
 `kube.actors.controller`.
 """
 
@@ -165,7 +165,7 @@ class WorkQueue(Generic[K]):
     def get(self) -> K | None:
         """Returns the next item, or None if no item is ready. Call `done` after processing it."""
         if self._waiting_heap:
-            self.release()
+            self.enqueue_due_items()
         if not self._queue:
             return None
         item = self._queue.popleft()
@@ -185,7 +185,7 @@ class WorkQueue(Generic[K]):
 
     # Delayed items
 
-    def release(self) -> None:
+    def enqueue_due_items(self) -> None:
         """Adds the items whose delay has expired."""
         heap, waiting = self._waiting_heap, self._waiting
         due = self._now() + _RESOLUTION
@@ -195,7 +195,7 @@ class WorkQueue(Generic[K]):
                 del waiting[item]
                 self.add(item)
 
-    def next_ready(self) -> float | None:
+    def seconds_until_ready(self) -> float | None:
         """Returns the seconds until the next delayed item is due (0 or less if it is already due), or None if
         no item is delayed.
         """
@@ -225,7 +225,7 @@ class WorkQueue(Generic[K]):
         """The number of items that need work, including items that were added again while being processed."""
         return len(self._dirty)
 
-    def unfinished(self) -> tuple[float, float]:
+    def unfinished_work_seconds(self) -> tuple[float, float]:
         """Returns the total and the longest processing time of the items currently being processed."""
         now = self._now()
         ages = [now - since for since in self._processing.values()]
@@ -233,7 +233,7 @@ class WorkQueue(Generic[K]):
 
 
 _LABELS: Final = ("name",)
-_SECONDS: Final = tuple(10.0**exponent for exponent in range(-8, 2))
+_DURATION_BUCKETS: Final = tuple(10.0**exponent for exponent in range(-8, 2))
 
 
 class _QueueMetrics:
@@ -244,13 +244,13 @@ class _QueueMetrics:
             return metrics.counter(f"workqueue_{what}_total", text, _LABELS).child(name)
 
         def histogram(what: str, text: str) -> Histogram:
-            return metrics.histogram(f"workqueue_{what}_duration_seconds", text, _LABELS, _SECONDS).child(
-                name
-            )
+            return metrics.histogram(
+                f"workqueue_{what}_duration_seconds", text, _LABELS, _DURATION_BUCKETS
+            ).child(name)
 
         def gauge(what: str, text: str, read: Callable[[], float]) -> Family[Gauge]:
             family = metrics.gauge(f"workqueue_{what}", text, _LABELS)
-            family.read_from(read, name)
+            family.set_function(read, name)
             return family
 
         self.adds = counter("adds", "Total number of adds handled by workqueue")
@@ -265,12 +265,12 @@ class _QueueMetrics:
             gauge(
                 "unfinished_work_seconds",
                 "How many seconds of work has been done that is in progress and hasn't been observed by work_duration.",
-                lambda: queue.unfinished()[0],
+                lambda: queue.unfinished_work_seconds()[0],
             ),
             gauge(
                 "longest_running_processor_seconds",
                 "How many seconds has the longest running processor for workqueue been running.",
-                lambda: queue.unfinished()[1],
+                lambda: queue.unfinished_work_seconds()[1],
             ),
         )
 

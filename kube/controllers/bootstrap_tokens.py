@@ -14,32 +14,32 @@ from msgspec.structs import replace
 from kube.api.helpers.bootstrap_tokens import NAME_PREFIX, NAMESPACE, TYPE, expires_at
 from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, key_if, own_key
+from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key, own_key_if
 
 PUBLIC: Final = "kube-public"
 CLUSTER_INFO: Final = "cluster-info"
-SIGNED: Final = "kubeconfig"
+SIGNED_KEY: Final = "kubeconfig"
 """The ConfigMap key whose value is signed."""
 SIGNATURE_PREFIX: Final = "jws-kubeconfig-"
 _TOKEN_ID: Final = re.compile(r"[a-z0-9]{6}")
 
 
-def signature(content: str, token_id: str, token_secret: str) -> str:
+def compute_detached_jws(content: str, token_id: str, token_secret: str) -> str:
     """Returns a JSON Web Signature with detached content (RFC 7515, appendix F)."""
-    header = _base64(json.dumps({"alg": "HS256", "kid": token_id}, separators=(",", ":")).encode())
-    signed = f"{header}.{_base64(content.encode())}".encode()
-    return f"{header}..{_base64(hmac.digest(token_secret.encode(), signed, 'sha256'))}"
+    header = _encode_base64url(json.dumps({"alg": "HS256", "kid": token_id}, separators=(",", ":")).encode())
+    signed = f"{header}.{_encode_base64url(content.encode())}".encode()
+    return f"{header}..{_encode_base64url(hmac.digest(token_secret.encode(), signed, 'sha256'))}"
 
 
-def _base64(data: bytes) -> str:
+def _encode_base64url(data: bytes) -> str:
     return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def signed(data: Mapping[str, str], tokens: Mapping[str, str]) -> dict[str, str]:
+def update_signatures(data: Mapping[str, str], tokens: Mapping[str, str]) -> dict[str, str]:
     """Returns the data with one signature for each token, and with stale signatures removed."""
     rest = {key: value for key, value in data.items() if not key.startswith(SIGNATURE_PREFIX)}
     return rest | {
-        f"{SIGNATURE_PREFIX}{token_id}": signature(data[SIGNED], token_id, token_secret)
+        f"{SIGNATURE_PREFIX}{token_id}": compute_detached_jws(data[SIGNED_KEY], token_id, token_secret)
         for token_id, token_secret in tokens.items()
     }
 
@@ -48,11 +48,11 @@ def _expires_at(secret: Secret) -> float:
     return expires_at(secret.data.get("expiration", b"").decode(errors="replace"))
 
 
-def _is_token(secret: Secret) -> bool:
+def _is_bootstrap_token(secret: Secret) -> bool:
     return secret.type == TYPE and secret.metadata.namespace == NAMESPACE
 
 
-_token_key: Final = key_if(_is_token)
+_token_key: Final = own_key_if(_is_bootstrap_token)
 
 
 class TokenCleaner:
@@ -80,11 +80,11 @@ class TokenCleaner:
         return Result()
 
 
-def _info_key(old: ConfigMap | None, new: ConfigMap | None) -> Iterable[str]:
+def _cluster_info_key(old: ConfigMap | None, new: ConfigMap | None) -> Iterable[str]:
     return (key for key in own_key(old, new) if key == f"{PUBLIC}/{CLUSTER_INFO}")
 
 
-def _info_of_token(old: Secret | None, new: Secret | None) -> Iterable[str]:
+def _cluster_info_key_for_token(old: Secret | None, new: Secret | None) -> Iterable[str]:
     return (f"{PUBLIC}/{CLUSTER_INFO}",) if _token_key(old, new) else ()
 
 
@@ -101,24 +101,24 @@ class BootstrapSigner:
         self._config_maps = environment.listers.lister(ConfigMap)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ConfigMap, _info_key), Watch(Secret, _info_of_token))
+        return (Watch(ConfigMap, _cluster_info_key), Watch(Secret, _cluster_info_key_for_token))
 
     async def reconcile(self, key: str) -> Result:
         info = self._config_maps.get_by_key(key)
-        if info is None or SIGNED not in info.data:
+        if info is None or SIGNED_KEY not in info.data:
             return Result()
-        data = signed(info.data, self._tokens())
+        data = update_signatures(info.data, self._get_signing_tokens())
         if data != info.data:
             await self._client.update(replace(info, data=data))
         return Result()
 
-    def _tokens(self) -> dict[str, str]:
+    def _get_signing_tokens(self) -> dict[str, str]:
         """Maps the ID of each token that is valid for signing to its secret."""
         found = {}
         for secret in self._secrets.list(namespace=NAMESPACE):
             token_id = secret.data.get("token-id", b"").decode(errors="replace")
             if (
-                _is_token(secret)
+                _is_bootstrap_token(secret)
                 and _TOKEN_ID.fullmatch(token_id)
                 and secret.metadata.name == f"{NAME_PREFIX}{token_id}"
                 and secret.data.get("token-secret")

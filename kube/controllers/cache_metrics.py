@@ -14,12 +14,12 @@ from kube.base.metrics import Metrics, Reading
 from kube.controllers.endpointslice.reconciler import CONTROLLER as SLICES_OF_SERVICES
 from kube.controllers.endpointslice.reconciler import MANAGED_BY, MAX_ENDPOINTS, SERVICE_NAME
 from kube.controllers.endpointslicemirroring import CONTROLLER as MIRRORING
-from kube.controllers.endpointslicemirroring import MOST
+from kube.controllers.endpointslicemirroring import MAX_ADDRESSES
 from kube.controllers.framework.interface import Listers
 from kube.controllers.nodelifecycle.roster import EXCLUDED
 
 
-class Read(Struct, frozen=True):
+class CacheGauge(Struct, frozen=True):
     """A gauge that is computed from all objects of a kind."""
 
     name: str
@@ -29,17 +29,17 @@ class Read(Struct, frozen=True):
     labels: tuple[str, ...] = ()
 
 
-def _number(objects: Iterable[Any]) -> Reading:
+def _count_objects(objects: Iterable[Any]) -> Reading:
     return (((), sum(1 for _ in objects)),)
 
 
-def _desired(autoscalers: Iterable[Any]) -> Reading:
+def _collect_desired_replicas(autoscalers: Iterable[Any]) -> Reading:
     return [
         ((each.metadata.namespace, each.metadata.name), each.status.desired_replicas) for each in autoscalers
     ]
 
 
-def _zones(measure: Callable[[list[bool]], float], nodes: Iterable[Any]) -> Reading:
+def _collect_per_zone(measure: Callable[[list[bool]], float], nodes: Iterable[Any]) -> Reading:
     """Returns one sample per zone. ``measure`` is called with the readiness of each node in the zone."""
     ready: dict[str, list[bool]] = {}
     for node in nodes:
@@ -48,21 +48,23 @@ def _zones(measure: Callable[[list[bool]], float], nodes: Iterable[Any]) -> Read
     return [((zone,), measure(each)) for zone, each in ready.items()]
 
 
-def _slices(manager: str, count: Callable[[list[Any]], int], slices: Iterable[Any]) -> Reading:
+def _sum_over_services(manager: str, count: Callable[[list[Any]], int], slices: Iterable[Any]) -> Reading:
     """Sums ``count`` over all Services. ``count`` is called with the EndpointSlices of one Service."""
 
-    def service(each: Any) -> tuple[str, str]:
+    def service_key(each: Any) -> tuple[str, str]:
         return each.metadata.namespace, each.metadata.labels.get(SERVICE_NAME, "")
 
-    own = sorted((each for each in slices if each.metadata.labels.get(MANAGED_BY) == manager), key=service)
-    return (((), sum(count(list(group)) for _, group in groupby(own, service))),)
+    own = sorted(
+        (each for each in slices if each.metadata.labels.get(MANAGED_BY) == manager), key=service_key
+    )
+    return (((), sum(count(list(group)) for _, group in groupby(own, service_key))),)
 
 
-def _endpoints(slices: Iterable[Any]) -> int:
+def _count_endpoints(slices: Iterable[Any]) -> int:
     return sum(len(each.endpoints) for each in slices)
 
 
-def _fewest(most: int, slices: Iterable[Any]) -> int:
+def _min_slice_count(most: int, slices: Iterable[Any]) -> int:
     """Returns the minimum number of slices for a Service with at most ``most`` endpoints per slice. A Service
     without endpoints needs one slice.
     """
@@ -72,12 +74,12 @@ def _fewest(most: int, slices: Iterable[Any]) -> int:
     return max(1, sum(ceil(size / most) for size in sizes.values()))
 
 
-def _distributions(services: Iterable[Any]) -> Reading:
+def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
     names = (each.spec.traffic_distribution for each in services)
     return [((name,), count) for name, count in Counter(filter(None, names)).items()]
 
 
-def _attachments(state: str, attachments: Iterable[Any]) -> Reading:
+def _count_attachments(state: str, attachments: Iterable[Any]) -> Reading:
     """Counts attachments per plugin, either in the desired or in the actual state of the world."""
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"
@@ -87,13 +89,13 @@ def _attachments(state: str, attachments: Iterable[Any]) -> Reading:
     return [((plugin, state), count) for plugin, count in found.items()]
 
 
-def _volumes(attachments: Iterable[Any]) -> Reading:
+def _count_volumes_by_state(attachments: Iterable[Any]) -> Reading:
     states = "actual_state_of_world", "desired_state_of_world"
     found = tuple(attachments)
-    return [sample for state in states for sample in _attachments(state, found)]
+    return [sample for state in states for sample in _count_attachments(state, found)]
 
 
-def _in_use(attachments: Iterable[Any]) -> Reading:
+def _count_volumes_in_use(attachments: Iterable[Any]) -> Reading:
     found = Counter(
         (each.spec.node_name, f"kubernetes.io/csi:{each.spec.attacher}")
         for each in attachments
@@ -108,63 +110,69 @@ _NODES: Final = ("", "v1", "nodes")
 _ATTACHMENTS: Final = ("storage.k8s.io", "v1", "volumeattachments")
 
 
-def _of_slices(prefix: str, manager: str, most: int) -> tuple[Read, ...]:
+def _build_slice_gauges(prefix: str, manager: str, most: int) -> tuple[CacheGauge, ...]:
     table = (
         ("num_endpoint_slices", "Number of EndpointSlices.", len),
-        ("desired_endpoint_slices", "Minimum number of EndpointSlices needed.", partial(_fewest, most)),
-        ("endpoints_desired", "Number of desired endpoints.", _endpoints),
+        (
+            "desired_endpoint_slices",
+            "Minimum number of EndpointSlices needed.",
+            partial(_min_slice_count, most),
+        ),
+        ("endpoints_desired", "Number of desired endpoints.", _count_endpoints),
     )
     return tuple(
-        Read(f"{prefix}_{name}", text, _SLICES, partial(_slices, manager, count))
+        CacheGauge(f"{prefix}_{name}", text, _SLICES, partial(_sum_over_services, manager, count))
         for name, text, count in table
     )
 
 
-READ: Final[Mapping[str, tuple[Read, ...]]] = {
+GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
     "attachdetach": (
-        Read(
+        CacheGauge(
             "attachdetach_controller_total_volumes",
             "Volumes that are attached, or should be.",
             _ATTACHMENTS,
-            _volumes,
+            _count_volumes_by_state,
             ("plugin_name", "state"),
         ),
-        Read(
+        CacheGauge(
             "storage_count_attachable_volumes_in_use",
             "Volumes that are attached to each node.",
             _ATTACHMENTS,
-            _in_use,
+            _count_volumes_in_use,
             ("node", "volume_plugin"),
         ),
     ),
     "endpointslice": (
-        *_of_slices("endpoint_slice_controller", SLICES_OF_SERVICES, MAX_ENDPOINTS),
-        Read(
+        *_build_slice_gauges("endpoint_slice_controller", SLICES_OF_SERVICES, MAX_ENDPOINTS),
+        CacheGauge(
             "endpoint_slice_controller_services_count_by_traffic_distribution",
             "Services by traffic distribution.",
             ("", "v1", "services"),
-            _distributions,
+            _count_traffic_distributions,
             ("traffic_distribution",),
         ),
     ),
-    "endpointslicemirroring": _of_slices("endpoint_slice_mirroring_controller", MIRRORING, MOST),
+    "endpointslicemirroring": _build_slice_gauges(
+        "endpoint_slice_mirroring_controller", MIRRORING, MAX_ADDRESSES
+    ),
     "horizontalpodautoscaling": (
-        Read(
+        CacheGauge(
             "horizontal_pod_autoscaler_controller_num_horizontal_pod_autoscalers",
             "Number of HorizontalPodAutoscalers.",
             _AUTOSCALERS,
-            _number,
+            _count_objects,
         ),
-        Read(
+        CacheGauge(
             "horizontal_pod_autoscaler_controller_desired_replicas",
             "Desired replicas of each HorizontalPodAutoscaler.",
             _AUTOSCALERS,
-            _desired,
+            _collect_desired_replicas,
             ("namespace", "hpa_name"),
         ),
     ),
     "nodelifecycle": tuple(
-        Read(f"node_collector_{name}", text, _NODES, partial(_zones, measure), ("zone",))
+        CacheGauge(f"node_collector_{name}", text, _NODES, partial(_collect_per_zone, measure), ("zone",))
         for name, text, measure in (
             ("zone_size", "Nodes of each zone.", len),
             ("zone_health", "Percentage of ready nodes.", lambda ready: 100 * sum(ready) / len(ready)),
@@ -175,7 +183,7 @@ READ: Final[Mapping[str, tuple[Read, ...]]] = {
 """The gauges of each controller, by controller name. They are registered only while it runs."""
 
 
-def register_readings(metrics: Metrics, controller: str, listers: Listers) -> None:
-    for row in READ.get(controller, ()):
+def register_cache_gauges(metrics: Metrics, controller: str, listers: Listers) -> None:
+    for row in GAUGES_BY_CONTROLLER.get(controller, ()):
         read = partial(row.read, listers.lister(row.kind))
-        metrics.reading(row.name, row.text, read, labels=row.labels)
+        metrics.register_callback(row.name, row.text, read, labels=row.labels)

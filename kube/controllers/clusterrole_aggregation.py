@@ -14,11 +14,11 @@ from kube.controllers.framework.interface import Environment, Result, Watch
 _AGGREGATED: Final = "clusterrole-aggregation/aggregated"
 
 
-def _index(role: ClusterRole) -> tuple[str, ...]:
+def _index_aggregated_roles(role: ClusterRole) -> tuple[str, ...]:
     return () if role.aggregation_rule is None else ("",)
 
 
-def gathered(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRule, ...]:
+def aggregate_rules(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRule, ...]:
     """Returns the deduplicated rules of the selected roles, ordered by selector and then by role name. Raises
     SelectorError.
     """
@@ -50,9 +50,11 @@ class ClusterRoleAggregationController:
         self._roles = environment.listers.lister(ClusterRole)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ClusterRole, self._aggregated, indexes={_AGGREGATED: _index}),)
+        return (
+            Watch(ClusterRole, self._keys_for_role_change, indexes={_AGGREGATED: _index_aggregated_roles}),
+        )
 
-    def _aggregated(self, old: ClusterRole | None, new: ClusterRole | None) -> Iterable[str]:
+    def _keys_for_role_change(self, old: ClusterRole | None, new: ClusterRole | None) -> Iterable[str]:
         if (
             old is not None
             and new is not None
@@ -66,7 +68,7 @@ class ClusterRoleAggregationController:
         role = self._roles.get("", key)
         if role is None or role.aggregation_rule is None:
             return Result()
-        rules = gathered(role, self._roles)
+        rules = aggregate_rules(role, self._roles)
         if rules != role.rules:
             await self._client.update(replace(role, rules=rules))
         return Result()

@@ -22,20 +22,27 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.events import WARNING
-from kube.controllers.endpointslice.endpoint import address_types, addresses_of, endpoint_ports
+from kube.controllers.endpointslice.endpoint import address_types, endpoint_ports, get_pod_addresses
 from kube.controllers.endpointslice.membership import (
-    TriggerTimes,
-    delay_after,
-    has_endpoints,
-    hostname_of,
+    TriggerTimeTracker,
+    compute_sync_delay,
+    endpoint_hostname,
+    find_pods_for_service,
+    has_managed_endpoints,
     pod_watch,
-    pods_of,
     service_watch,
     should_pod_be_in_endpoints,
 )
 from kube.controllers.endpointslice.reconciler import HEADLESS, TRIGGER_TIME
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
-from kube.controllers.framework.pacing import Pacing
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    describe_stale_keys,
+    own_key,
+)
+from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import is_namespace_terminating
 
 MAX_CAPACITY: Final = 1000
@@ -48,14 +55,14 @@ Address = tuple[str, str]
 """A pod's IP and UID. The UID is needed because host-network pods share an IP."""
 
 
-def address_of(pod: Pod, service: Service) -> EndpointAddress | None:
-    addresses = addresses_of(pod, address_types(service)[0])
+def build_endpoint_address(pod: Pod, service: Service) -> EndpointAddress | None:
+    addresses = get_pod_addresses(pod, address_types(service)[0])
     if not addresses:
         return None
     metadata = pod.metadata
     return EndpointAddress(
         ip=addresses[0],
-        hostname=hostname_of(pod, service),
+        hostname=endpoint_hostname(pod, service),
         node_name=pod.spec.node_name or None,
         target_ref=ObjectReference(
             kind="Pod", namespace=metadata.namespace, name=metadata.name, uid=metadata.uid
@@ -63,7 +70,7 @@ def address_of(pod: Pod, service: Service) -> EndpointAddress | None:
     )
 
 
-def subsets_of(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...]:
+def build_subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, ...]:
     """Builds one subset for each group of ports with the same addresses. Everything is sorted, so that
     results can be compared.
     """
@@ -73,18 +80,20 @@ def subsets_of(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset, .
     for pod in pods:
         if not should_pod_be_in_endpoints(pod, include_terminating=publish):
             continue
-        address = address_of(pod, service)
+        address = build_endpoint_address(pod, service)
         if address is None:
             continue
         ready = publish or is_pod_ready(pod)
         key = (address.ip, pod.metadata.uid)
         addresses[key] = address
-        for port in _ports_of(service, pod):
+        for port in _build_endpoint_ports(service, pod):
             by_port.setdefault(port, {})[key] = ready
-    return tuple(_subset(addresses, ready, ports) for ready, ports in _grouped(by_port))
+    return tuple(
+        _build_subset(addresses, ready, ports) for ready, ports in _group_ports_by_addresses(by_port)
+    )
 
 
-def _ports_of(service: Service, pod: Pod) -> Iterable[EndpointPort | None]:
+def _build_endpoint_ports(service: Service, pod: Pod) -> Iterable[EndpointPort | None]:
     """Returns the pod's endpoint ports. A single None stands for a headless Service without ports."""
     if not service.spec.ports:
         return (None,) if is_headless(service) else ()
@@ -99,11 +108,11 @@ def _ports_of(service: Service, pod: Pod) -> Iterable[EndpointPort | None]:
     ]
 
 
-def _port_order(port: EndpointPort) -> tuple[str, int, str]:
+def _port_sort_key(port: EndpointPort) -> tuple[str, int, str]:
     return (port.name, port.port, port.protocol)
 
 
-def _grouped(
+def _group_ports_by_addresses(
     by_port: Mapping[EndpointPort | None, Mapping[Address, bool]],
 ) -> list[tuple[Mapping[Address, bool], tuple[EndpointPort, ...]]]:
     """Groups ports that have the same addresses. Returns pairs of the addresses' readiness and the ports."""
@@ -112,11 +121,11 @@ def _grouped(
         group = groups.setdefault(frozenset(ready), (ready, []))
         if port is not None:
             group[1].append(port)
-    found = [(ready, tuple(sorted(ports, key=_port_order))) for ready, ports in groups.values()]
-    return sorted(found, key=lambda group: ([_port_order(port) for port in group[1]], min(group[0])))
+    found = [(ready, tuple(sorted(ports, key=_port_sort_key))) for ready, ports in groups.values()]
+    return sorted(found, key=lambda group: ([_port_sort_key(port) for port in group[1]], min(group[0])))
 
 
-def _subset(
+def _build_subset(
     addresses: Mapping[Address, EndpointAddress],
     ready: Mapping[Address, bool],
     ports: tuple[EndpointPort, ...],
@@ -129,7 +138,7 @@ def _subset(
     )
 
 
-def truncated(
+def truncate_subsets(
     subsets: tuple[EndpointSubset, ...], most: int = MAX_CAPACITY
 ) -> tuple[tuple[EndpointSubset, ...], bool]:
     """Truncates the subsets to ``most`` addresses, preferring ready ones. Also returns whether any were dropped."""
@@ -138,19 +147,19 @@ def truncated(
     if ready + not_ready <= most:
         return subsets, False
     if ready > most:
-        shares = _shares([len(subset.addresses) for subset in subsets], most)
+        shares = _divide_proportionally([len(subset.addresses) for subset in subsets], most)
         return tuple(
             replace(subset, addresses=subset.addresses[:share], not_ready_addresses=())
             for subset, share in zip(subsets, shares, strict=True)
         ), True
-    shares = _shares([len(subset.not_ready_addresses) for subset in subsets], most - ready)
+    shares = _divide_proportionally([len(subset.not_ready_addresses) for subset in subsets], most - ready)
     return tuple(
         replace(subset, not_ready_addresses=subset.not_ready_addresses[:share])
         for subset, share in zip(subsets, shares, strict=True)
     ), True
 
 
-def _shares(sizes: Sequence[int], most: int) -> list[int]:
+def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
     """Divides ``most`` in proportion to the sizes, rounding up while capacity remains."""
     left, total = most, sum(sizes)
     shares = []
@@ -169,11 +178,11 @@ def endpoints_labels(service: Service) -> dict[str, str]:
     return labels
 
 
-def wanted_endpoints(
+def build_desired_endpoints(
     service: Service, pods: Iterable[Pod], held: Endpoints | None, trigger_time: str
 ) -> Endpoints | None:
     """Returns the Endpoints to write, or None if ``held`` is already up to date."""
-    subsets, over = truncated(subsets_of(service, pods))
+    subsets, over = truncate_subsets(build_subsets(service, pods))
     labels = endpoints_labels(service)
     if held is None:
         metadata = ObjectMeta(name=service.metadata.name, namespace=service.metadata.namespace)
@@ -203,8 +212,8 @@ class EndpointController:
         self._services = environment.listers.lister(Service)
         self._pods = environment.listers.lister(Pod)
         self._endpoints = environment.listers.lister(Endpoints)
-        self._trigger_times = TriggerTimes()
-        self._pacing = Pacing(environment.monotonic)
+        self._trigger_times = TriggerTimeTracker()
+        self._pacing = ReconcileThrottle(environment.monotonic)
         self._written: dict[str, str] = {}
         """The resource versions of this controller's writes that have not reached the cache yet."""
 
@@ -212,10 +221,10 @@ class EndpointController:
         return (
             service_watch(own_key),
             pod_watch(self._services),
-            Watch(Endpoints, self._endpoints_changed),
+            Watch(Endpoints, self._keys_for_endpoints),
         )
 
-    def _endpoints_changed(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
+    def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
         """Enqueues Endpoints that another writer has changed. After a restart, this also finds Endpoints
         whose Service was deleted.
         """
@@ -229,7 +238,7 @@ class EndpointController:
         return (key,) if new.metadata.labels.get(MANAGED_BY) == CONTROLLER else ()
 
     def differences(self) -> Iterable[str]:
-        return left_behind(self._pacing, self._services)
+        return describe_stale_keys(self._pacing, self._services)
 
     async def reconcile(self, key: str) -> Result:
         service = self._services.get_by_key(key)
@@ -239,22 +248,22 @@ class EndpointController:
             if (left := self._endpoints.get_by_key(key)) is not None:
                 await delete(self._client, left)
             return Result()
-        if not has_endpoints(service):
+        if not has_managed_endpoints(service):
             return Result()
         version = service.metadata.resource_version
-        if (early := self._pacing.pause(key, version)) is not None:
+        if (early := self._pacing.defer_if_throttled(key, version)) is not None:
             return early
-        pods = pods_of(self._pods, service)
+        pods = find_pods_for_service(self._pods, service)
         trigger_time = self._trigger_times.compute(key, service, pods)
-        self._pacing.delay(key, version, delay_after(len(pods)))
+        self._pacing.set_delay(key, version, compute_sync_delay(len(pods)))
         held = self._endpoints.get_by_key(key)
-        wanted = wanted_endpoints(service, pods, held, trigger_time)
+        wanted = build_desired_endpoints(service, pods, held, trigger_time)
         if wanted is not None and not (held is None and service.metadata.deletion_timestamp is not None):
-            await self._write(key, held, wanted)
-        self._trigger_times.written(key)
+            await self._write_endpoints(key, held, wanted)
+        self._trigger_times.mark_written(key)
         return Result()
 
-    async def _write(self, key: str, held: Endpoints | None, wanted: Endpoints) -> None:
+    async def _write_endpoints(self, key: str, held: Endpoints | None, wanted: Endpoints) -> None:
         try:
             write = self._client.create if held is None else self._client.update
             version = (await write(wanted)).metadata.resource_version

@@ -18,15 +18,15 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.events import WARNING
 from kube.controllers.endpointslice.reconciler import MANAGED_BY, SERVICE_NAME, TRIGGER_TIME, service_keys
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.framework.pod_control import is_namespace_terminating, pod_prefix
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.framework.pod_control import is_namespace_terminating, pod_name_prefix
 
 CONTROLLER: Final = "endpointslicemirroring-controller.k8s.io"
 SKIP_MIRROR: Final = "endpointslice.kubernetes.io/skip-mirror"
 LEADER: Final = "control-plane.alpha.kubernetes.io/leader"
 """The annotation that marks an Endpoints object as a leader election lock."""
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
-MOST: Final = 1000
+MAX_ADDRESSES: Final = 1000
 """The maximum number of addresses that are mirrored per subset, and per slice."""
 MIRRORED: Final = "mirrored"
 """An index of EndpointSlices by the key of the Endpoints that they mirror."""
@@ -36,7 +36,7 @@ Key = tuple[str, tuple[EndpointPort, ...]]
 """The address type and ports, which all endpoints in a slice share."""
 
 
-class Mirror(Struct):
+class MirroredEndpoints(Struct):
     """The endpoints that the slices should contain, and counts of the addresses that were left out."""
 
     endpoints: dict[Key, dict[Any, Endpoint]] = field(default_factory=dict)
@@ -44,8 +44,8 @@ class Mirror(Struct):
     skipped: int = 0
 
 
-def mirror(subsets: Iterable[EndpointSubset]) -> Mirror:
-    found = Mirror()
+def mirror_subsets(subsets: Iterable[EndpointSubset]) -> MirroredEndpoints:
+    found = MirroredEndpoints()
     for subset in subsets:
         ports = tuple(
             EndpointPort(
@@ -55,20 +55,21 @@ def mirror(subsets: Iterable[EndpointSubset]) -> Mirror:
         )
         ready = [(address, True) for address in subset.addresses]
         addresses = [*ready, *((address, False) for address in subset.not_ready_addresses)]
-        found.skipped += max(0, len(addresses) - MOST)
-        for address, is_ready in addresses[:MOST]:
+        found.skipped += max(0, len(addresses) - MAX_ADDRESSES)
+        for address, is_ready in addresses[:MAX_ADDRESSES]:
             ip = parse_ip(address.ip)
             if ip is None:
                 found.invalid += 1
                 continue
             group = found.endpoints.setdefault((f"IPv{ip.version}", ports), {})
             group.setdefault(
-                (str(ip), address.hostname, address.target_ref), _endpoint(address, str(ip), is_ready)
+                (str(ip), address.hostname, address.target_ref),
+                _address_to_endpoint(address, str(ip), is_ready),
             )
     return found
 
 
-def _endpoint(address: EndpointAddress, ip: str, ready: bool) -> Endpoint:
+def _address_to_endpoint(address: EndpointAddress, ip: str, ready: bool) -> Endpoint:
     return Endpoint(
         addresses=(ip,),
         conditions=EndpointConditions(ready=ready),
@@ -87,7 +88,7 @@ def new_slice(endpoints: Endpoints, key: Key, members: Iterable[Endpoint], name:
     return EndpointSlice(
         metadata=ObjectMeta(
             name=name,
-            generate_name="" if name else pod_prefix(metadata.name),
+            generate_name="" if name else pod_name_prefix(metadata.name),
             namespace=metadata.namespace,
             labels={**metadata.labels, SERVICE_NAME: metadata.name, MANAGED_BY: CONTROLLER},
             annotations=annotations,
@@ -95,15 +96,17 @@ def new_slice(endpoints: Endpoints, key: Key, members: Iterable[Endpoint], name:
         ),
         address_type=key[0],
         ports=key[1],
-        endpoints=tuple(members)[:MOST],
+        endpoints=tuple(members)[:MAX_ADDRESSES],
     )
 
 
-def _is_same(held: EndpointSlice, wanted: EndpointSlice) -> bool:
-    def content(each: EndpointSlice) -> tuple[Mapping[str, str], Mapping[str, str], Sequence[Endpoint]]:
+def _has_same_content(held: EndpointSlice, wanted: EndpointSlice) -> bool:
+    def comparable_fields(
+        each: EndpointSlice,
+    ) -> tuple[Mapping[str, str], Mapping[str, str], Sequence[Endpoint]]:
         return each.metadata.labels, each.metadata.annotations, each.endpoints
 
-    return content(held) == content(wanted)
+    return comparable_fields(held) == comparable_fields(wanted)
 
 
 class EndpointSliceMirroringController:
@@ -119,22 +122,22 @@ class EndpointSliceMirroringController:
         self._services = environment.listers.lister(Service)
         self._slices = environment.listers.lister(EndpointSlice)
         self._monotonic = environment.monotonic
-        self._meter = Meter(environment.metrics, "endpoint_slice_mirroring_controller")
+        self._meter = ControllerMetrics(environment.metrics, "endpoint_slice_mirroring_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Endpoints, self._keys),
-            Watch(Service, self._service_keys),
+            Watch(Endpoints, self._keys_for_endpoints),
+            Watch(Service, self._keys_for_service),
             Watch(EndpointSlice, _endpoints_keys, {MIRRORED: _endpoints_keys}),
         )
 
-    def _keys(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
+    def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
         """Skips the Endpoints of Services with a selector, whose slices come from the EndpointSlice controller."""
         (key,) = own_key(old, new)
         service = self._services.get_by_key(key)
         return () if service is not None and service.spec.selector else (key,)
 
-    def _service_keys(self, old: Service | None, new: Service | None) -> Iterable[str]:
+    def _keys_for_service(self, old: Service | None, new: Service | None) -> Iterable[str]:
         return own_key(old, new) if any(each and not each.spec.selector for each in (old, new)) else ()
 
     async def reconcile(self, key: str) -> Result:
@@ -148,34 +151,36 @@ class EndpointSliceMirroringController:
     async def _sync(self, key: str) -> None:
         endpoints, service = self._endpoints.get_by_key(key), self._services.get_by_key(key)
         held = self._slices.by_index(MIRRORED, key)
-        if endpoints is None or service is None or service.spec.selector or not _is_mirrored(endpoints):
+        if endpoints is None or service is None or service.spec.selector or not _should_mirror(endpoints):
             for each in held:
-                await self._delete(each)
+                await self._delete_slice(each)
             return
-        wanted = mirror(endpoints.subsets)
+        wanted = mirror_subsets(endpoints.subsets)
         if wanted.invalid:
             text = f"Skipped {wanted.invalid} invalid IP addresses when mirroring to EndpointSlices"
             self._recorder.event(endpoints, WARNING, "InvalidIPAddress", text)
         if wanted.skipped:
             text = (
-                f"A max of {MOST} addresses can be mirrored to EndpointSlices per Endpoints subset. "
+                f"A max of {MAX_ADDRESSES} addresses can be mirrored to EndpointSlices per Endpoints subset. "
                 f"{wanted.skipped} addresses were skipped"
             )
             self._recorder.event(endpoints, WARNING, "TooManyAddressesToMirror", text)
         self._meter.observe("addresses_skipped_per_sync", wanted.invalid + wanted.skipped)
-        for name, count in _changes(wanted, held).items():
+        for name, count in _count_endpoint_changes(wanted, held).items():
             self._meter.observe(f"endpoints_{name}_per_sync", count)
-        await self._write(endpoints, wanted, held)
+        await self._write_slices(endpoints, wanted, held)
 
-    async def _update(self, slice_: EndpointSlice) -> None:
+    async def _update_slice(self, slice_: EndpointSlice) -> None:
         await self._client.update(slice_)
         self._meter.inc("changes", "update")
 
-    async def _delete(self, slice_: EndpointSlice) -> None:
+    async def _delete_slice(self, slice_: EndpointSlice) -> None:
         await delete(self._client, slice_)
         self._meter.inc("changes", "delete")
 
-    async def _write(self, endpoints: Endpoints, wanted: Mirror, held: Sequence[EndpointSlice]) -> None:
+    async def _write_slices(
+        self, endpoints: Endpoints, wanted: MirroredEndpoints, held: Sequence[EndpointSlice]
+    ) -> None:
         """Updates the slices with matching ports first, then reuses other slices of the same address type,
         which is immutable.
         """
@@ -188,23 +193,23 @@ class EndpointSliceMirroringController:
                 continue
             surplus.remove(found)
             new = new_slice(endpoints, key, members.values(), found.metadata.name)
-            if not _is_same(found, new):
-                await self._update(new)
+            if not _has_same_content(found, new):
+                await self._update_slice(new)
         for key, new in missing:
             old = next((each for each in surplus if each.address_type == key[0]), None)
             if old is not None:
                 surplus.remove(old)
                 metadata = replace(new.metadata, name=old.metadata.name, generate_name="")
-                await self._update(replace(new, metadata=metadata))
+                await self._update_slice(replace(new, metadata=metadata))
             elif endpoints.metadata.deletion_timestamp is None:
                 with ignoring(is_namespace_terminating):
                     await self._client.create(new)
                     self._meter.inc("changes", "create")
         for each in surplus:
-            await self._delete(each)
+            await self._delete_slice(each)
 
 
-def _changes(wanted: Mirror, held: Iterable[EndpointSlice]) -> dict[str, int]:
+def _count_endpoint_changes(wanted: MirroredEndpoints, held: Iterable[EndpointSlice]) -> dict[str, int]:
     """Counts the added, updated and removed endpoints, considering only slices whose ports are still wanted."""
     before = {
         (slice_.address_type, slice_.ports, each.addresses): each
@@ -222,6 +227,6 @@ def _changes(wanted: Mirror, held: Iterable[EndpointSlice]) -> dict[str, int]:
     }
 
 
-def _is_mirrored(endpoints: Endpoints) -> bool:
+def _should_mirror(endpoints: Endpoints) -> bool:
     metadata = endpoints.metadata
     return metadata.labels.get(SKIP_MIRROR) != "true" and LEADER not in metadata.annotations

@@ -15,7 +15,7 @@ from kube.controllers.framework.interface import Controller, Environment
 from kube.controllers.names import SERVICE_ACCOUNTS
 
 if TYPE_CHECKING:
-    from kube.controllers.kwok.controller import Machines
+    from kube.controllers.kwok.controller import SimulatedMachines
 
 NewController = Callable[[Environment], Controller]
 
@@ -79,7 +79,7 @@ _CONTROLLERS: Final = {
 """The module and the class or factory of each controller, in start order."""
 
 
-class Settings(Struct, frozen=True, kw_only=True):
+class ControllerSettings(Struct, frozen=True, kw_only=True):
     """The kube-controller-manager flags that controllers read. Periods are in seconds. ``root_ca`` is the PEM
     bundle that in-cluster clients trust. ``cluster_cidr`` is divided into node ranges with the prefix length
     ``node_mask``, and may be followed by a comma and an IPv6 range. If it is empty, 10.244.0.0/16 is used
@@ -101,7 +101,7 @@ class Settings(Struct, frozen=True, kw_only=True):
     """Signs a token, given a ServiceAccount and a Secret name. It replaces upstream's
     ``--service-account-private-key-file``.
     """
-    machines: "Machines | None" = None
+    machines: "SimulatedMachines | None" = None
     """Runs simulated kubelets for nodes with KWOK's annotation."""
     sign_certificate: Callable[[CertificateRequest, Sequence[str], int, float], bytes] | None = None
     """Signs CSRs (see ``certificates.signer.Sign``). It replaces upstream's ``--cluster-signing-cert-file``
@@ -109,7 +109,7 @@ class Settings(Struct, frozen=True, kw_only=True):
     """
 
 
-def _node_lifecycle(module: Any, settings: Settings) -> Any:
+def _build_node_lifecycle_config(module: Any, settings: ControllerSettings) -> Any:
     return module.NodeLifecycleConfig(
         monitor_period=settings.node_monitor_period,
         monitor_grace_period=settings.node_monitor_grace_period,
@@ -119,7 +119,7 @@ def _node_lifecycle(module: Any, settings: Settings) -> Any:
     )
 
 
-_ARGUMENTS: Final[Mapping[str, Callable[[Any, Settings], Any]]] = {
+_ARGUMENTS: Final[Mapping[str, Callable[[Any, ControllerSettings], Any]]] = {
     "root-ca-certificate-publisher": lambda _, settings: settings.root_ca,
     "namespace": lambda _, settings: settings.namespace_deletion_delay,
     "csrsigning": lambda _, settings: settings.sign_certificate,
@@ -129,7 +129,7 @@ _ARGUMENTS: Final[Mapping[str, Callable[[Any, Settings], Any]]] = {
     "nodeipam": lambda _, settings: tuple(
         zip(settings.cluster_cidr.split(","), (settings.node_mask, 64), strict=False)
     ),
-    "nodelifecycle": _node_lifecycle,
+    "nodelifecycle": _build_node_lifecycle_config,
     "kwok": lambda _, settings: settings.machines,
 }
 """For each configurable controller, a function that builds its second constructor argument from its module
@@ -137,7 +137,9 @@ and the settings.
 """
 
 
-def _make(name: str, settings: Settings | None, environment: Environment) -> Controller:
+def _create_controller(
+    name: str, settings: ControllerSettings | None, environment: Environment
+) -> Controller:
     path, maker = _CONTROLLERS[name]
     module = import_module(f"kube.controllers.{path}")
     arguments = []
@@ -151,11 +153,13 @@ def is_built_in(name: str) -> bool:
     return name in _CONTROLLERS or name in SERVICE_ACCOUNTS
 
 
-def initializers(settings: Settings) -> dict[str, NewController]:
-    return {name: partial(_make, name, settings) for name in _CONTROLLERS}
+def controller_factories(settings: ControllerSettings) -> dict[str, NewController]:
+    return {name: partial(_create_controller, name, settings) for name in _CONTROLLERS}
 
 
 INITIALIZERS: Final[Mapping[str, NewController]] = {
-    name: partial(_make, name, None) for name in _CONTROLLERS if name != "root-ca-certificate-publisher"
+    name: partial(_create_controller, name, None)
+    for name in _CONTROLLERS
+    if name != "root-ca-certificate-publisher"
 }
 """Factories for the controllers that work without settings, using the Kubernetes defaults."""

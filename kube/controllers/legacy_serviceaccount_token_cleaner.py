@@ -16,15 +16,15 @@ from kube.api.helpers.legacy_tokens import (
     TRACKING,
     TRACKING_NAMESPACE,
     TYPE,
-    day_of,
-    start_of,
+    format_date,
+    parse_date,
 )
-from kube.api.helpers.references import secrets_of
+from kube.api.helpers.references import pod_secret_names
 from kube.api.types.core_v1 import ConfigMap, Pod, Secret, ServiceAccount
 from kube.apimachinery.errors import ignoring, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import to_seconds
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, key_if
+from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key_if
 from kube.controllers.serviceaccount_token import ACCOUNT_UID
 
 DAY: Final = 86400.0
@@ -34,27 +34,29 @@ CLEAN_UP_PERIOD: Final = 365 * DAY
 Step = Literal["keep", "mark", "delete"]
 
 
-def next_step(secret: Secret, account: ServiceAccount | None, pods: Iterable[Pod], oldest: float) -> Step:
+def choose_cleanup_action(
+    secret: Secret, account: ServiceAccount | None, pods: Iterable[Pod], oldest: float
+) -> Step:
     """Decides whether to keep, mark or delete a token. ``oldest`` is the start of the clean-up period, in
     seconds since the epoch.
 
     A token that its ServiceAccount does not list was created by a user, and is kept.
     """
-    meta, oldest_day = secret.metadata, day_of(oldest)
+    meta, oldest_day = secret.metadata, format_date(oldest)
     created = meta.creation_timestamp
     if meta.deletion_timestamp is not None or created is None or to_seconds(created) >= oldest:
         return "keep"
     used = meta.labels.get(LAST_USED)
-    if used is not None and (start_of(used) is None or used >= oldest_day):
+    if used is not None and (parse_date(used) is None or used >= oldest_day):
         return "keep"
     if account is None or meta.annotations.get(ACCOUNT_UID, "") not in ("", account.metadata.uid):
         return "keep"
     if all(each.name != meta.name for each in account.secrets):
         return "keep"
-    if any(meta.name in secrets_of(pod) for pod in pods):
+    if any(meta.name in pod_secret_names(pod) for pod in pods):
         return "keep"
     marked = meta.labels.get(INVALID_SINCE, "")
-    if start_of(marked) is None:
+    if parse_date(marked) is None:
         return "mark"
     return "delete" if marked < oldest_day else "keep"
 
@@ -73,7 +75,11 @@ class LegacyServiceAccountTokenCleaner:
         self._pods = environment.listers.lister(Pod)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Secret, key_if(lambda secret: secret.type == TYPE)), Watch(ServiceAccount), Watch(Pod))
+        return (
+            Watch(Secret, own_key_if(lambda secret: secret.type == TYPE)),
+            Watch(ServiceAccount),
+            Watch(Pod),
+        )
 
     async def reconcile(self, key: str) -> Result:
         secret = self._secrets.get_by_key(key)
@@ -81,12 +87,14 @@ class LegacyServiceAccountTokenCleaner:
             return Result()
         meta, now = secret.metadata, self._now()
         account = self._accounts.get(meta.namespace, meta.annotations.get(ACCOUNT_NAME, ""))
-        step = next_step(secret, account, self._pods.list(namespace=meta.namespace), now - CLEAN_UP_PERIOD)
-        if step != "keep" and now >= await self._tracked_since() + CLEAN_UP_PERIOD:
-            await self._take(step, secret, day_of(now))
+        step = choose_cleanup_action(
+            secret, account, self._pods.list(namespace=meta.namespace), now - CLEAN_UP_PERIOD
+        )
+        if step != "keep" and now >= await self._get_tracking_start() + CLEAN_UP_PERIOD:
+            await self._mark_or_delete(step, secret, format_date(now))
         return Result(DAY)
 
-    async def _take(self, step: Step, secret: Secret, today: str) -> None:
+    async def _mark_or_delete(self, step: Step, secret: Secret, today: str) -> None:
         meta = secret.metadata
         if step == "mark":
             patch = {"metadata": {"uid": meta.uid, "labels": {INVALID_SINCE: today}}}
@@ -96,10 +104,10 @@ class LegacyServiceAccountTokenCleaner:
             same = Preconditions(resource_version=meta.resource_version)
             await delete(self._client, secret, preconditions=same)
 
-    async def _tracked_since(self) -> float:
+    async def _get_tracking_start(self) -> float:
         """Returns the time since which all token use has been tracked, or infinity if that is unknown."""
         with ignoring(is_not_found):
             found = await self._client.get(ConfigMap, TRACKING, namespace=TRACKING_NAMESPACE)
-            if (start := start_of(found.data.get(SINCE, ""))) is not None:
+            if (start := parse_date(found.data.get(SINCE, ""))) is not None:
                 return start + DAY
         return float("inf")

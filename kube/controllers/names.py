@@ -109,7 +109,7 @@ QUEUES: Final[Mapping[str, str]] = {
 """The work queue name used in metrics, where it differs from the controller's name."""
 
 
-def enabled(names: Iterable[str], selection: Sequence[str]) -> tuple[str, ...]:
+def select_enabled_controllers(names: Iterable[str], selection: Sequence[str]) -> tuple[str, ...]:
     """Returns the controllers that ``--controllers`` enables. ``*`` enables all, ``name`` enables one and
     ``-name`` disables one. Both short and canonical names are accepted.
 

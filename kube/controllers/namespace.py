@@ -19,7 +19,7 @@ from kube.apimachinery.meta.accessor import find_condition, set_condition
 from kube.apimachinery.time import from_seconds, to_seconds
 from kube.client import extension_kinds
 from kube.client.keys import HasMetadata
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
 
 FINALIZER: Final = "kubernetes"
 PODS: Final = ("", "pods")
@@ -28,7 +28,7 @@ FINALIZER_ESTIMATE: Final = 15
 FIRST_RETRY: Final = 0.25
 """The first retry delay in seconds. It doubles each time, up to half the estimate plus one second."""
 
-OK: Final[Mapping[str, tuple[str, str]]] = {
+OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
     "NamespaceDeletionDiscoveryFailure": ("ResourcesDiscovered", "All resources successfully discovered"),
     "NamespaceDeletionGroupVersionParsingFailure": (
         "ParsedGroupVersions",
@@ -47,7 +47,7 @@ OK: Final[Mapping[str, tuple[str, str]]] = {
 """The reason and message of each condition while it is False, in the order in which conditions are added."""
 
 
-class Remains(Struct, frozen=True):
+class RemainingContent(Struct, frozen=True):
     """The objects that remain after one deletion pass. ``estimate`` is the expected number of seconds until
     they are deleted.
     """
@@ -59,8 +59,8 @@ class Remains(Struct, frozen=True):
     unknown: tuple[str, ...] = ()
     """The group versions whose extension server is unavailable, and which may therefore still hold objects."""
 
-    def __add__(self, other: "Remains") -> "Remains":
-        return Remains(
+    def __add__(self, other: "RemainingContent") -> "RemainingContent":
+        return RemainingContent(
             {**self.resources, **other.resources},
             Counter(self.finalizers) + Counter(other.finalizers),
             max(self.estimate, other.estimate),
@@ -69,10 +69,10 @@ class Remains(Struct, frozen=True):
         )
 
 
-NOTHING: Final = Remains()
+NOTHING: Final = RemainingContent()
 
 
-def failures(remains: Remains) -> dict[str, tuple[str, str]]:
+def find_failing_conditions(remains: RemainingContent) -> dict[str, tuple[str, str]]:
     """Returns the reason and message of each condition that should be True."""
     found = {}
     if remains.unknown:
@@ -95,13 +95,13 @@ def failures(remains: Remains) -> dict[str, tuple[str, str]]:
     return found
 
 
-def conditions(
-    old: tuple[NamespaceCondition, ...], remains: Remains, now: float
+def update_deletion_conditions(
+    old: tuple[NamespaceCondition, ...], remains: RemainingContent, now: float
 ) -> tuple[NamespaceCondition, ...]:
     """Returns all five deletion conditions. Returns ``old`` itself if nothing has changed."""
-    failing = failures(remains)
+    failing = find_failing_conditions(remains)
     moment = from_seconds(now)
-    for kind, okay in OK.items():
+    for kind, okay in OK_CONDITIONS.items():
         reason, message = failing.get(kind, okay)
         status = "True" if kind in failing else "False"
         held = find_condition(old, kind)
@@ -114,7 +114,7 @@ def conditions(
     return old
 
 
-def grace_of(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
+def estimate_grace_period(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
     """Returns the pods' longest grace period, or 0 if that much time has passed since the namespace was deleted."""
     longest = max(
         (pod.spec.termination_grace_period_seconds or 0 for pod in pods if not is_pod_terminal(pod)),
@@ -123,7 +123,9 @@ def grace_of(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
     return 0 if now - deleted_at >= longest else longest
 
 
-def remaining(row: Resource, namespace: str, items: Sequence[HasMetadata], estimate: int) -> Remains:
+def summarize_remaining(
+    row: Resource, namespace: str, items: Sequence[HasMetadata], estimate: int
+) -> RemainingContent:
     """Summarizes the objects of one resource that remain after a deletion pass."""
     if not items:
         return NOTHING
@@ -135,10 +137,10 @@ def remaining(row: Resource, namespace: str, items: Sequence[HasMetadata], estim
         else:
             of = f"{row.api_version if row.group else '/' + row.version}, Resource={row.plural}"
             errors = (f"unexpected items still remain in namespace: {namespace} for gvr: {of}",)
-    return Remains({f"{row.plural}.{row.group}": len(items)}, finalizers, estimate, errors)
+    return RemainingContent({f"{row.plural}.{row.group}": len(items)}, finalizers, estimate, errors)
 
 
-def retry_after(estimate: int, attempt: int) -> float:
+def compute_retry_delay(estimate: int, attempt: int) -> float:
     return min(FIRST_RETRY * 2.0 ** min(attempt, 30), estimate / 2 + 1)
 
 
@@ -160,9 +162,9 @@ class NamespaceController:
         """For each namespace, the number of incomplete passes and the earliest time of the next pass."""
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Namespace, own_key), Watch(Pod, self._namespace_of_ended_pod))
+        return (Watch(Namespace, own_key), Watch(Pod, self._keys_for_deleted_pod))
 
-    def _namespace_of_ended_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_deleted_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Requeues a terminating namespace as soon as one of its pods is deleted, instead of waiting for the
         grace period.
         """
@@ -171,7 +173,7 @@ class NamespaceController:
         return ()
 
     def differences(self) -> Iterable[str]:
-        return left_behind(self._attempts, self._namespaces)
+        return describe_stale_keys(self._attempts, self._namespaces)
 
     async def reconcile(self, key: str) -> Result:
         namespace = self._namespaces.get("", key)
@@ -185,10 +187,10 @@ class NamespaceController:
             return Result(early)
         with ignoring(is_not_found):
             namespace = await self._client.get(Namespace, key)
-            return await self._empty(namespace, attempt)
+            return await self._empty_and_finalize(namespace, attempt)
         return Result()
 
-    async def _empty(self, namespace: Namespace, attempt: int) -> Result:
+    async def _empty_and_finalize(self, namespace: Namespace, attempt: int) -> Result:
         key = namespace.metadata.name
         if namespace.metadata.deletion_timestamp is None or FINALIZER not in namespace.spec.finalizers:
             return Result()
@@ -198,49 +200,49 @@ class NamespaceController:
             raise ApiError(500, "InternalError", "; ".join(remains.errors))
         if remains.resources or remains.unknown:
             self._attempts[key] = (attempt + 1, self._environment.monotonic() + FIRST_RETRY)
-            return Result(retry_after(remains.estimate, attempt))
-        await self._finalize(namespace)
+            return Result(compute_retry_delay(remains.estimate, attempt))
+        await self._finalize_namespace(namespace)
         return Result()
 
-    async def _delete_content(self, namespace: Namespace) -> Remains:
+    async def _delete_content(self, namespace: Namespace) -> RemainingContent:
         """Deletes the pods first. Other objects are deleted once no pods remain, or if the pods cannot be deleted."""
-        extensions, unknown = await extension_kinds.extension_kinds(self._client)
+        extensions, unknown = await extension_kinds.discover_extension_resources(self._client)
         rows = [
             row
-            for row in (*self._client.resources.storages(), *extensions)
+            for row in (*self._client.resources.storage_resources(), *extensions)
             if row.namespaced and {"delete", "list"} <= set(row.verbs)
         ]
         pods = [row for row in rows if (row.group, row.plural) == PODS]
-        remains = Remains(estimate=FINALIZER_ESTIMATE if unknown else 0, unknown=tuple(unknown))
-        remains += await self._delete_all(namespace, pods)
+        remains = RemainingContent(estimate=FINALIZER_ESTIMATE if unknown else 0, unknown=tuple(unknown))
+        remains += await self._delete_resources(namespace, pods)
         if remains.resources:
             return remains
-        return remains + await self._delete_all(namespace, [row for row in rows if row not in pods])
+        return remains + await self._delete_resources(namespace, [row for row in rows if row not in pods])
 
-    async def _delete_all(self, namespace: Namespace, rows: Sequence[Resource]) -> Remains:
+    async def _delete_resources(self, namespace: Namespace, rows: Sequence[Resource]) -> RemainingContent:
         results = await self._environment.gather(
-            [partial(self._delete_resource, namespace, row) for row in rows]
+            [partial(self._delete_objects_of_resource, namespace, row) for row in rows]
         )
         total = NOTHING
         for result in results:
             if result is not NOTHING:  # nearly all of the hundreds of kinds are empty
-                total += Remains(errors=(str(result),)) if isinstance(result, Exception) else result
+                total += RemainingContent(errors=(str(result),)) if isinstance(result, Exception) else result
         return total
 
-    async def _delete_resource(self, namespace: Namespace, row: Resource) -> Remains:
+    async def _delete_objects_of_resource(self, namespace: Namespace, row: Resource) -> RemainingContent:
         name = namespace.metadata.name
         with ignoring(is_not_found):  # the resource may have stopped being served
-            if items := await self._list(row, name):
+            if items := await self._list_objects(row, name):
                 await self._delete_items(row, name, items)
-                left = await self._list(row, name)
+                left = await self._list_objects(row, name)
                 deleted_at = namespace.metadata.deletion_timestamp
                 assert deleted_at is not None
                 pods = items if (row.group, row.plural) == PODS else ()
-                estimate = grace_of(pods, to_seconds(deleted_at), self._environment.now())
-                return remaining(row, name, left, estimate)
+                estimate = estimate_grace_period(pods, to_seconds(deleted_at), self._environment.now())
+                return summarize_remaining(row, name, left, estimate)
         return NOTHING
 
-    async def _list(self, row: Resource, namespace: str) -> Sequence[Any]:
+    async def _list_objects(self, row: Resource, namespace: str) -> Sequence[Any]:
         return (await self._client.list(row, namespace=namespace)).items
 
     async def _delete_items(self, row: Resource, namespace: str, items: Sequence[HasMetadata]) -> None:
@@ -251,15 +253,15 @@ class NamespaceController:
             with ignoring(is_not_found, is_method_not_supported):
                 await self._client.delete(row, item.metadata.name, namespace=namespace)
 
-    async def _write_conditions(self, namespace: Namespace, remains: Remains) -> Namespace:
+    async def _write_conditions(self, namespace: Namespace, remains: RemainingContent) -> Namespace:
         held = namespace.status.conditions
-        wanted = conditions(held, remains, self._environment.now())
+        wanted = update_deletion_conditions(held, remains, self._environment.now())
         if wanted is held:
             return namespace
         status = replace(namespace.status, conditions=wanted)
         return await self._client.update_status(replace(namespace, status=status))
 
-    async def _finalize(self, namespace: Namespace) -> None:
+    async def _finalize_namespace(self, namespace: Namespace) -> None:
         """Removes the finalizer, after which the server deletes the namespace. A conflict is raised, so that
         the work queue retries.
         """

@@ -10,19 +10,23 @@ from kube.apimachinery.errors import ignoring, is_conflict, is_invalid, is_not_f
 from kube.base.metrics import Metrics
 from kube.client.events import NORMAL
 from kube.controllers.framework.interface import Environment, Result, Watch
-from kube.controllers.framework.metrics import Meter
+from kube.controllers.framework.metrics import ControllerMetrics
 
-SMALL: Final = "10.244.0.0/16"
-LARGE: Final = "10.128.0.0/9"
+SMALL_DEFAULT_CIDR: Final = "10.244.0.0/16"
+LARGE_DEFAULT_CIDR: Final = "10.128.0.0/9"
 RETRY_SECONDS: Final = 5.0
 """The delay before retrying a node for which no CIDR was available."""
 
 Network = IPv4Network | IPv6Network
 
 
-def default_range(nodes: int, mask: int) -> str:
+def default_cluster_cidr(nodes: int, mask: int) -> str:
     """Returns the CIDR that covers the pods of this many nodes if no ``cluster_cidr`` is configured."""
-    return SMALL if nodes << (32 - mask) <= ip_network(SMALL).num_addresses else LARGE
+    return (
+        SMALL_DEFAULT_CIDR
+        if nodes << (32 - mask) <= ip_network(SMALL_DEFAULT_CIDR).num_addresses
+        else LARGE_DEFAULT_CIDR
+    )
 
 
 class CidrSet:
@@ -33,7 +37,7 @@ class CidrSet:
 
         Raises ValueError for an invalid CIDR, or a mask that is shorter than the CIDR's prefix.
         """
-        self.cluster: Network = ip_network(cluster_cidr or LARGE)
+        self.cluster: Network = ip_network(cluster_cidr or LARGE_DEFAULT_CIDR)
         if not self.cluster.prefixlen <= mask <= self.cluster.max_prefixlen:
             raise ValueError(f"a mask of {mask} does not divide {cluster_cidr}")
         self._mask = mask
@@ -45,7 +49,7 @@ class CidrSet:
         """
         self._first = 0
         if not cluster_cidr:
-            small = self._indexes(SMALL)
+            small = self._overlapping_indexes(SMALL_DEFAULT_CIDR)
             self._first, self._open = small.start, len(small)
         self._used: set[int] = set()
         self.allocations = self.releases = 0
@@ -78,15 +82,15 @@ class CidrSet:
         is ignored.
         """
         before = len(self._used)
-        self._used.update(self._indexes(cidr))
+        self._used.update(self._overlapping_indexes(cidr))
         self.allocations += len(self._used) - before
 
     def release(self, cidr: str) -> None:
         before = len(self._used)
-        self._used.difference_update(self._indexes(cidr))
+        self._used.difference_update(self._overlapping_indexes(cidr))
         self.releases += before - len(self._used)
 
-    def _indexes(self, cidr: str) -> range:
+    def _overlapping_indexes(self, cidr: str) -> range:
         network = parse_cidr(cidr)
         if network is None or network.version != self.cluster.version:
             return range(0)
@@ -103,9 +107,9 @@ _READINGS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
 }
 
 
-def _register(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
+def _register_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
     for name, (text, read) in _READINGS.items():
-        metrics.reading(
+        metrics.register_callback(
             f"node_ipam_controller_{name}",
             text,
             lambda read=read: [((str(cidrs.cluster),), read(cidrs)) for cidrs in sets],  # type: ignore[misc]  # the default captures read
@@ -114,7 +118,7 @@ def _register(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
         )
 
 
-def _is_replaced(error: BaseException) -> bool:
+def _is_node_recreated_error(error: BaseException) -> bool:
     """Returns whether the patch was rejected because the node was recreated under the same name."""
     return is_conflict(error) or (is_invalid(error) and "metadata.uid" in str(error))
 
@@ -134,27 +138,27 @@ class NodeIpamController:
         self._nodes = environment.listers.lister(Node)
         self._cidrs = cluster_cidrs
         self._sets = tuple(CidrSet(cidr, mask) for cidr, mask in cluster_cidrs)
-        self._given: dict[str, tuple[str, ...]] = {}
+        self._pending_cidrs: dict[str, tuple[str, ...]] = {}
         """The allocated CIDRs that the cache does not show yet, by node UID."""
-        self._meter = Meter(environment.metrics, "node_ipam_controller")
-        _register(environment.metrics, self._sets)
+        self._meter = ControllerMetrics(environment.metrics, "node_ipam_controller")
+        _register_metrics(environment.metrics, self._sets)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._observe),)
+        return (Watch(Node, self._track_node_cidrs),)
 
-    def _observe(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _track_node_cidrs(self, old: Node | None, new: Node | None) -> Iterable[str]:
         """Tracks the CIDRs in use. This runs for every existing node before the first reconcile, so nothing
         is allocated twice.
         """
         if new is None:
             if old is not None:
-                self._release(self._given.pop(old.metadata.uid, old.spec.pod_cidrs))
+                self._release_cidrs(self._pending_cidrs.pop(old.metadata.uid, old.spec.pod_cidrs))
             return ()
         if not new.spec.pod_cidrs:
             return (new.metadata.name,)
-        given = self._given.pop(new.metadata.uid, ())
+        given = self._pending_cidrs.pop(new.metadata.uid, ())
         if given != new.spec.pod_cidrs:  # another writer assigned CIDRs first
-            self._release(given)
+            self._release_cidrs(given)
         if old is None or old.spec.pod_cidrs != new.spec.pod_cidrs:
             for cidrs in self._sets:
                 for cidr in new.spec.pod_cidrs:
@@ -171,7 +175,7 @@ class NodeIpamController:
             if len(fresh) != len(cidrs):
                 yield f"{len(cidrs)} ranges of {cidrs.cluster} are in use, the nodes have {len(fresh)}"
 
-    def _release(self, taken: Iterable[str]) -> None:
+    def _release_cidrs(self, taken: Iterable[str]) -> None:
         for cidr in taken:
             for cidrs in self._sets:
                 cidrs.release(cidr)
@@ -181,19 +185,19 @@ class NodeIpamController:
         if node is None or node.spec.pod_cidrs:
             return Result()
         uid = node.metadata.uid
-        taken = self._given.get(uid) or self._take()
+        taken = self._pending_cidrs.get(uid) or self._allocate_cidrs()
         if not taken:
             self._recorder.event(
                 node, NORMAL, "CIDRNotAvailable", f"Node {key} status is now: CIDRNotAvailable"
             )
             return Result(RETRY_SECONDS)
-        self._given[uid] = taken  # kept until the cache shows the CIDRs or the node is deleted
+        self._pending_cidrs[uid] = taken  # kept until the cache shows the CIDRs or the node is deleted
         patch = {"metadata": {"uid": uid}, "spec": {"podCIDR": taken[0], "podCIDRs": taken}}
-        with ignoring(is_not_found, _is_replaced):
+        with ignoring(is_not_found, _is_node_recreated_error):
             await self._client.patch(Node, key, patch)
         return Result()
 
-    def _take(self) -> tuple[str, ...]:
+    def _allocate_cidrs(self) -> tuple[str, ...]:
         """Allocates one CIDR per IP family. Returns an empty tuple if any family is exhausted."""
         given = [cidrs.allocate() for cidrs in self._sets]
         for cidrs, cidr in zip(self._sets, given, strict=True):
@@ -202,5 +206,5 @@ class NodeIpamController:
         taken = tuple(cidr for cidr in given if cidr is not None)
         if len(taken) == len(given):
             return taken
-        self._release(taken)
+        self._release_cidrs(taken)
         return ()

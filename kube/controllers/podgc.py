@@ -20,12 +20,12 @@ from kube.apimachinery.time import from_seconds
 from kube.base.logging import get_logger
 from kube.client.typed import TypedClient
 from kube.controllers.framework.interface import Environment, Result, Watch, delete
-from kube.controllers.framework.metrics import Meter
+from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, patch_status
 
 GC: Final = "gc"
 EVICTED: Final = "Evicted"
-LEAST_PAUSE: Final = 0.05
+MIN_PASS_INTERVAL: Final = 0.05
 
 _LOG: Final = get_logger(__name__)
 
@@ -45,24 +45,24 @@ class PodGCConfig(Struct, frozen=True, kw_only=True):
     terminated_threshold: int = 12_500
 
 
-def terminated_beyond(pods: Iterable[Pod], threshold: int) -> Sequence[Pod]:
+def find_excess_terminated_pods(pods: Iterable[Pod], threshold: int) -> Sequence[Pod]:
     """Returns the terminated pods beyond the threshold, choosing evicted pods first and then the oldest."""
     if threshold <= 0:
         return ()
     ended = [pod for pod in pods if is_pod_terminal(pod)]
 
-    def order(pod: Pod) -> tuple[bool, str, str]:
+    def deletion_sort_key(pod: Pod) -> tuple[bool, str, str]:
         evicted = pod.status.phase == "Failed" and pod.status.reason == EVICTED
         return (not evicted, pod.metadata.creation_timestamp or "", pod.metadata.name)
 
-    return heapq.nsmallest(len(ended) - threshold, ended, key=order)
+    return heapq.nsmallest(len(ended) - threshold, ended, key=deletion_sort_key)
 
 
-def unscheduled_terminating(pods: Iterable[Pod]) -> Sequence[Pod]:
+def find_unscheduled_terminating(pods: Iterable[Pod]) -> Sequence[Pod]:
     return [pod for pod in pods if pod.metadata.deletion_timestamp is not None and not pod.spec.node_name]
 
 
-def out_of_service(pods: Iterable[Pod], nodes: Iterable[Node]) -> Sequence[Pod]:
+def find_out_of_service_pods(pods: Iterable[Pod], nodes: Iterable[Node]) -> Sequence[Pod]:
     """Returns the terminating pods on nodes that are not ready and have the out-of-service taint."""
     names = {
         node.metadata.name
@@ -89,15 +89,15 @@ class PodGarbageCollector:
         self._missing: dict[str, float] = {}
         """Maps each missing node that still has pods to the time when it was first found missing."""
         self._started = False
-        self._meter = Meter(environment.metrics, "pod_gc_collector")
+        self._meter = ControllerMetrics(environment.metrics, "pod_gc_collector")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._node_changed), Watch(Pod, self._pod_changed, INDEX))
+        return (Watch(Node, self._keys_for_node), Watch(Pod, self._keys_for_pod, INDEX))
 
-    def _node_changed(self, _old: Node | None, new: Node | None) -> Iterable[str]:
+    def _keys_for_node(self, _old: Node | None, new: Node | None) -> Iterable[str]:
         return (GC,) if new is None else ()
 
-    def _pod_changed(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
         """Triggers the first pass when the first pod is seen. After that, each pass schedules the next."""
         if self._started:
             return ()
@@ -108,26 +108,26 @@ class PodGarbageCollector:
         pods, rest = self._pods.list(), self._environment.rest
         doomed = {
             pod.metadata.uid: (pod, "terminated")
-            for pod in terminated_beyond(pods, self._config.terminated_threshold)
+            for pod in find_excess_terminated_pods(pods, self._config.terminated_threshold)
         }
         await rest()
         terminating = [pod for pod in pods if pod.metadata.deletion_timestamp is not None]
-        for pod in out_of_service(terminating, self._nodes.list()) if terminating else ():
+        for pod in find_out_of_service_pods(terminating, self._nodes.list()) if terminating else ():
             doomed[pod.metadata.uid] = (pod, "out-of-service")
         await rest()
-        for pod in await self._orphans():
+        for pod in await self._find_orphaned_pods():
             doomed[pod.metadata.uid] = (pod, "orphaned")
-        for pod in unscheduled_terminating(terminating):
+        for pod in find_unscheduled_terminating(terminating):
             doomed[pod.metadata.uid] = (pod, "unscheduled")
-        calls = [partial(self._collect, pod, reason) for pod, reason in doomed.values()]
+        calls = [partial(self._force_delete_pod, pod, reason) for pod, reason in doomed.values()]
         for result in await self._environment.gather(calls):
             if isinstance(result, Exception):
                 _LOG.warning("a pod could not be garbage collected", exc_info=result)
         waits = [since + self._config.quarantine for since in self._missing.values()]
         next_end = min(waits, default=float("inf")) - self._environment.monotonic()
-        return Result(max(LEAST_PAUSE, min(self._config.check_period, next_end)))
+        return Result(max(MIN_PASS_INTERVAL, min(self._config.check_period, next_end)))
 
-    async def _orphans(self) -> Sequence[Pod]:
+    async def _find_orphaned_pods(self) -> Sequence[Pod]:
         """Returns the pods of nodes that have been missing for the quarantine period, after confirming with
         the server.
         """
@@ -147,7 +147,7 @@ class PodGarbageCollector:
             self._missing[name] = now
         return found
 
-    async def _collect(self, pod: Pod, reason: str) -> None:
+    async def _force_delete_pod(self, pod: Pod, reason: str) -> None:
         """Force-deletes a pod. ``reason`` is the label for upstream's metrics."""
         labels = (pod.metadata.namespace, reason)
         try:

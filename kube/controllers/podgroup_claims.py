@@ -7,13 +7,13 @@ Modelled on pkg/controller/resourceclaim, where this is part of the resourceclai
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from kube.api.helpers.device_claims import is_group, shares
-from kube.api.helpers.pods import group_key, is_pod_terminal
+from kube.api.helpers.device_claims import group_shares_claim, is_pod_group_consumer
+from kube.api.helpers.pods import is_pod_terminal, pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import ResourceClaim, ResourceClaimTemplate
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery.meta.accessor import controller_of
-from kube.client.keys import key_of, meta_namespace_key
+from kube.client.keys import meta_namespace_key, object_key
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.resourceclaim import BY_OWNER, ResourceClaimController, owner_uid
 
@@ -21,14 +21,16 @@ _MEMBERS: Final = "podgroup/claiming"
 _HELD: Final = "resourceclaim/podgroup"
 
 
-def _member_keys(pod: Pod) -> Sequence[str]:
-    key = group_key(pod)
+def _index_pod_by_group(pod: Pod) -> Sequence[str]:
+    key = pod_group_key(pod)
     return () if key is None or not pod.spec.resource_claims or is_pod_terminal(pod) else (key,)
 
 
-def _holders(claim: ResourceClaim) -> Iterable[str]:
+def _index_by_reserving_group(claim: ResourceClaim) -> Iterable[str]:
     return {
-        key_of(claim.metadata.namespace, user.name) for user in claim.status.reserved_for if is_group(user)
+        object_key(claim.metadata.namespace, user.name)
+        for user in claim.status.reserved_for
+        if is_pod_group_consumer(user)
     }
 
 
@@ -45,22 +47,24 @@ class PodGroupClaims(ResourceClaimController):
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(PodGroup, own_key),
-            Watch(Pod, self._pod_keys, {_MEMBERS: _member_keys}),
-            Watch(ResourceClaim, self._claim_changed, {BY_OWNER: owner_uid, _HELD: _holders}),
-            Watch(ResourceClaimTemplate, self._template_changed),
+            Watch(Pod, self._keys_for_pod, {_MEMBERS: _index_pod_by_group}),
+            Watch(
+                ResourceClaim, self._keys_for_claim, {BY_OWNER: owner_uid, _HELD: _index_by_reserving_group}
+            ),
+            Watch(ResourceClaimTemplate, self._keys_for_template),
         )
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        return _member_keys(new) if old is None and new is not None else ()
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+        return _index_pod_by_group(new) if old is None and new is not None else ()
 
-    def _claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
+    def _keys_for_claim(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
         """Enqueues the PodGroup when one of its generated ResourceClaims is deleted, so that it is recreated."""
         owner = None if old is None or new is not None else controller_of(old.metadata)
         if old is None or owner is None or owner.kind != "PodGroup":
             return ()
-        return (key_of(old.metadata.namespace, owner.name),)
+        return (object_key(old.metadata.namespace, owner.name),)
 
-    def _template_changed(
+    def _keys_for_template(
         self, old: ResourceClaimTemplate | None, new: ResourceClaimTemplate | None
     ) -> Iterable[str]:
         if old is not None or new is None:
@@ -90,13 +94,13 @@ class PodGroupClaims(ResourceClaimController):
             if claim is not None:
                 names[each.name] = claim.metadata.name
         if names != before:
-            await self._name_claims(group, names)
+            await self._patch_claim_statuses(group, names)
         for pod in tuple(self._pods.by_index(_MEMBERS, meta_namespace_key(group))):
             known = {each.name: each.resource_claim_name for each in pod.status.resource_claim_statuses}
             shared = {
                 each.name: names[each.name]
                 for each in pod.spec.resource_claims
-                if each.resource_claim_template_name and shares(group, each)
+                if each.resource_claim_template_name and group_shares_claim(group, each)
             }
             if not shared.items() <= known.items():
-                await self._name_claims(pod, shared)
+                await self._patch_claim_statuses(pod, shared)

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import group_key, is_pod_terminal
+from kube.api.helpers.pods import is_pod_terminal, pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.controllers.framework.interface import NOT_CACHED, Environment, Result, Watch, own_key
@@ -17,15 +17,15 @@ FINALIZER: Final = "scheduling.k8s.io/podgroup-protection"
 _MEMBERS: Final = "podgroup/members"
 
 
-def _member_keys(pod: Pod) -> Sequence[str]:
-    key = group_key(pod)
+def _index_pod_by_group(pod: Pod) -> Sequence[str]:
+    key = pod_group_key(pod)
     return () if key is None or is_pod_terminal(pod) else (key,)
 
 
-_INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {_MEMBERS: _member_keys}
+_INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {_MEMBERS: _index_pod_by_group}
 
 
-def _is_leaving(group: PodGroup) -> bool:
+def _is_deletion_candidate(group: PodGroup) -> bool:
     metadata = group.metadata
     return metadata.deletion_timestamp is not None and FINALIZER in metadata.finalizers
 
@@ -42,25 +42,25 @@ class PodGroupProtection:
         self._pods = environment.listers.lister(Pod)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(PodGroup, self._group_keys), Watch(Pod, self._pod_keys, _INDEX))
+        return (Watch(PodGroup, self._keys_for_group), Watch(Pod, self._keys_for_pod, _INDEX))
 
     @staticmethod
-    def _group_keys(old: PodGroup | None, new: PodGroup | None) -> Iterable[str]:
-        return own_key(old, new) if new is not None and _is_leaving(new) else ()
+    def _keys_for_group(old: PodGroup | None, new: PodGroup | None) -> Iterable[str]:
+        return own_key(old, new) if new is not None and _is_deletion_candidate(new) else ()
 
     @staticmethod
-    def _pod_keys(old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues the PodGroup of a pod that was deleted or has terminated."""
-        before = () if old is None else _member_keys(old)
-        return before if new is None or not _member_keys(new) else ()
+        before = () if old is None else _index_pod_by_group(old)
+        return before if new is None or not _index_pod_by_group(new) else ()
 
     async def reconcile(self, key: str) -> Result:
         group = self._groups.get_by_key(key)
-        if group is None or not _is_leaving(group) or any(self._pods.by_index(_MEMBERS, key)):
+        if group is None or not _is_deletion_candidate(group) or any(self._pods.by_index(_MEMBERS, key)):
             return Result()
         metadata = group.metadata
         listed = await self._client.list(Pod, namespace=metadata.namespace)  # the cache may lack new pods
-        if any(key in _member_keys(pod) for pod in listed.items):
+        if any(key in _index_pod_by_group(pod) for pod in listed.items):
             return NOT_CACHED
         finalizers = tuple(each for each in metadata.finalizers if each != FINALIZER)
         await self._client.update(replace(group, metadata=replace(metadata, finalizers=finalizers)))

@@ -12,17 +12,17 @@ from msgspec.structs import replace
 
 from kube.api.helpers.device_claims import (
     FINALIZER,
-    MOST_USERS,
+    MAX_CONSUMERS,
     NoClaimError,
     check_owner,
     claim_name,
-    consumer,
-    is_group,
+    consumer_reference,
+    group_shares_claim,
+    is_pod_group_consumer,
     is_reserved_for,
-    shares,
 )
 from kube.api.helpers.pods import is_pod_terminal
-from kube.api.helpers.resource_names import OF_EXTENDED_RESOURCE
+from kube.api.helpers.resource_names import EXTENDED_RESOURCE_CLAIM_ANNOTATION
 from kube.api.types.core_v1 import Pod, PodResourceClaim
 from kube.api.types.resource_v1 import ResourceClaim, ResourceClaimConsumerReference, ResourceClaimTemplate
 from kube.api.types.scheduling_v1beta1 import PodGroup, PodGroupResourceClaim
@@ -33,13 +33,13 @@ from kube.client.cache.lister import Lister
 from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
-from kube.controllers.framework.device_users import BY_DEVICE_CLAIM, INDEX, device_claim_keys
+from kube.controllers.framework.device_users import BY_DEVICE_CLAIM, INDEX, resource_claim_keys
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
-from kube.controllers.framework.metrics import Meter
+from kube.controllers.framework.metrics import ControllerMetrics
 
-OF_POD: Final = "resource.kubernetes.io/pod-claim-name"
+POD_CLAIM_NAME_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
 """The annotation on a generated ResourceClaim that holds its name in the pod spec."""
-LONGEST_BASE: Final = 57
+MAX_GENERATE_NAME_LENGTH: Final = 57
 """The maximum length of a ResourceClaim's generateName."""
 
 _POD: Final = "pod:"
@@ -48,7 +48,7 @@ BY_TEMPLATE: Final = "resourceclaim/template"
 BY_OWNER: Final = "resourceclaim/owner"
 
 
-def _template_keys(pod: Pod) -> Iterable[str]:
+def _index_pod_by_template(pod: Pod) -> Iterable[str]:
     names = {claim.resource_claim_template_name for claim in pod.spec.resource_claims}
     return {f"{pod.metadata.namespace}/{name}" for name in names if name}
 
@@ -59,22 +59,22 @@ def owner_uid(claim: ResourceClaim) -> tuple[str, ...]:
     return (owner.uid,) if owner is not None and owner.kind in ("Pod", "PodGroup") else ()
 
 
-def _has_admin_access(claim: ResourceClaim) -> str:
+def _admin_access_label(claim: ResourceClaim) -> str:
     requests = (each.exactly for each in claim.spec.devices.requests)
     return str(any(each is not None and bool(each.admin_access) for each in requests)).lower()
 
 
-def _labels_of(claim: ResourceClaim) -> tuple[str, str, str]:
+def _metric_labels(claim: ResourceClaim) -> tuple[str, str, str]:
     """Returns the ``allocated``, ``admin_access`` and ``source`` metric labels for a ResourceClaim."""
     annotations, source = claim.metadata.annotations, ""
-    if annotations.get(OF_EXTENDED_RESOURCE) == "true":
+    if annotations.get(EXTENDED_RESOURCE_CLAIM_ANNOTATION) == "true":
         source = "extended_resource"
-    elif annotations.get(OF_POD):
+    elif annotations.get(POD_CLAIM_NAME_ANNOTATION):
         source = "resource_claim_template"
-    return str(claim.status.allocation is not None).lower(), _has_admin_access(claim), source
+    return str(claim.status.allocation is not None).lower(), _admin_access_label(claim), source
 
 
-def _is_done(pod: Pod) -> bool:
+def _is_pod_done(pod: Pod) -> bool:
     """Returns whether the pod has terminated or will never run."""
     return is_pod_terminal(pod) or (pod.metadata.deletion_timestamp is not None and not pod.spec.node_name)
 
@@ -92,36 +92,36 @@ class ResourceClaimController:
         self._pods: Lister[Pod] = lister(Pod)
         self._claims: Lister[ResourceClaim] = lister(ResourceClaim)
         self._templates: Lister[ResourceClaimTemplate] = lister(ResourceClaimTemplate)
-        self._meter = Meter(environment.metrics, "resourceclaim_controller")
-        environment.metrics.reading(
+        self._meter = ControllerMetrics(environment.metrics, "resourceclaim_controller")
+        environment.metrics.register_callback(
             "resourceclaim_controller_resource_claims",
             "ResourceClaims, by where they come from.",
-            lambda: list(Counter(map(_labels_of, self._claims)).items()),
+            lambda: list(Counter(map(_metric_labels, self._claims)).items()),
             labels=("allocated", "admin_access", "source"),
         )
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Pod, self._pod_keys, {**INDEX, BY_TEMPLATE: _template_keys}),
-            Watch(ResourceClaim, self._claim_changed, {BY_OWNER: owner_uid}),
-            Watch(ResourceClaimTemplate, self._template_changed),
+            Watch(Pod, self._keys_for_pod, {**INDEX, BY_TEMPLATE: _index_pod_by_template}),
+            Watch(ResourceClaim, self._keys_for_claim, {BY_OWNER: owner_uid}),
+            Watch(ResourceClaimTemplate, self._keys_for_template),
         )
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         pod = old if new is None else new
         assert pod is not None
         if not pod.spec.resource_claims and pod.status.extended_resource_claim_status is None:
             return ()
-        if new is None or _is_done(new):
-            return device_claim_keys(pod)
+        if new is None or _is_pod_done(new):
+            return resource_claim_keys(pod)
         return (f"{_POD}{meta_namespace_key(new)}",)
 
-    def _claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
+    def _keys_for_claim(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
         (key,) = own_key(old, new)
         pods = [f"{_POD}{meta_namespace_key(pod)}" for pod in self._pods.by_index(BY_DEVICE_CLAIM, key)]
         return pods if new is None else [key, *pods]
 
-    def _template_changed(
+    def _keys_for_template(
         self, old: ResourceClaimTemplate | None, new: ResourceClaimTemplate | None
     ) -> Iterable[str]:
         if old is not None or new is None:
@@ -142,19 +142,19 @@ class ResourceClaimController:
 
     async def _sync_pod(self, pod: Pod) -> None:
         made: dict[str, str] = {}
-        group = await self._group_of(pod)
+        group = await self._get_pod_group(pod)
         for each in pod.spec.resource_claims:
-            if group is not None and shares(group, each):
+            if group is not None and group_shares_claim(group, each):
                 continue  # created by the podgroup-claims controller
             claim = await self._ensure_claim(pod, each)
             if claim is not None:
                 made[each.name] = claim.metadata.name
         if made:
-            await self._name_claims(pod, made)
+            await self._patch_claim_statuses(pod, made)
         if pod.spec.node_name:  # needed if the pod bypassed the scheduler, which normally reserves claims
             await self._reserve_claims(pod, group)
 
-    async def _name_claims(self, user: Pod | PodGroup, names: dict[str, str]) -> None:
+    async def _patch_claim_statuses(self, user: Pod | PodGroup, names: dict[str, str]) -> None:
         statuses = [{"name": name, "resourceClaimName": claim} for name, claim in names.items()]
         meta = user.metadata
         patch = {"metadata": {"uid": meta.uid}, "status": {"resourceClaimStatuses": statuses}}
@@ -162,7 +162,7 @@ class ResourceClaimController:
             type(user), meta.name, patch, type="strategic", namespace=meta.namespace, subresource="status"
         )
 
-    async def _group_of(self, pod: Pod) -> PodGroup | None:
+    async def _get_pod_group(self, pod: Pod) -> PodGroup | None:
         """Returns the pod's PodGroup, or None if it has no group or no claims. Raises ApiError, or
         NotYetError if the group is missing.
         """
@@ -183,7 +183,7 @@ class ResourceClaimController:
         ApiError or NotYetError, after recording a warning event.
         """
         try:
-            return await self._find_or_create(user, each)
+            return await self._find_or_create_claim(user, each)
         except (ApiError, NotYetError) as error:
             # The claim has no name yet.
             which = "create ResourceClaim : " if isinstance(error, ApiError) else ""
@@ -191,7 +191,7 @@ class ResourceClaimController:
             self._recorder.event(user, WARNING, "FailedResourceClaimCreation", text)
             raise
 
-    async def _find_or_create(
+    async def _find_or_create_claim(
         self, pod: Pod | PodGroup, each: PodResourceClaim | PodGroupResourceClaim
     ) -> ResourceClaim | None:
         template_name = each.resource_claim_template_name
@@ -206,38 +206,38 @@ class ResourceClaimController:
             if name is None or claim is not None:
                 return None
         for claim in self._claims.by_index(BY_OWNER, pod.metadata.uid):
-            if claim.metadata.annotations.get(OF_POD) == each.name:
+            if claim.metadata.annotations.get(POD_CLAIM_NAME_ANNOTATION) == each.name:
                 return claim
         template = self._templates.get(namespace, template_name)
         if template is None:
             missing = f'resourceclaimtemplate.resource.k8s.io "{template_name}" not found'
             raise NotYetError(f'resource claim template "{template_name}": {missing}')
-        wanted = new_claim(pod, each.name, template)
+        wanted = build_claim_from_template(pod, each.name, template)
         try:
             made = await self._client.create(wanted)
         except ApiError:
-            self._meter.inc("creates_total", "failure", _has_admin_access(wanted))
+            self._meter.inc("creates_total", "failure", _admin_access_label(wanted))
             raise
-        self._meter.inc("creates_total", "success", _has_admin_access(wanted))
+        self._meter.inc("creates_total", "success", _admin_access_label(wanted))
         return made
 
     async def _reserve_claims(self, pod: Pod, group: PodGroup | None) -> None:
-        for key in device_claim_keys(pod):
+        for key in resource_claim_keys(pod):
             claim = self._claims.get_by_key(key)
             if (
                 claim is not None
                 and claim.status.allocation is not None
                 and not is_reserved_for(claim, pod)
-                and len(claim.status.reserved_for) < MOST_USERS
+                and len(claim.status.reserved_for) < MAX_CONSUMERS
             ):
-                user = consumer(pod, group, claim)
+                user = consumer_reference(pod, group, claim)
                 status = replace(claim.status, reserved_for=(*claim.status.reserved_for, user))
                 await self._client.update_status(replace(claim, status=status))
 
     # Releasing unused ResourceClaims
 
     async def _sync_claim(self, claim: ResourceClaim) -> None:
-        users = [user for user in claim.status.reserved_for if await self._is_user(claim, user)]
+        users = [user for user in claim.status.reserved_for if await self._is_active_consumer(claim, user)]
         has_lost_users = len(users) < len(claim.status.reserved_for)
         is_ours = FINALIZER in claim.metadata.finalizers
         is_unwanted = not users and (has_lost_users or claim.metadata.deletion_timestamp is not None)
@@ -251,15 +251,15 @@ class ResourceClaimController:
             finalizers = tuple(each for each in claim.metadata.finalizers if each != FINALIZER)
             claim = await self._client.update(with_metadata(claim, "finalizers", finalizers))
         if not users and claim.metadata.deletion_timestamp is None:
-            await self._delete_generated(claim)
+            await self._delete_generated_claim(claim)
 
-    async def _is_user(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
+    async def _is_active_consumer(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
         """Returns whether a reservation is still in use. Pods missing from the cache are checked with the
         server, and unknown consumer kinds count as in use.
         """
         namespace = claim.metadata.namespace
         with ignoring(is_not_found):
-            if is_group(user):
+            if is_pod_group_consumer(user):
                 return (
                     await self._client.get(PodGroup, user.name, namespace=namespace)
                 ).metadata.uid == user.uid
@@ -267,25 +267,27 @@ class ResourceClaimController:
                 return True
             pod = self._pods.get(namespace, user.name)
             pod = pod or await self._client.get(Pod, user.name, namespace=namespace)
-            return pod.metadata.uid == user.uid and not _is_done(pod)
+            return pod.metadata.uid == user.uid and not _is_pod_done(pod)
         return False
 
-    async def _delete_generated(self, claim: ResourceClaim) -> None:
+    async def _delete_generated_claim(self, claim: ResourceClaim) -> None:
         """Deletes the ResourceClaim if it was generated for a pod that has finished. The garbage collector
         handles deleted pods.
         """
         owner = controller_of(claim.metadata)
         pod = self._pods.get(claim.metadata.namespace, owner.name) if owner and owner.kind == "Pod" else None
-        if owner is not None and pod is not None and (pod.metadata.uid != owner.uid or _is_done(pod)):
+        if owner is not None and pod is not None and (pod.metadata.uid != owner.uid or _is_pod_done(pod)):
             await delete(self._client, claim)
 
 
-def new_claim(pod: Pod | PodGroup, name: str, template: ResourceClaimTemplate) -> ResourceClaim:
+def build_claim_from_template(
+    pod: Pod | PodGroup, name: str, template: ResourceClaimTemplate
+) -> ResourceClaim:
     """Builds the ResourceClaim for the entry ``name`` in the pod's ``resourceClaims``."""
     base = f"{pod.metadata.name}-{name}-"
-    if len(base) > LONGEST_BASE:
+    if len(base) > MAX_GENERATE_NAME_LENGTH:
         pod_length, name_length = (
-            len(each) * LONGEST_BASE // len(base) for each in (pod.metadata.name, name)
+            len(each) * MAX_GENERATE_NAME_LENGTH // len(base) for each in (pod.metadata.name, name)
         )
         base = f"{pod.metadata.name[:pod_length]}-{name[:name_length]}"
     given = template.spec.metadata
@@ -293,7 +295,7 @@ def new_claim(pod: Pod | PodGroup, name: str, template: ResourceClaimTemplate) -
         generate_name=base,
         namespace=pod.metadata.namespace,
         labels=given.labels,
-        annotations={**given.annotations, OF_POD: name},
+        annotations={**given.annotations, POD_CLAIM_NAME_ANNOTATION: name},
         owner_references=(owner_reference(pod, block_owner_deletion=False),),
     )
     return ResourceClaim(metadata=metadata, spec=template.spec.spec)

@@ -12,26 +12,32 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.resources import Amounts, add_amounts, amounts
-from kube.api.quota.devices import UNKNOWN, Extended, extended_resources, is_made_for, maker_of
-from kube.api.quota.scopes import in_scope
+from kube.api.helpers.resources import Amounts, add_amounts, to_amounts
+from kube.api.quota.devices import (
+    UNKNOWN,
+    ExtendedResourceInfo,
+    extended_claim_pod_name,
+    extended_resources,
+    is_extended_claim_for_pod,
+)
+from kube.api.quota.scopes import matches_scopes
 from kube.api.quota.usage import (
-    concerned,
-    is_claim_for_devices,
-    overdue_at,
+    declared_quantities,
+    format_amounts,
+    is_resource_claim,
+    matching_quota_names,
+    object_usage,
     pod_usage,
-    printable,
-    stated,
-    usage,
+    quota_release_time,
 )
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Pod, ResourceQuota, ResourceQuotaStatus
 from kube.apimachinery.quantity import Quantity
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
 
-REST: Final = 5.0
+RECOUNT_DELAY: Final = 5.0
 """The seconds that a quota must be idle before its usage is recounted."""
 _MARGIN: Final = 0.1
 """Extra seconds to wait, to be sure that a deadline has passed."""
@@ -40,18 +46,18 @@ _CLASSES: Final = ("resource.k8s.io", "deviceclasses")
 NEEDED: Final = {"create", "delete", "list", "watch"}
 
 
-def quotable(row: Resource) -> bool:
+def is_quotable(row: Resource) -> bool:
     return row.namespaced and set(row.verbs) >= NEEDED and (row.group, row.plural) not in IGNORED
 
 
-def used_by(
-    quota: ResourceQuota, row: Resource, obj: Any, now: float, extended: Extended = UNKNOWN
+def tracked_usage(
+    quota: ResourceQuota, row: Resource, obj: Any, now: float, extended: ExtendedResourceInfo = UNKNOWN
 ) -> Amounts:
     """Returns the part of an object's usage that the quota tracks."""
-    names = concerned(row, quota.spec.hard, extended)
-    if not names or not in_scope(quota, obj):
+    names = matching_quota_names(row, quota.spec.hard, extended)
+    if not names or not matches_scopes(quota, obj):
         return {}
-    used = usage(row, obj, now, extended)
+    used = object_usage(row, obj, now, extended)
     return {name: used[name] for name in names if name in used}
 
 
@@ -66,83 +72,95 @@ class ResourceQuotaController:
         self._client = environment.client
         self._listers = environment.listers
         self._quotas: Lister[ResourceQuota] = environment.listers.lister(ResourceQuota)
-        self._rows: dict[tuple[str, str, str], Resource] = {}
+        self._resources: dict[tuple[str, str, str], Resource] = {}
         self._classes: Lister[Any] | None = None
         """The DeviceClass lister, or None if that resource is not served."""
         self._freed: dict[str, Amounts] = {}
         """The released usage that has not been subtracted yet, by quota key."""
         self._seen: dict[str, str] = {}
         """The resource version of each quota at its last reconcile."""
-        self._resting: set[str] = set()
+        self._idle_quotas: set[str] = set()
         """The quotas that were recounted while idle, and need no further recount."""
 
     def watches(self) -> Sequence[Watch[Any]]:
-        rows = self._client.resources.storages()
+        rows = self._client.resources.storage_resources()
         others = [watch for row in rows if (watch := self.watch_of(row)) is not None]
-        classes = [Watch(row.gvr, self._reclassified) for row in rows if (row.group, row.plural) == _CLASSES]
+        classes = [
+            Watch(row.gvr, self._on_device_class_change)
+            for row in rows
+            if (row.group, row.plural) == _CLASSES
+        ]
         for watch in classes:
             self._classes = self._listers.lister(watch.kind)
         return (Watch(ResourceQuota, own_key), *classes, *others)
 
     def watch_of(self, row: Resource) -> Watch[Any] | None:
-        if not quotable(row):
+        if not is_quotable(row):
             return None
-        self._rows[row.gvr] = row
-        return Watch(row.gvr, partial(self._changed, row))
+        self._resources[row.gvr] = row
+        return Watch(row.gvr, partial(self._keys_for_object, row))
 
     def forget_kind(self, row: Resource) -> None:
-        self._rows.pop(row.gvr, None)
+        self._resources.pop(row.gvr, None)
 
-    def _changed(self, row: Resource, old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
+    def _keys_for_object(
+        self, row: Resource, old: HasMetadata | None, new: HasMetadata | None
+    ) -> Iterable[str]:
         """Records the usage that an object released by being deleted, shrinking or terminating, and returns
         the affected quotas.
         """
         if old is None:
-            if new is not None and self._resting:
-                self._expect_count(row, new)
+            if new is not None and self._idle_quotas:
+                self._schedule_recount_for_new(row, new)
             return ()
         quotas = self._quotas.list(namespace=old.metadata.namespace)
         for quota in quotas:
-            self._expect_end(quota, new)
-        return [meta_namespace_key(quota) for quota in quotas if self._free(quota, row, old, new)]
+            self._schedule_recount_when_overdue(quota, new)
+        return [
+            meta_namespace_key(quota) for quota in quotas if self._record_released_usage(quota, row, old, new)
+        ]
 
-    def _expect_count(self, row: Resource, new: HasMetadata) -> None:
+    def _schedule_recount_for_new(self, row: Resource, new: HasMetadata) -> None:
         """Schedules a recount after an object is added, because a stale cache may have missed it in the last count."""
         for quota in self._quotas.list(namespace=new.metadata.namespace):
             key = meta_namespace_key(quota)
-            if key in self._resting and concerned(row, quota.spec.hard, self._extended(row)):
-                self._resting.remove(key)
-                self._environment.enqueue_after(key, REST)
+            if key in self._idle_quotas and matching_quota_names(
+                row, quota.spec.hard, self._get_extended_resources(row)
+            ):
+                self._idle_quotas.remove(key)
+                self._environment.enqueue_after(key, RECOUNT_DELAY)
 
-    def _reclassified(self, old: Any | None, new: Any | None) -> Iterable[str]:
+    def _on_device_class_change(self, old: Any | None, new: Any | None) -> Iterable[str]:
         """Schedules a recount when the extended resource of a DeviceClass is added, removed or changed."""
         before, after = (extended_resources([each] if each is not None else ()) for each in (old, new))
         if before != after:
-            names = Extended(before).names() | Extended(after).names()
+            names = ExtendedResourceInfo(before).quota_names() | ExtendedResourceInfo(after).quota_names()
             for quota in self._quotas.list():
                 if not names.isdisjoint(quota.spec.hard):
-                    self._environment.enqueue_after(meta_namespace_key(quota), REST)
+                    self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
         return ()
 
-    def _extended(self, row: Resource) -> Extended:
-        if self._classes is None or not is_claim_for_devices(row):
+    def _get_extended_resources(self, row: Resource) -> ExtendedResourceInfo:
+        if self._classes is None or not is_resource_claim(row):
             return UNKNOWN
-        return Extended(extended_resources(self._classes.list()))
+        return ExtendedResourceInfo(extended_resources(self._classes.list()))
 
-    def _expect_end(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
+    def _schedule_recount_when_overdue(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
         """Schedules a recount for the time at which a terminating pod becomes overdue."""
-        overdue = overdue_at(obj) if isinstance(obj, Pod) else None
+        overdue = quota_release_time(obj) if isinstance(obj, Pod) else None
         if overdue is not None and (left := overdue - self._environment.now()) >= 0:
             self._environment.enqueue_after(meta_namespace_key(quota), left + _MARGIN)
 
-    def _free(self, quota: ResourceQuota, row: Resource, old: Any, new: HasMetadata | None) -> bool:
+    def _record_released_usage(
+        self, quota: ResourceQuota, row: Resource, old: Any, new: HasMetadata | None
+    ) -> bool:
         now = self._environment.now()
-        extended = self._extended(row)
-        if extended.resources and maker_of(old):  # its usage depends on its pod, so recount
-            self._environment.enqueue_after(meta_namespace_key(quota), REST)
+        extended = self._get_extended_resources(row)
+        if extended.resources and extended_claim_pod_name(old):  # its usage depends on its pod, so recount
+            self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
-        freed = used_by(quota, row, old, now, extended)
-        after = {} if new is None or not freed else used_by(quota, row, new, now, extended)
+        freed = tracked_usage(quota, row, old, now, extended)
+        after = {} if new is None or not freed else tracked_usage(quota, row, new, now, extended)
         less = {
             name: value - after.get(name, 0) for name, value in freed.items() if value > after.get(name, 0)
         }
@@ -151,68 +169,74 @@ class ResourceQuotaController:
         return bool(less)
 
     def differences(self) -> Iterable[str]:
-        return left_behind({**self._seen, **self._freed}, self._quotas)
+        return describe_stale_keys({**self._seen, **self._freed}, self._quotas)
 
     async def reconcile(self, key: str) -> Result:
         freed = self._freed.pop(key, {})
-        self._resting.discard(key)
+        self._idle_quotas.discard(key)
         quota = self._quotas.get_by_key(key)
         if quota is None:
             self._seen.pop(key, None)
             return Result()
         version = quota.metadata.resource_version
-        for gvr in [each for each in self._rows if self._client.resources.get(*each) is None]:
-            del self._rows[gvr]  # its CRD was deleted
-        names = {name for row in self._rows.values() for name in concerned(row, quota.spec.hard)}
+        for gvr in [each for each in self._resources if self._client.resources.get(*each) is None]:
+            del self._resources[gvr]  # its CRD was deleted
+        names = {
+            name for row in self._resources.values() for name in matching_quota_names(row, quota.spec.hard)
+        }
         is_known = quota.spec.hard == quota.status.hard and names == set(quota.status.used)
         is_new = not is_known or key not in self._seen
         is_at_rest = not is_new and not freed and self._seen[key] == version
         held = quota.status.used
         if is_at_rest:
-            self._resting.add(key)
+            self._idle_quotas.add(key)
         if is_new or is_at_rest:
-            used, like = self._count(quota)
+            used, like = self._recount_usage(quota)
         else:
-            used = {name: max(0, value - freed.get(name, 0)) for name, value in amounts(held).items()}
+            used = {name: max(0, value - freed.get(name, 0)) for name, value in to_amounts(held).items()}
             like = held
-        if not is_known or used != amounts(held):
-            status = ResourceQuotaStatus(hard=quota.spec.hard, used=printable(used, like))
+        if not is_known or used != to_amounts(held):
+            status = ResourceQuotaStatus(hard=quota.spec.hard, used=format_amounts(used, like))
             try:
                 quota = await self._client.update_status(replace(quota, status=status))
             except Exception:
                 add_amounts(self._freed.setdefault(key, {}), freed)
                 raise
         self._seen[key] = quota.metadata.resource_version
-        return Result(None if is_at_rest else REST)
+        return Result(None if is_at_rest else RECOUNT_DELAY)
 
-    def _count(self, quota: ResourceQuota) -> tuple[Amounts, Mapping[str, Quantity]]:
+    def _recount_usage(self, quota: ResourceQuota) -> tuple[Amounts, Mapping[str, Quantity]]:
         """Recounts the quota's usage. Also returns sample quantities that determine its formatting. Limits
         that match no resource are omitted.
         """
         now = self._environment.now()
         used: Amounts = {}
         like: dict[str, Quantity] = {}
-        for row in self._rows.values():
-            extended = self._extended(row)
-            names = concerned(row, quota.spec.hard, extended)
+        for row in self._resources.values():
+            extended = self._get_extended_resources(row)
+            names = matching_quota_names(row, quota.spec.hard, extended)
             if names:
                 add_amounts(used, dict.fromkeys(names, 0))
                 objects = self._listers.lister(row.gvr).list(namespace=quota.metadata.namespace)
                 for obj in objects:
-                    self._expect_end(quota, obj)
-                    known = self._charged(obj, objects, extended) if extended.resources else extended
-                    more = used_by(quota, row, obj, now, known)
+                    self._schedule_recount_when_overdue(quota, obj)
+                    known = (
+                        self._include_pod_usage(obj, objects, extended) if extended.resources else extended
+                    )
+                    more = tracked_usage(quota, row, obj, now, known)
                     add_amounts(used, more)
                     if not more.keys() <= like.keys():
-                        like = {**stated(obj), **like}
+                        like = {**declared_quantities(obj), **like}
         return used, like
 
-    def _charged(self, claim: Any, claims: Iterable[Any], extended: Extended) -> Extended:
+    def _include_pod_usage(
+        self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
+    ) -> ExtendedResourceInfo:
         """Returns ``extended`` with the usage already charged to the pod that the ResourceClaim was generated
         for, if any.
         """
-        name = maker_of(claim)
+        name = extended_claim_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None
-        if pod is None or not is_made_for(claim, pod, claims):
+        if pod is None or not is_extended_claim_for_pod(claim, pod, claims):
             return extended
-        return Extended(extended.resources, pod_usage(pod, self._environment.now()))
+        return ExtendedResourceInfo(extended.resources, pod_usage(pod, self._environment.now()))

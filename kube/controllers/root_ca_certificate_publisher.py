@@ -9,8 +9,8 @@ from kube.api.types.core_v1 import ConfigMap, Namespace
 from kube.apimachinery.errors import ApiError, ignoring
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.serviceaccount import cannot_hold_content
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.serviceaccount import is_namespace_unavailable
 
 CONFIG_MAP: Final = "kube-root-ca.crt"
 DATA_KEY: Final = "ca.crt"
@@ -22,7 +22,7 @@ DESCRIPTION: Final = (
 )
 
 
-def in_line(config_map: ConfigMap, root_ca: str) -> ConfigMap:
+def with_root_ca(config_map: ConfigMap, root_ca: str) -> ConfigMap:
     """Returns the ConfigMap with the correct data, or the same object if it is up to date. Any non-empty
     description is accepted.
     """
@@ -33,11 +33,11 @@ def in_line(config_map: ConfigMap, root_ca: str) -> ConfigMap:
     return replace(config_map, metadata=replace(metadata, annotations=annotations), data=data)
 
 
-def _namespace_key(old: Namespace | None, new: Namespace | None) -> Iterable[str]:
+def _keys_for_namespace(old: Namespace | None, new: Namespace | None) -> Iterable[str]:
     return own_key(old, new) if new is not None else ()
 
 
-def _namespace_of(old: ConfigMap | None, _new: ConfigMap | None) -> Iterable[str]:
+def _keys_for_config_map(old: ConfigMap | None, _new: ConfigMap | None) -> Iterable[str]:
     if old is not None and old.metadata.name == CONFIG_MAP:
         return (old.metadata.namespace,)
     return ()
@@ -55,10 +55,10 @@ class RootCACertificatePublisher:
         self._namespaces = environment.listers.lister(Namespace)
         self._config_maps = environment.listers.lister(ConfigMap)
         self._monotonic = environment.monotonic
-        self._meter = Meter(environment.metrics, "root_ca_cert_publisher")
+        self._meter = ControllerMetrics(environment.metrics, "root_ca_cert_publisher")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Namespace, _namespace_key), Watch(ConfigMap, _namespace_of))
+        return (Watch(Namespace, _keys_for_namespace), Watch(ConfigMap, _keys_for_config_map))
 
     async def reconcile(self, key: str) -> Result:
         since, code = self._monotonic(), 200
@@ -69,7 +69,7 @@ class RootCACertificatePublisher:
             raise
         finally:
             took = self._monotonic() - since
-            self._meter.timed("sync_total", "sync_duration_seconds", took, str(code))
+            self._meter.count_and_observe("sync_total", "sync_duration_seconds", took, str(code))
         return Result()
 
     async def _sync(self, key: str) -> None:
@@ -78,14 +78,14 @@ class RootCACertificatePublisher:
             return
         held = self._config_maps.get(key, CONFIG_MAP)
         if held is None:
-            await self._create(key)
+            await self._create_config_map(key)
             return
-        wanted = in_line(held, self._root_ca)
+        wanted = with_root_ca(held, self._root_ca)
         if wanted is not held:
             await self._client.update(wanted)
 
-    async def _create(self, namespace: str) -> None:
+    async def _create_config_map(self, namespace: str) -> None:
         metadata = ObjectMeta(name=CONFIG_MAP, namespace=namespace, annotations={ANNOTATION: DESCRIPTION})
         # AlreadyExists is not ignored, because the existing ConfigMap may have the wrong data.
-        with ignoring(cannot_hold_content):
+        with ignoring(is_namespace_unavailable):
             await self._client.create(ConfigMap(metadata=metadata, data={DATA_KEY: self._root_ca}))

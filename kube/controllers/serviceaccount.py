@@ -12,12 +12,12 @@ from kube.controllers.framework.pod_control import is_namespace_terminating
 DEFAULT_NAME: Final = "default"
 
 
-def cannot_hold_content(error: BaseException) -> bool:
+def is_namespace_unavailable(error: BaseException) -> bool:
     """Returns whether a create failed because the namespace is missing or terminating."""
     return is_not_found(error) or is_namespace_terminating(error)
 
 
-def _namespace_of(old: ServiceAccount | None, new: ServiceAccount | None) -> Iterable[str]:
+def _keys_for_service_account(old: ServiceAccount | None, new: ServiceAccount | None) -> Iterable[str]:
     if new is None and old is not None and old.metadata.name == DEFAULT_NAME:
         return (old.metadata.namespace,)
     return ()
@@ -35,7 +35,7 @@ class ServiceAccountController:
         self._accounts = environment.listers.lister(ServiceAccount)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Namespace, own_key), Watch(ServiceAccount, _namespace_of))
+        return (Watch(Namespace, own_key), Watch(ServiceAccount, _keys_for_service_account))
 
     async def reconcile(self, key: str) -> Result:
         namespace = self._namespaces.get("", key)
@@ -43,6 +43,6 @@ class ServiceAccountController:
             return Result()
         if self._accounts.get(key, DEFAULT_NAME) is not None:
             return Result()
-        with ignoring(is_already_exists, cannot_hold_content):
+        with ignoring(is_already_exists, is_namespace_unavailable):
             await self._client.create(ServiceAccount(metadata=ObjectMeta(name=DEFAULT_NAME, namespace=key)))
         return Result()

@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import Secret, ServiceAccount
 from kube.apimachinery.errors import ignoring, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, key_if
+from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key_if
 
 ACCOUNT_UID: Final = "kubernetes.io/service-account.uid"
 
@@ -29,13 +29,13 @@ class TokenSource(Struct, frozen=True):
     root_ca: str = ""
 
 
-def _account_of(secret: Secret) -> tuple[str, ...]:
+def _index_by_service_account(secret: Secret) -> tuple[str, ...]:
     """Indexes a token Secret by the key of its ServiceAccount."""
     name = secret.metadata.annotations.get(ACCOUNT_NAME, "") if secret.type == TYPE else ""
     return (f"{secret.metadata.namespace}/{name}",) if name else ()
 
 
-_own_key: Final = key_if(_account_of)
+_own_key: Final = own_key_if(_index_by_service_account)
 
 
 class ServiceAccountTokenController:
@@ -51,25 +51,27 @@ class ServiceAccountTokenController:
         self._client = environment.client
         self._secrets = environment.listers.lister(Secret)
         self._accounts = environment.listers.lister(ServiceAccount)
-        self._accounts_of_gone: dict[str, tuple[str, str]] = {}
+        self._deleted_secret_accounts: dict[str, tuple[str, str]] = {}
         """Maps the key of each deleted Secret to the name and UID of its ServiceAccount."""
         self._sign = source.sign
         self._root_ca = source.root_ca.encode()
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Secret, self._changed, indexes={_BY_ACCOUNT: _account_of}),
-            Watch(ServiceAccount, self._secrets_of_gone),
+            Watch(Secret, self._keys_for_secret, indexes={_BY_ACCOUNT: _index_by_service_account}),
+            Watch(ServiceAccount, self._keys_for_deleted_account),
         )
 
-    def _changed(self, old: Secret | None, new: Secret | None) -> Iterable[str]:
-        if new is None and old is not None and _account_of(old):
+    def _keys_for_secret(self, old: Secret | None, new: Secret | None) -> Iterable[str]:
+        if new is None and old is not None and _index_by_service_account(old):
             annotations = old.metadata.annotations
             account = annotations[ACCOUNT_NAME], annotations.get(ACCOUNT_UID, "")
-            self._accounts_of_gone[meta_namespace_key(old)] = account
+            self._deleted_secret_accounts[meta_namespace_key(old)] = account
         return _own_key(old, new)
 
-    def _secrets_of_gone(self, old: ServiceAccount | None, new: ServiceAccount | None) -> Iterable[str]:
+    def _keys_for_deleted_account(
+        self, old: ServiceAccount | None, new: ServiceAccount | None
+    ) -> Iterable[str]:
         if old is None or (new is not None and new.metadata.uid == old.metadata.uid):
             return ()
         return map(meta_namespace_key, self._secrets.by_index(_BY_ACCOUNT, meta_namespace_key(old)))
@@ -77,19 +79,19 @@ class ServiceAccountTokenController:
     async def reconcile(self, key: str) -> Result:
         secret = self._secrets.get_by_key(key)
         if secret is None:
-            await self._forget(key)
+            await self._remove_secret_reference(key)
             return Result()
-        self._accounts_of_gone.pop(key, None)
-        if not _account_of(secret):
+        self._deleted_secret_accounts.pop(key, None)
+        if not _index_by_service_account(secret):
             return Result()
-        account = await self._account(secret)
+        account = await self._get_service_account(secret)
         if account is None:
             await delete(self._client, secret, preconditions=Preconditions(uid=secret.metadata.uid))
         else:
-            await self._fill(secret, account)
+            await self._populate_secret(secret, account)
         return Result()
 
-    async def _account(self, secret: Secret) -> ServiceAccount | None:
+    async def _get_service_account(self, secret: Secret) -> ServiceAccount | None:
         """Returns the Secret's ServiceAccount. A cache miss is checked with the server, because a missing
         account causes the Secret's deletion.
         """
@@ -102,7 +104,7 @@ class ServiceAccountTokenController:
                 found = await self._client.get(ServiceAccount, name, namespace=secret.metadata.namespace)
         return found if found is not None and uid in ("", found.metadata.uid) else None
 
-    async def _fill(self, secret: Secret, account: ServiceAccount) -> None:
+    async def _populate_secret(self, secret: Secret, account: ServiceAccount) -> None:
         if self._sign is None:
             return
         meta, data = secret.metadata, dict(secret.data)
@@ -119,13 +121,13 @@ class ServiceAccountTokenController:
         with ignoring(is_conflict, is_not_found):
             await self._client.update(filled)
 
-    async def _forget(self, key: str) -> None:
+    async def _remove_secret_reference(self, key: str) -> None:
         """Removes a deleted Secret from its ServiceAccount's ``secrets`` list."""
         namespace, _, name = key.partition("/")
-        account_name, uid = self._accounts_of_gone.get(key, ("", ""))
+        account_name, uid = self._deleted_secret_accounts.get(key, ("", ""))
         account = self._accounts.get(namespace, account_name)
         if account is not None and uid in ("", account.metadata.uid):
             kept = tuple(each for each in account.secrets if each.name != name)
             if len(kept) < len(account.secrets):
                 await self._client.update(replace(account, secrets=kept))
-        self._accounts_of_gone.pop(key, None)
+        self._deleted_secret_accounts.pop(key, None)

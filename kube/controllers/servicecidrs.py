@@ -42,17 +42,17 @@ class ServiceCIDRController:
         self._services = environment.listers.lister(Service)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ServiceCIDR, self._range_keys), Watch(Service, self._service_keys))
+        return (Watch(ServiceCIDR, self._keys_for_service_cidr), Watch(Service, self._keys_for_service))
 
-    def _range_keys(self, old: ServiceCIDR | None, new: ServiceCIDR | None) -> Iterable[str]:
+    def _keys_for_service_cidr(self, old: ServiceCIDR | None, new: ServiceCIDR | None) -> Iterable[str]:
         """Also enqueues all terminating ServiceCIDRs, because a new one may cover their addresses."""
-        return dict.fromkeys((*own_key(old, new), *self._deleting()))
+        return dict.fromkeys((*own_key(old, new), *self._terminating_cidr_names()))
 
-    def _service_keys(self, old: Service | None, new: Service | None) -> Iterable[str]:
+    def _keys_for_service(self, old: Service | None, new: Service | None) -> Iterable[str]:
         is_free = old is not None and (new is None or new.spec.cluster_ips != old.spec.cluster_ips)
-        return self._deleting() if is_free else ()
+        return self._terminating_cidr_names() if is_free else ()
 
-    def _deleting(self) -> list[str]:
+    def _terminating_cidr_names(self) -> list[str]:
         return [each.metadata.name for each in self._ranges if each.metadata.deletion_timestamp is not None]
 
     async def reconcile(self, key: str) -> Result:
@@ -65,9 +65,9 @@ class ServiceCIDRController:
                 found = await self._client.update(
                     with_metadata(found, "finalizers", (*finalizers, RANGE_FINALIZER))
                 )
-            await self._report(found, _READY)
-        elif is_needed(found, self._ranges, self._services):
-            await self._report(found, _NEEDED)
+            await self._update_condition(found, _READY)
+        elif is_cidr_in_use(found, self._ranges, self._services):
+            await self._update_condition(found, _NEEDED)
         elif (left := GRACE_SECONDS - elapsed(to_seconds(deleted), self._now())) > 0:
             return Result(left)
         elif RANGE_FINALIZER in finalizers:
@@ -75,7 +75,7 @@ class ServiceCIDRController:
             await self._client.update(with_metadata(found, "finalizers", others))
         return Result()
 
-    async def _report(self, found: ServiceCIDR, wanted: Condition) -> None:
+    async def _update_condition(self, found: ServiceCIDR, wanted: Condition) -> None:
         held = found.status.conditions
         conditions = set_condition(held, wanted, from_seconds(self._now()))
         if conditions is not held:
@@ -83,7 +83,7 @@ class ServiceCIDRController:
             await self._client.update_status(changed, field_manager="service-cidr-controller")
 
 
-def is_needed(own: ServiceCIDR, ranges: Iterable[ServiceCIDR], services: Iterable[Service]) -> bool:
+def is_cidr_in_use(own: ServiceCIDR, ranges: Iterable[ServiceCIDR], services: Iterable[Service]) -> bool:
     """Returns whether a Service has an IP that is in ``own`` and in no other ServiceCIDR."""
     networks = [network for cidr in own.spec.cidrs if (network := parse_cidr(cidr))]
     others = [

@@ -18,7 +18,7 @@ from kube.apimachinery.time import elapsed, from_seconds, to_seconds
 from kube.client.keys import HasMetadata
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.interface import Environment, Result, Watch
-from kube.controllers.framework.ownership import by_age
+from kube.controllers.framework.ownership import age_sort_key
 
 RUNNING: Final = "Running"
 SUCCEEDED: Final = "Succeeded"
@@ -28,17 +28,17 @@ MANAGER: Final = "storage-version-migrator-controller"
 RUNNER: Final = "migration-runner-controller"
 TIMEOUT: Final = 60.0
 """The seconds after its creation for which a migration waits for its resource to be served."""
-AT_ONCE: Final = 50
+BATCH_SIZE: Final = 50
 _IS_RUNNING: Final = "The migration is running"
 _SUCCEEDED_REASON: Final = "StorageVersionMigrationSucceeded"
 _FAILED_REASON: Final = "StorageVersionMigrationFailed"
 
 
-def _is_final(error: Exception) -> bool:
+def _is_permanent_error(error: Exception) -> bool:
     return isinstance(error, ApiError) and error.code < 500 and error.code != 429
 
 
-def _has_ended(migration: StorageVersionMigration) -> bool:
+def _is_finished(migration: StorageVersionMigration) -> bool:
     return any(has_condition(migration.status.conditions, kind) for kind in (SUCCEEDED, FAILED))
 
 
@@ -60,42 +60,44 @@ class StorageVersionMigratorController:
         self._migrations = environment.listers.lister(StorageVersionMigration)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(StorageVersionMigration, self._keys),)
+        return (Watch(StorageVersionMigration, self._keys_for_migration),)
 
-    def _keys(
+    def _keys_for_migration(
         self, old: StorageVersionMigration | None, new: StorageVersionMigration | None
     ) -> Iterable[str]:
         changed = new or old
         assert changed is not None
-        return dict.fromkeys((changed.metadata.name, *(each.metadata.name for each in self._queue(changed))))
+        return dict.fromkeys(
+            (changed.metadata.name, *(each.metadata.name for each in self._pending_migrations(changed)))
+        )
 
-    def _queue(self, migration: StorageVersionMigration) -> list[StorageVersionMigration]:
+    def _pending_migrations(self, migration: StorageVersionMigration) -> list[StorageVersionMigration]:
         """Returns the unfinished migrations of the same resource, in the order in which they run."""
         found = [
             each
             for each in self._migrations
-            if each.spec.resource == migration.spec.resource and not _has_ended(each)
+            if each.spec.resource == migration.spec.resource and not _is_finished(each)
         ]
-        return sorted(found, key=lambda each: (not _is_running(each), by_age(each)))
+        return sorted(found, key=lambda each: (not _is_running(each), age_sort_key(each)))
 
     async def reconcile(self, key: str) -> Result:
         migration = self._migrations.get("", key)
         if migration is None:
             return Result()
-        if _has_ended(migration):
+        if _is_finished(migration):
             if _is_running(migration):
-                await self._finish(migration)
-        elif self._queue(migration)[0].metadata.name == key:
-            await self._run(migration)
+                await self._finish_migration(migration)
+        elif self._pending_migrations(migration)[0].metadata.name == key:
+            await self._run_migration(migration)
         return Result()
 
-    async def _run(self, migration: StorageVersionMigration) -> None:
+    async def _run_migration(self, migration: StorageVersionMigration) -> None:
         if not _is_running(migration):
-            await self._mark_definition(migration, "True", "MigrationRunning", "Migration {} is running")
-            await self._report(migration, RUNNING, "MigrationRunning", _IS_RUNNING)
+            await self._update_crd_status(migration, "True", "MigrationRunning", "Migration {} is running")
+            await self._write_condition(migration, RUNNING, "MigrationRunning", _IS_RUNNING)
             return  # the status update requeues the key
         try:
-            row = self._row(migration)
+            row = self._resolve_resource(migration)
             found = await self._client.list(row)
             if not migration.status.resource_version:
                 status = replace(migration.status, resource_version=found.resource_version)
@@ -106,14 +108,14 @@ class StorageVersionMigratorController:
                 )
             last = int(migration.status.resource_version)
         except MigrationError as refusal:
-            await self._report(migration, FAILED, _FAILED_REASON, str(refusal))
+            await self._write_condition(migration, FAILED, _FAILED_REASON, str(refusal))
             return
-        left, error = await self._write_all(
+        left, error = await self._rewrite_objects(
             row, [obj for obj in found if int(obj.metadata.resource_version) <= last]
         )
-        await self._conclude(migration, left, len(found.items), error)
+        await self._report_result(migration, left, len(found.items), error)
 
-    async def _conclude(
+    async def _report_result(
         self, migration: StorageVersionMigration, left: int, total: int, error: Exception | None
     ) -> None:
         """Reports the progress and the final result. A transient ``error`` is raised instead, so that the key
@@ -126,19 +128,19 @@ class StorageVersionMigratorController:
                 if left
                 else f", {total} objects verified migrated"
             )
-        if error is not None and not _is_final(error):
-            await self._report(
+        if error is not None and not _is_permanent_error(error):
+            await self._write_condition(
                 migration, RUNNING, "MigrationRunning", f"{progress}; transient error: {error}"
             )
             raise error
         migration = self._with_condition(migration, RUNNING, "MigrationRunning", progress)
         if error is None:
-            await self._report(migration, SUCCEEDED, _SUCCEEDED_REASON, "Migration completed")
+            await self._write_condition(migration, SUCCEEDED, _SUCCEEDED_REASON, "Migration completed")
         else:
             why = f"{left}/{total} not yet migrated. migration encountered unhandled error: {error}"
-            await self._report(migration, FAILED, _FAILED_REASON, why)
+            await self._write_condition(migration, FAILED, _FAILED_REASON, why)
 
-    def _row(self, migration: StorageVersionMigration) -> Resource:
+    def _resolve_resource(self, migration: StorageVersionMigration) -> Resource:
         """Returns the resource to migrate. Raises MigrationError, or NotYetError while the resource may still
         appear.
         """
@@ -156,18 +158,20 @@ class StorageVersionMigratorController:
             )
         return row
 
-    async def _write_all(self, row: Resource, objects: Sequence[HasMetadata]) -> tuple[int, Exception | None]:
+    async def _rewrite_objects(
+        self, row: Resource, objects: Sequence[HasMetadata]
+    ) -> tuple[int, Exception | None]:
         """Rewrites the objects, stopping at the first error. Returns the number of remaining objects and that error."""
         left = len(objects)
-        for start in range(0, len(objects), AT_ONCE):
-            calls = [partial(self._write_again, row, each) for each in objects[start : start + AT_ONCE]]
+        for start in range(0, len(objects), BATCH_SIZE):
+            calls = [partial(self._rewrite_object, row, each) for each in objects[start : start + BATCH_SIZE]]
             errors = [each for each in await self._environment.gather(calls) if isinstance(each, Exception)]
             left -= len(calls) - len(errors)
             if errors:
                 return left, errors[0]
         return 0, None
 
-    async def _write_again(self, row: Resource, obj: HasMetadata) -> None:
+    async def _rewrite_object(self, row: Resource, obj: HasMetadata) -> None:
         """Sends an empty patch, which makes the server store the object again if its encoding has changed."""
         metadata = obj.metadata
         body = {"metadata": {"resourceVersion": metadata.resource_version}}
@@ -181,15 +185,17 @@ class StorageVersionMigratorController:
                 field_manager=MANAGER,
             )
 
-    async def _finish(self, migration: StorageVersionMigration) -> None:
+    async def _finish_migration(self, migration: StorageVersionMigration) -> None:
         if has_condition(migration.status.conditions, SUCCEEDED):
             text = "The migration has succeeded and the stored versions have been updated"
-            await self._mark_definition(migration, "False", "MigrationSucceeded", text)
+            await self._update_crd_status(migration, "False", "MigrationSucceeded", text)
         else:
-            await self._mark_definition(migration, "False", "MigrationFailed", "The migration has failed")
-        await self._report(migration, RUNNING, "MigrationCompleted", "Migration completed", value="False")
+            await self._update_crd_status(migration, "False", "MigrationFailed", "The migration has failed")
+        await self._write_condition(
+            migration, RUNNING, "MigrationCompleted", "Migration completed", value="False"
+        )
 
-    async def _report(
+    async def _write_condition(
         self, migration: StorageVersionMigration, type_: str, reason: str, message: str, value: str = "True"
     ) -> None:
         changed = self._with_condition(migration, type_, reason, message, value)
@@ -204,7 +210,7 @@ class StorageVersionMigratorController:
         conditions = set_condition(migration.status.conditions, condition, now)
         return replace(migration, status=replace(migration.status, conditions=conditions))
 
-    async def _mark_definition(
+    async def _update_crd_status(
         self, migration: StorageVersionMigration, status: str, reason: str, message: str
     ) -> None:
         """Records the migration's state in the CRD's status. On success, storedVersions is reduced to the

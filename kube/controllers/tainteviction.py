@@ -10,9 +10,9 @@ from kube.api.helpers.taints import NO_EXECUTE, tolerates
 from kube.api.types.core_v1 import Node, ObjectReference, Pod, Taint, Toleration
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, evict
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, evict_pod
 
 REASON: Final = "TaintManagerEviction"
 
@@ -21,7 +21,7 @@ def no_execute_taints(node: Node | None) -> tuple[Taint, ...]:
     return () if node is None else tuple(taint for taint in node.spec.taints if taint.effect == NO_EXECUTE)
 
 
-def toleration_time(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> float | None:
+def min_toleration_seconds(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> float | None:
     """Returns the seconds for which all taints are tolerated, or None if they are tolerated forever."""
     times = []
     for taint in taints:
@@ -48,17 +48,17 @@ class TaintEvictionController:
         """Maps the key of each pod with a time-limited toleration to its UID and the time when the countdown
         started.
         """
-        self._meter = Meter(environment.metrics, "taint_eviction_controller")
+        self._meter = ControllerMetrics(environment.metrics, "taint_eviction_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._node_changed), Watch(Pod, self._pod_changed, INDEX))
+        return (Watch(Node, self._keys_for_node), Watch(Pod, self._keys_for_pod, INDEX))
 
-    def _node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
         if new is None or no_execute_taints(old) == no_execute_taints(new):
             return ()
         return [meta_namespace_key(pod) for pod in self._pods.by_index(BY_NODE, new.metadata.name)]
 
-    def _pod_changed(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         if new is None:
             assert old is not None
             key = meta_namespace_key(old)
@@ -74,7 +74,7 @@ class TaintEvictionController:
         return (meta_namespace_key(new),)
 
     def differences(self) -> Iterable[str]:
-        yield from left_behind(self._scheduled, self._pods)
+        yield from describe_stale_keys(self._scheduled, self._pods)
         for key in self._scheduled:
             pod = self._pods.get_by_key(key)
             if pod is not None and not no_execute_taints(self._nodes.get("", pod.spec.node_name)):
@@ -90,24 +90,24 @@ class TaintEvictionController:
         now = self._environment.monotonic()
         if uid != pod.metadata.uid:
             since = now
-        tolerated = toleration_time(no_execute_taints(node), pod.spec.tolerations)
+        tolerated = min_toleration_seconds(no_execute_taints(node), pod.spec.tolerations)
         if tolerated is None:
             if self._scheduled.pop(key, None) is not None:
-                self._say(pod, f"Cancelling deletion of Pod {key}")
+                self._record_event(pod, f"Cancelling deletion of Pod {key}")
             return Result()
         left = since + tolerated - now
         if left > 0:
             self._scheduled[key] = (pod.metadata.uid, since)
             return Result(left)
-        self._say(pod, f"Marking for deletion Pod {key}")
+        self._record_event(pod, f"Marking for deletion Pod {key}")
         why = "Taint manager: deleting due to NoExecute taint"
-        await evict(self._client, pod, "DeletionByTaintManager", why, self._environment.now())
+        await evict_pod(self._client, pod, "DeletionByTaintManager", why, self._environment.now())
         late = self._environment.monotonic() - since - tolerated
-        self._meter.timed("pod_deletions_total", "pod_deletion_duration_seconds", late)
+        self._meter.count_and_observe("pod_deletions_total", "pod_deletion_duration_seconds", late)
         self._scheduled.pop(key, None)
         return Result()
 
-    def _say(self, pod: Pod, message: str) -> None:
+    def _record_event(self, pod: Pod, message: str) -> None:
         metadata = pod.metadata
         about = ObjectReference(
             api_version="v1", kind="Pod", name=metadata.name, namespace=metadata.namespace, uid=metadata.uid

@@ -17,7 +17,7 @@ does not change the TTL.
 """
 
 
-def next_step(step: int, nodes: int) -> int:
+def select_ttl_step(step: int, nodes: int) -> int:
     """Returns the index in ``_STEPS`` for this node count, moving from the current ``step``."""
     while nodes > _STEPS[step][1]:
         step += 1
@@ -38,24 +38,24 @@ class TTLController:
         self._step = 0
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._keys),)
+        return (Watch(Node, self._keys_for_node),)
 
-    def _keys(self, _: Node | None, new: Node | None) -> Iterable[str]:
-        before, self._step = self._step, next_step(self._step, len(self._nodes))
+    def _keys_for_node(self, _: Node | None, new: Node | None) -> Iterable[str]:
+        before, self._step = self._step, select_ttl_step(self._step, len(self._nodes))
         changed = self._nodes if self._step != before else () if new is None else (new,)
-        names = [node.metadata.name for node in changed if not self._is_right(node)]
+        names = [node.metadata.name for node in changed if not self._has_correct_ttl(node)]
         if self._step == 0:
             return names
         for name in names:
             self._environment.enqueue_after(name, self._environment.chance.uniform(0, SPREAD))
         return ()
 
-    def _is_right(self, node: Node) -> bool:
+    def _has_correct_ttl(self, node: Node) -> bool:
         return node.metadata.annotations.get(TTL_ANNOTATION) == str(_STEPS[self._step][2])
 
     async def reconcile(self, key: str) -> Result:
         node = self._nodes.get("", key)
-        if node is not None and not self._is_right(node):
+        if node is not None and not self._has_correct_ttl(node):
             patch = {"metadata": {"annotations": {TTL_ANNOTATION: str(_STEPS[self._step][2])}}}
             await self._environment.client.patch(Node, key, patch)
         return Result()

@@ -8,8 +8,8 @@ from kube.apimachinery.errors import ignoring, is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import to_seconds
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.job.conditions import COMPLETE, FAILED, true_condition
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.job.conditions import COMPLETE, FAILED, find_true_condition
 
 
 def expires_at(job: Job) -> float | None:
@@ -17,13 +17,13 @@ def expires_at(job: Job) -> float | None:
     ttl = job.spec.ttl_seconds_after_finished
     if ttl is None or job.metadata.deletion_timestamp is not None:
         return None
-    condition = true_condition(job, COMPLETE, FAILED)
+    condition = find_true_condition(job, COMPLETE, FAILED)
     if condition is None or condition.last_transition_time is None:
         return None
     return to_seconds(condition.last_transition_time) + ttl
 
 
-def _expiring(old: Job | None, new: Job | None) -> Iterable[str]:
+def _keys_for_expiring_job(old: Job | None, new: Job | None) -> Iterable[str]:
     return own_key(old, new) if new is not None and expires_at(new) is not None else ()
 
 
@@ -37,20 +37,20 @@ class TTLAfterFinishedController:
         self._client = environment.client
         self._now = environment.now
         self._jobs = environment.listers.lister(Job)
-        self._meter = Meter(environment.metrics, "ttl_after_finished_controller")
+        self._meter = ControllerMetrics(environment.metrics, "ttl_after_finished_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Job, _expiring),)
+        return (Watch(Job, _keys_for_expiring_job),)
 
     async def reconcile(self, key: str) -> Result:
         job = self._jobs.get_by_key(key)
-        left = self._left(job)
+        left = self._seconds_until_expiry(job)
         if job is None or left is None or left > 0:
             return Result(left)
         with ignoring(is_not_found):
             # Read the Job again, because its TTL may have been extended since it was cached.
             job = await self._client.get(Job, job.metadata.name, namespace=job.metadata.namespace)
-            left = self._left(job)
+            left = self._seconds_until_expiry(job)
             if left is None or left > 0:
                 return Result(left)
             preconditions = Preconditions(uid=job.metadata.uid)
@@ -58,6 +58,6 @@ class TTLAfterFinishedController:
             self._meter.observe("job_deletion_duration_seconds", -left)
         return Result()
 
-    def _left(self, job: Job | None) -> float | None:
+    def _seconds_until_expiry(self, job: Job | None) -> float | None:
         end = None if job is None else expires_at(job)
         return None if end is None else end - self._now()

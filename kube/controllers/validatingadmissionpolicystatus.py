@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kube.api.resources import ResourceTable
 from kube.api.types.admissionregistration_v1 import ExpressionWarning, TypeChecking, ValidatingAdmissionPolicy
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.base.cost import load
+from kube.base.cost import import_off_loop
 from kube.controllers.framework.interface import Environment, Result, Watch
 
 
@@ -28,19 +28,19 @@ class ValidatingAdmissionPolicyStatusController:
         self._definitions = environment.listers.lister(CustomResourceDefinition)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ValidatingAdmissionPolicy, self._changed),)
+        return (Watch(ValidatingAdmissionPolicy, self._keys_for_policy),)
 
-    def _changed(
+    def _keys_for_policy(
         self, _: ValidatingAdmissionPolicy | None, new: ValidatingAdmissionPolicy | None
     ) -> Iterable[str]:
-        return () if new is None or _is_checked(new) else (new.metadata.name,)
+        return () if new is None or _is_type_checked(new) else (new.metadata.name,)
 
     async def reconcile(self, key: str) -> Result:
         policy = self._policies.get("", key)
-        if policy is None or _is_checked(policy):
+        if policy is None or _is_type_checked(policy):
             return Result()
         warnings = await self._offload(
-            partial(_check, policy, self._client.resources, self._definitions.list())
+            partial(_type_check_policy, policy, self._client.resources, self._definitions.list())
         )
         status = replace(
             policy.status,
@@ -51,17 +51,17 @@ class ValidatingAdmissionPolicyStatusController:
         return Result()
 
 
-def _check(
+def _type_check_policy(
     policy: ValidatingAdmissionPolicy, table: ResourceTable, definitions: Sequence[CustomResourceDefinition]
 ) -> tuple[ExpressionWarning, ...]:
     """Returns the type-checking warnings for a policy. The CEL compiler is imported lazily, because it is
     large and most clusters have no policies.
     """
-    load("kube.api.admission.type_checking")
-    from kube.api.admission.type_checking import check  # noqa: PLC0415  # the CEL compiler is large
+    import_off_loop("kube.api.admission.type_checking")
+    from kube.api.admission.type_checking import type_check_policy  # noqa: PLC0415  # the CEL compiler is large
 
-    return check(policy, table, definitions)
+    return type_check_policy(policy, table, definitions)
 
 
-def _is_checked(policy: ValidatingAdmissionPolicy) -> bool:
+def _is_type_checked(policy: ValidatingAdmissionPolicy) -> bool:
     return policy.metadata.generation <= policy.status.observed_generation

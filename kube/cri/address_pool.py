@@ -35,7 +35,7 @@ class AddressPool:
     def has_range(self) -> bool:
         return self._size > 0
 
-    def occupy(self, addresses: Collection[str]) -> None:
+    def mark_allocated(self, addresses: Collection[str]) -> None:
         """Marks addresses that were allocated before this process started. The most recent address must come last."""
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]
         if taken:
@@ -52,7 +52,7 @@ class AddressPool:
             self._reserved = set()
         self._reserved.add(int(ipaddress.ip_address(address)))
 
-    def take(self) -> str:
+    def allocate(self) -> str:
         """Allocates an address, reusing released addresses only after all others have been used. Raises
         RuntimeServiceError.
         """
@@ -72,7 +72,7 @@ class AddressPool:
             return str(ipaddress.IPv6Address(address))
         return f"{address >> 24}.{address >> 16 & 255}.{address >> 8 & 255}.{address & 255}"
 
-    def give_back(self, ip: str) -> None:
+    def release(self, ip: str) -> None:
         address = int(ipaddress.ip_address(ip))
         if self._reserved and address in self._reserved:
             self._reserved.remove(address)

@@ -18,7 +18,7 @@ _STATUSES: Final = ("UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN")
 _MAX_FRAME: Final = 1 << 20
 
 
-async def check(
+async def check_health(
     streams: tuple[asyncio.StreamReader, asyncio.StreamWriter], authority: str, service: str
 ) -> tuple[bool, str]:
     """Returns whether the service is healthy, and a message. Raises OSError or EOFError."""
@@ -27,9 +27,9 @@ async def check(
     message = b"\0" + struct.pack(">I", len(body)) + body
     writer.write(
         _PREFACE
-        + _frame(_SETTINGS, 0, 0, b"")
-        + _frame(_HEADERS, _END_HEADERS, 1, _request_headers(authority))
-        + _frame(_DATA, _END_STREAM, 1, message)
+        + _encode_frame(_SETTINGS, 0, 0, b"")
+        + _encode_frame(_HEADERS, _END_HEADERS, 1, _encode_request_headers(authority))
+        + _encode_frame(_DATA, _END_STREAM, 1, message)
     )
     answer = b""
     while True:
@@ -39,29 +39,29 @@ async def check(
             raise EOFError("frame too large")
         payload = await reader.readexactly(size)
         if type_ in (_SETTINGS, _PING) and not flags & _ACKNOWLEDGE:
-            writer.write(_frame(type_, _ACKNOWLEDGE, 0, payload if type_ == _PING else b""))
+            writer.write(_encode_frame(type_, _ACKNOWLEDGE, 0, payload if type_ == _PING else b""))
         elif type_ == _DATA:
             answer += payload[1 : size - payload[0]] if flags & _PADDED else payload
         if type_ in (_RESET, _GOAWAY) or (type_ in (_DATA, _HEADERS) and flags & _END_STREAM):
-            return _result(answer)
+            return _parse_health_response(answer)
 
 
-def _result(answer: bytes) -> tuple[bool, str]:
+def _parse_health_response(answer: bytes) -> tuple[bool, str]:
     """Parses the health response. An empty body means that the server lacks the service or the health protocol."""
     if len(answer) < 5:
         return False, "error: health rpc probe failed: the server has no status for this service"
-    status = next((int(value) for field, value in protowire.fields(answer[5:]) if field == 1), 0)
+    status = next((int(value) for field, value in protowire.iter_fields(answer[5:]) if field == 1), 0)
     if status == 1:
         return True, "service healthy"
     name = _STATUSES[status] if status < len(_STATUSES) else str(status)
     return False, f'service unhealthy (responded with "{name}")'
 
 
-def _frame(type_: int, flags: int, stream: int, payload: bytes) -> bytes:
+def _encode_frame(type_: int, flags: int, stream: int, payload: bytes) -> bytes:
     return len(payload).to_bytes(3, "big") + bytes((type_, flags)) + struct.pack(">I", stream) + payload
 
 
-def _request_headers(authority: str) -> bytes:
+def _encode_request_headers(authority: str) -> bytes:
     """Encodes the request headers as HPACK literals, which need no table (RFC 7541, 6.2.2)."""
     headers = (
         (":method", "POST"),
@@ -71,10 +71,12 @@ def _request_headers(authority: str) -> bytes:
         ("content-type", "application/grpc"),
         ("te", "trailers"),
     )
-    return b"".join([b"\0" + _text(name) + _text(value) for name, value in headers])
+    return b"".join(
+        [b"\0" + _encode_hpack_string(name) + _encode_hpack_string(value) for name, value in headers]
+    )
 
 
-def _text(text: str) -> bytes:
+def _encode_hpack_string(text: str) -> bytes:
     data = text.encode()
     assert len(data) < 127, "longer strings need a multi-byte length prefix"
     return bytes((len(data),)) + data

@@ -4,9 +4,9 @@ import shlex
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from kube.cri.programs.references import is_reference
-from kube.cri.programs.rules import image_names
-from kube.cri.wildcard import fits
+from kube.cri.programs.references import is_program_reference
+from kube.cri.programs.rules import image_name_variants
+from kube.cri.wildcard import matches_wildcard
 
 
 class HostImageRule(NamedTuple):
@@ -33,11 +33,11 @@ def find_host_image(rules: Iterable[HostImageRule], image: str) -> HostImageRule
     """Returns the first rule that matches the image's short or full name. For example, ``python:*`` matches
     ``docker.io/library/python``.
     """
-    if is_reference(image):
+    if is_program_reference(image):
         return None
     names = {
         name.removeprefix(prefix)
-        for name in image_names(image)
+        for name in image_name_variants(image)
         for prefix in ("", "docker.io/", "docker.io/library/")
     }
-    return next((rule for rule in rules if any(fits(rule.pattern, name) for name in names)), None)
+    return next((rule for rule in rules if any(matches_wildcard(rule.pattern, name) for name in names)), None)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 
 @asynccontextmanager
-async def answer_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
+async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
     """Creates a pipe for the reply of a program that daemonizes. Yields the reader and the file descriptor to
     pass to the program.
 
@@ -25,7 +25,7 @@ async def answer_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
         writer.close()
 
 
-def connect(path: Path) -> socket.socket:
+def connect_unix_socket(path: Path) -> socket.socket:
     """Connects to a SOCK_SEQPACKET Unix socket. Raises OSError."""
     folder = os.open(path.parent, os.O_PATH)  # Unix socket paths are limited to 107 bytes
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)

@@ -15,9 +15,9 @@ from typing import Final
 
 from kube.cri.streaming import LogLine
 
-PAUSE: Final = 0.05
+POLL_INTERVAL: Final = 0.05
 """The polling interval for new lines, in seconds."""
-_PIECE: Final = 1 << 20
+_CHUNK_SIZE: Final = 1 << 20
 
 
 class LogFile:
@@ -37,7 +37,7 @@ class LogFile:
         """The line number of the first line in the current file."""
         self._ends = array("q", (0,))
         """Byte offsets of line boundaries: 0, followed by the end of each complete line."""
-        self._read = 0
+        self._bytes_read = 0
 
     def close(self) -> None:
         """Closes the file. Safe to call more than once."""
@@ -58,37 +58,37 @@ class LogFile:
         self._file.seek(start)
         return self._file.read(size)
 
-    def lines(self) -> range:
+    def line_numbers(self) -> range:
         if self._file is None:
             self._open()
-        while piece := self._read_at(self._read, _PIECE):
+        while piece := self._read_at(self._bytes_read, _CHUNK_SIZE):
             at = -1
             while (at := piece.find(b"\n", at + 1)) >= 0:
-                self._ends.append(self._read + at + 1)
-            self._read += len(piece)
+                self._ends.append(self._bytes_read + at + 1)
+            self._bytes_read += len(piece)
         return range(self._first, self._first + len(self._ends) - 1)
 
-    def line(self, number: int) -> LogLine:
+    def read_line(self, number: int) -> LogLine:
         index = number - self._first
         start, end = self._ends[index], self._ends[index + 1]
         moment, stream, tag, text = (self._read_at(start, end - start).split(b" ", 3) + [b""] * 3)[:4]
         if tag.startswith(b"P"):
             text = text.removesuffix(b"\n")
-        return LogLine(_seconds(moment), text, "stderr" if stream == b"stderr" else "stdout")
+        return LogLine(_parse_timestamp(moment), text, "stderr" if stream == b"stderr" else "stdout")
 
-    async def wait(self, number: int) -> bool:
+    async def wait_for_line(self, number: int) -> bool:
         while True:
             was_running = self._is_running()
-            if number < self.lines().stop:
+            if number < self.line_numbers().stop:
                 return True
             if self._is_rotated():
                 self._first += len(self._ends) - 1
-                self._ends, self._read = array("q", (0,)), 0
+                self._ends, self._bytes_read = array("q", (0,)), 0
                 self._open()
             elif not was_running:
                 return False
             else:
-                await self._sleep(PAUSE)
+                await self._sleep(POLL_INTERVAL)
 
     def _is_rotated(self) -> bool:
         """Returns whether the path now refers to a different file than the open one."""
@@ -102,7 +102,7 @@ class LogFile:
         return (new.st_dev, new.st_ino) != (old.st_dev, old.st_ino)
 
 
-def _seconds(moment: bytes) -> float:
+def _parse_timestamp(moment: bytes) -> float:
     try:
         return datetime.fromisoformat(moment.decode()).timestamp()
     except ValueError:

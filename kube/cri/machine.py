@@ -25,11 +25,11 @@ from kube.base.child_process import Process, start_process
 from kube.cri import machine_init
 from kube.cri.host import cgroups
 from kube.cri.host.programs import search_path
-from kube.cri.host.user_namespace import NEW_USER
+from kube.cri.host.user_namespace import UNSHARE_USER_OPTIONS
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.local_sockets import answer_pipe, connect
+from kube.cri.local_sockets import connect_unix_socket, open_reply_pipe
 
-_NEW: Final = (
+_UNSHARE_OPTIONS: Final = (
     "--mount",
     "--net",
     "--pid",
@@ -40,7 +40,7 @@ _NEW: Final = (
     "--propagation",
     "slave",
 )
-LISTENER: Final = "machine.sock"
+INIT_SOCKET_NAME: Final = "machine.sock"
 """The file name of the init process's Unix socket in the machine's directory."""
 _SETUP: Final = """
 mount --make-rshared /      # containers can take part in later mounts of the node, but not this host
@@ -52,7 +52,7 @@ mount --make-private "$0"   # otherwise each mount in it would appear a second t
 mount --make-shared "$0"
 ip link set lo up
 """
-ENDED: Final = "the node's init process has exited, which stopped all of its containers"
+MACHINE_STOPPED_MESSAGE: Final = "the node's init process has exited, which stopped all of its containers"
 _COMPLETE: Final = "run/machine-is-complete"
 _HIDE_UNIFIED: Final = """
 if mountpoint -q /sys/fs/cgroup/unified; then
@@ -76,7 +76,7 @@ mount -o remount,bind,ro /sys/fs/cgroup
 directory to be read-only. With cgroup v1, crun needs it to look as if no cgroups are mounted; with v2, runc
 needs the real mount.
 """
-_NO_REASON: Final = ("Command failed", "dmesg(1) may")
+_BOILERPLATE_PREFIXES: Final = ("Command failed", "dmesg(1) may")
 """Prefixes of the boilerplate lines that ``ip -batch`` and ``mount`` print after the real error."""
 
 
@@ -102,21 +102,21 @@ class Machine:
         self.folder = folder
         self.is_root = os.geteuid() == 0
         """In rootless mode, containers run without resource limits."""
-        self.cgroup = f"/kube-{name}-{_mark(folder)}"
+        self.cgroup = f"/kube-{name}-{_hash_path(folder)}"
         """The node's cgroup, relative to the root of each hierarchy. It is removed when the machine stops."""
         self.pid = 0
         """The PID of the init process, as seen from this process."""
         self._lasting = lasting
         self._within = within
-        self._life: socket.socket | None = None
+        self._init_connection: socket.socket | None = None
 
     @property
     def is_running(self) -> bool:
         """Whether the init process is alive."""
-        if self._life is None:
+        if self._init_connection is None:
             return False
         try:
-            return bool(self._life.recv(1, socket.MSG_PEEK))
+            return bool(self._init_connection.recv(1, socket.MSG_PEEK))
         except BlockingIOError:
             return True
         except OSError:
@@ -129,7 +129,7 @@ class Machine:
 
     @property
     def _socket_path(self) -> Path:
-        return self.folder.absolute() / LISTENER
+        return self.folder.absolute() / INIT_SOCKET_NAME
 
     async def start(self) -> bool:
         """Starts the machine. Returns False if it was already running. Raises MachineError if this host can't
@@ -158,7 +158,7 @@ class Machine:
     async def _connect(self) -> bool:
         """Connects to the init process. If that process is shutting down, waits for it to exit and returns False."""
         try:
-            connection = connect(self._socket_path)
+            connection = connect_unix_socket(self._socket_path)
         except OSError:
             return False
         connection.setblocking(False)
@@ -172,17 +172,17 @@ class Machine:
         if greeting:
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
             self.pid = struct.unpack("3i", credentials)[0]
-            self._life = connection
+            self._init_connection = connection
         return bool(greeting)
 
     async def _start_init(self) -> None:
         enter: tuple[str, ...] = ()
-        new = _NEW if self.is_root else (*NEW_USER, *_NEW)
+        new = _UNSHARE_OPTIONS if self.is_root else (*UNSHARE_USER_OPTIONS, *_UNSHARE_OPTIONS)
         if self._within is not None and not self.is_root:
-            enter, new = ("nsenter", "--target", str(self._within.pid), "--user"), _NEW
+            enter, new = ("nsenter", "--target", str(self._within.pid), "--user"), _UNSHARE_OPTIONS
         init = (sys.executable, "-I", "-S", machine_init.__file__)
         arguments = (self.name, str(self._socket_path), self.cgroup, "lasting" if self._lasting else "")
-        async with answer_pipe() as (output, writing):
+        async with open_reply_pipe() as (output, writing):
             try:
                 process = await start_process(
                     *("setsid", "--fork", *enter, "unshare", *new, *init, *arguments),
@@ -209,16 +209,16 @@ class Machine:
         """The machine's root directory, as seen from this process."""
         return Path(f"/proc/{self.pid}/root")
 
-    def path(self, inside: Path | str) -> Path:
+    def resolve_path(self, inside: Path | str) -> Path:
         """Translates an absolute path inside the machine to a path that this process can open. The machine's
         ``/run`` is a tmpfs that disappears with it. Raises OSError if the machine has stopped, because its
         PID may have been reused.
         """
         if not self.is_running:
-            raise OSError(errno.ESRCH, ENDED)
+            raise OSError(errno.ESRCH, MACHINE_STOPPED_MESSAGE)
         return self.root / Path(inside).relative_to("/")
 
-    async def remove(self, *paths: Path) -> None:
+    async def remove_directories(self, *paths: Path) -> None:
         """Removes directories, including files owned by container users, without crossing mount points.
         Raises MachineError.
         """
@@ -234,7 +234,7 @@ class Machine:
         if the machine has stopped.
         """
         if not self.is_running:
-            raise MachineError(ENDED)
+            raise MachineError(MACHINE_STOPPED_MESSAGE)
         if "env" not in options:
             options["env"] = {**os.environ, "PATH": search_path()}
         if cwd != "/":  # nsenter has --wdns only since util-linux 2.38
@@ -269,7 +269,9 @@ class Machine:
             raise
         if process.returncode:
             lines = errors.decode(errors="replace").splitlines()
-            words = [line for line in map(str.strip, lines) if line and not line.startswith(_NO_REASON)]
+            words = [
+                line for line in map(str.strip, lines) if line and not line.startswith(_BOILERPLATE_PREFIXES)
+            ]
             raise MachineError(
                 words[-1] if words else f"{command[0]} has failed with exit code {process.returncode}"
             )
@@ -293,11 +295,11 @@ class Machine:
         try:
             return await asyncio.shield(opening)
         except asyncio.CancelledError:
-            opening.add_done_callback(_close)  # the thread can't be cancelled
+            opening.add_done_callback(_close_opened_socket)  # the thread can't be cancelled
             raise
 
     def _request_socket(self, request: str) -> socket.socket:
-        with connect(self._socket_path) as connection:
+        with connect_unix_socket(self._socket_path) as connection:
             connection.recv(len(machine_init.READY))
             connection.send(request.encode())
             answer, files, _, _ = socket.recv_fds(connection, 4096, 1)
@@ -308,36 +310,36 @@ class Machine:
         given.setblocking(False)
         return given
 
-    def leave(self) -> None:
+    def disconnect(self) -> None:
         """Disconnects. A ``lasting`` machine keeps running until a later process reconnects and closes it."""
-        if self._life is not None:
-            self._life.close()
-            self._life = None
+        if self._init_connection is not None:
+            self._init_connection.close()
+            self._init_connection = None
 
     async def close(self) -> None:
         """Kills all processes in the machine and undoes its changes to the host. Its directory is kept."""
-        if self._life is None:
+        if self._init_connection is None:
             return
         was_killed = not self.is_running
-        life, self._life = self._life, None
+        life, self._init_connection = self._init_connection, None
         with life, suppress(ConnectionError):
             life.send(machine_init.END)
             await asyncio.get_running_loop().sock_recv(life, 1)
         if was_killed and self.is_root:
-            await asyncio.to_thread(machine_init.remove_groups, self.cgroup)
+            await asyncio.to_thread(machine_init.remove_cgroups, self.cgroup)
 
 
-def _close(opened: "asyncio.Future[socket.socket]") -> None:
+def _close_opened_socket(opened: "asyncio.Future[socket.socket]") -> None:
     if not opened.cancelled() and opened.exception() is None:
         opened.result().close()
 
 
-def remove_groups_of(folder: Path) -> None:
+def remove_machine_cgroups(folder: Path) -> None:
     """Removes the cgroups left behind by the machine in ``folder`` after its init process was killed."""
-    name = f"kube-*-{_mark(folder)}"
+    name = f"kube-*-{_hash_path(folder)}"
     for group in {each.name for place in (name, f"*/{name}") for each in cgroups.ROOT.glob(place)}:
-        machine_init.remove_groups(f"/{group}")
+        machine_init.remove_cgroups(f"/{group}")
 
 
-def _mark(folder: Path) -> str:
+def _hash_path(folder: Path) -> str:
     return sha256(os.fsencode(folder.absolute())).hexdigest()[:8]

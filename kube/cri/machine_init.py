@@ -27,7 +27,7 @@ END: Final = b"end"
 _NEW_NETWORK: Final = 0x4000_0000
 _ATTEMPTS: Final = 5000
 _PAUSE: Final = 0.002
-_FIRST_SECONDS: Final = 10.0
+_FIRST_CONNECT_TIMEOUT: Final = 10.0
 """How long to wait for the first connection, from the process that started the machine."""
 
 
@@ -37,7 +37,7 @@ def main() -> None:
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     os.umask(0o077)
-    remove_groups(cgroup)  # left over if a previous machine was killed
+    remove_cgroups(cgroup)  # left over if a previous machine was killed
     with suppress(PermissionError):
         socket.sethostname(name)
     place = Path(path)
@@ -55,15 +55,15 @@ def main() -> None:
         _serve(listener, connections, is_lasting=bool(lasting))
     finally:
         # Keep the sockets open during cleanup, so that clients see EOF only after everything is removed.
-        _end_inner_machines()
-        _end_processes()
-        remove_groups(cgroup)
+        _stop_nested_machines()
+        _kill_all_processes()
+        remove_cgroups(cgroup)
         Path(place.name).unlink(missing_ok=True)
 
 
 def _serve(listener: socket.socket, connections: set[socket.socket], *, is_lasting: bool) -> None:
     while True:
-        wait = None if connections or is_lasting else _FIRST_SECONDS
+        wait = None if connections or is_lasting else _FIRST_CONNECT_TIMEOUT
         ready, _, _ = select.select([listener, *connections], [], [], wait)
         for each in ready:
             if each is listener:
@@ -80,7 +80,7 @@ def _serve(listener: socket.socket, connections: set[socket.socket], *, is_lasti
                 return
             if message:
                 with suppress(OSError):
-                    _answer(each, message.decode())
+                    _handle_socket_request(each, message.decode())
             else:
                 connections.remove(each)
                 each.close()
@@ -88,7 +88,7 @@ def _serve(listener: socket.socket, connections: set[socket.socket], *, is_lasti
             return
 
 
-def _answer(connection: socket.socket, request: str) -> None:
+def _handle_socket_request(connection: socket.socket, request: str) -> None:
     family, kind, protocol, namespace = request.split(" ", 3)
     try:
         with _open_socket(int(family), int(kind), int(protocol), namespace) as opened:
@@ -101,20 +101,20 @@ def _open_socket(family: int, kind: int, protocol: int, namespace: str) -> socke
     if not namespace:
         return socket.socket(family, kind, protocol)
     with Path("/proc/self/ns/net").open("rb") as own, Path(namespace).open("rb") as other:
-        _enter(other.fileno())
+        _enter_network_namespace(other.fileno())
         try:
             return socket.socket(family, kind, protocol)
         finally:
-            _enter(own.fileno())
+            _enter_network_namespace(own.fileno())
 
 
-def _enter(namespace: int) -> None:
+def _enter_network_namespace(namespace: int) -> None:
     if ctypes.CDLL(None, use_errno=True).setns(namespace, _NEW_NETWORK) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
 
 
-def _end_inner_machines() -> None:
+def _stop_nested_machines() -> None:
     """Sends SIGTERM to the init processes of nested machines and waits, so that they can remove their cgroups."""
     script = f"\0{__file__}\0".encode()
     inner = []
@@ -130,14 +130,14 @@ def _end_inner_machines() -> None:
         time.sleep(_PAUSE)
 
 
-def _end_processes() -> None:
+def _kill_all_processes() -> None:
     with suppress(ProcessLookupError):
         os.kill(-1, signal.SIGKILL)  # all processes but this one
     with suppress(ChildProcessError):
         os.waitpid(-1, 0)  # with SIGCHLD ignored, this waits for all children
 
 
-def remove_groups(cgroup: str) -> None:
+def remove_cgroups(cgroup: str) -> None:
     """Removes a cgroup and its descendants from all hierarchies."""
     root = Path("/sys/fs/cgroup")
     attempts = _ATTEMPTS

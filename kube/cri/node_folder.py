@@ -6,14 +6,14 @@ from pathlib import Path
 from tempfile import gettempdir, mkdtemp
 from typing import Final
 
-from kube.base.processes import has_ended, process_mark
-from kube.cri.machine import LISTENER, remove_groups_of
+from kube.base.processes import has_exited, process_identity
+from kube.cri.machine import INIT_SOCKET_NAME, remove_machine_cgroups
 
 _PREFIX: Final = "kube-nodes-"
 _OWNER: Final = "process"
 
 
-class NodeFolder:
+class NodeDirectories:
     """The parent directory of the nodes' files. ``kept`` is a persistent directory that a restarted cluster
     reuses. By default, a temporary directory is used and deleted when the cluster stops.
     """
@@ -22,19 +22,19 @@ class NodeFolder:
         self.kept = None if kept is None else kept.absolute()
         self._temporary: Path | None = None
 
-    def path(self, node: str) -> Path:
+    def ensure_node_dir(self, node: str) -> Path:
         """Returns a node's directory, creating it if needed. Raises OSError."""
         root = self.kept or self._temporary
         if root is None:
-            _remove_abandoned()
+            _remove_abandoned_dirs()
             root = self._temporary = Path(mkdtemp(prefix=_PREFIX))
-            (root / _OWNER).write_text(process_mark())
+            (root / _OWNER).write_text(process_identity())
         folder = root / node
         folder.mkdir(parents=True, exist_ok=True)
         folder.chmod(0o700)  # it contains pod logs and volumes
         return folder
 
-    def ending(self) -> list[Path]:
+    def list_temporary_dirs(self) -> list[Path]:
         """Returns the node directories that are deleted when the cluster stops."""
         return [each for each in self._temporary.iterdir() if each.is_dir()] if self._temporary else []
 
@@ -44,11 +44,14 @@ class NodeFolder:
             self._temporary = None
 
 
-def _remove_abandoned() -> None:
+def _remove_abandoned_dirs() -> None:
     """Removes the directories of crashed processes, and the cgroups of machines that were killed with them."""
     for folder in Path(gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):
-            if has_ended((folder / _OWNER).read_text()):
-                for listener in (*folder.glob(f"*/{LISTENER}"), *folder.glob(f"*/*/{LISTENER}")):
-                    remove_groups_of(listener.parent)
+            if has_exited((folder / _OWNER).read_text()):
+                for listener in (
+                    *folder.glob(f"*/{INIT_SOCKET_NAME}"),
+                    *folder.glob(f"*/*/{INIT_SOCKET_NAME}"),
+                ):
+                    remove_machine_cgroups(listener.parent)
                 shutil.rmtree(folder, ignore_errors=True)

@@ -12,7 +12,7 @@ Around = Callable[[str], AbstractContextManager[object] | None]
 """Returns the context manager to wrap around calls to the named method, or None if the method is not instrumented."""
 
 
-class _Observed:
+class _InstrumentedService:
     def __init__(self, service: object, around: Around) -> None:
         self._service = service
         self._around = around
@@ -23,16 +23,16 @@ class _Observed:
             return found
 
         @wraps(found)
-        async def call(*arguments: Any, **options: Any) -> Any:
+        async def wrapper(*arguments: Any, **options: Any) -> Any:
             around = self._around(name)
             assert around is not None
             with around:
                 return await found(*arguments, **options)
 
-        setattr(self, name, call)
-        return call
+        setattr(self, name, wrapper)
+        return wrapper
 
 
-def observed(service: S, around: Around) -> S:
+def instrument_service(service: S, around: Around) -> S:
     """Returns an instrumented proxy for ``service``. The proxy caches each wrapped method."""
-    return cast("S", _Observed(service, around))
+    return cast("S", _InstrumentedService(service, around))

@@ -13,7 +13,7 @@ _ADDRESS_BYTES: Final = 16
 _PORT_AND_HOST: Final = slice(2, 8)
 """The position of the port and address in ``struct sockaddr_in`` on Linux and macOS."""
 
-CAN_TELL: Final = sys.platform != "win32"
+CAN_IDENTIFY_CLIENT: Final = sys.platform != "win32"
 """False on Windows, which can't list the file descriptors of a process."""
 
 
@@ -22,7 +22,7 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     # Use ctypes, because Python socket objects would take ownership of descriptors that other code may close
     # at any time.
     library = ctypes.CDLL(None)
-    ends = (library.getsockname, _packed(client)), (library.getpeername, _packed(server))
+    ends = (library.getsockname, _pack_address(client)), (library.getpeername, _pack_address(server))
 
     def is_client(descriptor: int) -> bool:
         for call, wanted in ends:
@@ -35,5 +35,5 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     return any(is_client(int(name)) for name in reversed(os.listdir("/dev/fd")))  # noqa: PTH208  # only the names are needed
 
 
-def _packed(address: tuple[str, int]) -> bytes:
+def _pack_address(address: tuple[str, int]) -> bytes:
     return address[1].to_bytes(2, "big") + socket.inet_aton(address[0])

@@ -36,12 +36,12 @@ async def probe_port(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:
             if probe.grpc is not None:
                 streams = await _connect(pod_ip, probe.grpc.port, dial)
                 try:
-                    return await grpc_health.check(streams, pod_ip, probe.grpc.service or "")
+                    return await grpc_health.check_health(streams, pod_ip, probe.grpc.service or "")
                 finally:
-                    await _close(streams)
+                    await _close_streams(streams)
             if probe.tcp_socket is not None:
                 host = probe.tcp_socket.host or pod_ip
-                await _close(await _connect(host, _number(probe.tcp_socket.port), dial))
+                await _close_streams(await _connect(host, _parse_port(probe.tcp_socket.port), dial))
             return True, ""
     except TimeoutError:
         if probe.grpc is not None:
@@ -55,10 +55,10 @@ async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str)
     """Returns the HTTP status of the response, following only same-host redirects. Raises OSError or ValueError."""
     host, scheme = action.host or pod_ip, (action.scheme or "HTTP").lower()
     path = action.path if action.path.startswith("/") else f"/{action.path}"
-    url = f"{scheme}://{join_host_port(host, _number(action.port))}{path}"
+    url = f"{scheme}://{join_host_port(host, _parse_port(action.port))}{path}"
     for _ in range(MAX_REDIRECTS):
         try:
-            status, location = await _get(url, action.http_headers, dial, purpose)
+            status, location = await _get_once(url, action.http_headers, dial, purpose)
         except (OSError, EOFError) as error:
             raise OSError(f'Get "{url}": {error}') from None
         if not 300 <= status < 400 or not location:
@@ -70,7 +70,7 @@ async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str)
     raise ValueError(f"stopped after {MAX_REDIRECTS} redirects")
 
 
-async def _get(url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpose: str) -> tuple[int, str]:
+async def _get_once(url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpose: str) -> tuple[int, str]:
     """Sends one GET request and returns the status and the Location header."""
     parts = urlsplit(url)
     is_secure = parts.scheme == "https"
@@ -98,7 +98,7 @@ async def _get(url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpose: s
                 location = value.strip().decode("latin-1")
         return int(words[1]), location
     finally:
-        await _close(streams)
+        await _close_streams(streams)
 
 
 async def _connect(host: str, port: int, dial: Dial) -> Streams:
@@ -110,13 +110,13 @@ async def _connect(host: str, port: int, dial: Dial) -> Streams:
         raise OSError(f"dial tcp {join_host_port(host, port)}: connect: {why}") from None
 
 
-async def _close(streams: Streams) -> None:
+async def _close_streams(streams: Streams) -> None:
     streams[1].close()
     with suppress(OSError):
         await streams[1].wait_closed()
 
 
-def _number(port: int | str) -> int:
+def _parse_port(port: int | str) -> int:
     """Returns a numeric port. Raises ValueError for a port name, which at this point is one that the
     container does not declare.
     """

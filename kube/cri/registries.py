@@ -31,18 +31,20 @@ class RegistrySettings(msgspec.Struct, frozen=True):
 
     def __post_init__(self) -> None:
         for host in (*self.plain_http, *(registry for registry, _ in self.mirrors)):
-            if not _has_form(_HOST, host):
+            if not _is_valid_address(_HOST, host):
                 raise ValueError(f"a registry is HOST or HOST:PORT, as in an image's name, not {host!r}")
         for registry, mirror in self.mirrors:
             if "." not in registry and ":" not in registry and registry != "localhost":
                 raise ValueError(f"no image's name has the registry {registry!r}: Docker Hub is {DOCKER_HUB}")
             if "@" in mirror:
                 raise ValueError("a mirror's URL must not contain credentials: the image's are sent to it")
-            if not _has_form(_MIRROR, mirror):
+            if not _is_valid_address(_MIRROR, mirror):
                 raise ValueError(f"a mirror is [https://]HOST[:PORT][/PATH], not {mirror!r}")
 
     @classmethod
-    def of(cls, plain_http: Iterable[str], mirrors: Mapping[str, str | Sequence[str]]) -> "RegistrySettings":
+    def from_options(
+        cls, plain_http: Iterable[str], mirrors: Mapping[str, str | Sequence[str]]
+    ) -> "RegistrySettings":
         """Return the settings for the arguments of ``Cluster``. Raises ValueError."""
         listed = {name: (urls,) if isinstance(urls, str) else urls for name, urls in mirrors.items()}
         return cls(tuple(plain_http), tuple((name, url) for name, urls in listed.items() for url in urls))
@@ -54,28 +56,30 @@ class RegistrySettings(msgspec.Struct, frozen=True):
             return "http"
         return "https"
 
-    def roots(self, registry: str) -> tuple[str, ...]:
+    def base_urls(self, registry: str) -> tuple[str, ...]:
         """Returns the base URLs to try for a registry: its mirrors first, then the registry itself."""
         names = _HUB_NAMES if registry == DOCKER_HUB else (registry,)
         mirrors = (mirror for name, mirror in self.mirrors if name in names)
-        return tuple(map(self._root, (*mirrors, names[-1])))
+        return tuple(map(self._to_base_url, (*mirrors, names[-1])))
 
-    def _root(self, url: str) -> str:
+    def _to_base_url(self, url: str) -> str:
         url = url.rstrip("/")
         if "://" not in url:
             url = f"{self.scheme(url.partition('/')[0])}://{url}"
         return url if "v2" in urlsplit(url).path.split("/") else f"{url}/v2"
 
     def hosts_toml(self, registry: str) -> str:
-        """Returns a containerd ``hosts.toml`` that is equivalent to ``roots``."""
+        """Returns a containerd ``hosts.toml`` that is equivalent to ``base_urls``."""
 
-        def options(root: str) -> str:
+        def format_host_options(root: str) -> str:
             is_local = is_loopback(urlsplit(root).hostname or "")
             return "override_path = true\n" + ("skip_verify = true\n" if is_local else "")
 
-        *mirrors, own = self.roots(registry)
-        tables = (f"\n[host.{json.dumps(each)}]\n{options(each)}" for each in dict.fromkeys(mirrors))
-        return f"server = {json.dumps(own)}\n{options(own)}{''.join(tables) or '[host]'}"
+        *mirrors, own = self.base_urls(registry)
+        tables = (
+            f"\n[host.{json.dumps(each)}]\n{format_host_options(each)}" for each in dict.fromkeys(mirrors)
+        )
+        return f"server = {json.dumps(own)}\n{format_host_options(own)}{''.join(tables) or '[host]'}"
 
 
 def is_loopback(name: str) -> bool:
@@ -85,6 +89,6 @@ def is_loopback(name: str) -> bool:
         return False
 
 
-def _has_form(pattern: str, text: str) -> bool:
+def _is_valid_address(pattern: str, text: str) -> bool:
     found = re.fullmatch(pattern, text)
     return found is not None and int(found["port"] or 0) <= _MAX_PORT

@@ -13,10 +13,10 @@ from typing import Final, NamedTuple
 from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import TaskOwner
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.own_connections import CAN_TELL, is_own_connection
+from kube.cri.own_connections import CAN_IDENTIFY_CLIENT, is_own_connection
 
 IDLE_SECONDS: Final = 10.0
-_PIECE: Final = 64 * 1024
+_CHUNK_SIZE: Final = 64 * 1024
 _LOOPBACK: Final = "127.0.0.1"
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -29,12 +29,12 @@ class _Target(NamedTuple):
     port: int
 
 
-class Relay:
+class PodPortRelay:
     """Listens on a 127.0.0.1 port for each requested pod port, and forwards connections from this process.
     Connections from other processes are closed, because they are not authenticated.
 
-    A listener is closed by ``forget``, or after ``idle_seconds`` without a request. Established connections
-    stay open.
+    A listener is closed by ``forget_pod``, or after ``idle_seconds`` without a request. Established
+    connections stay open.
     """
 
     def __init__(self, dial: Dial, idle_seconds: float = IDLE_SECONDS) -> None:
@@ -44,13 +44,13 @@ class Relay:
         self._servers: dict[_Target, asyncio.Server] = {}
         self._timeouts: dict[_Target, asyncio.TimerHandle] = {}
 
-    async def address(self, pod_ip: str, port: int, pod: str = "") -> tuple[str, int]:
+    async def get_local_address(self, pod_ip: str, port: int, pod: str = "") -> tuple[str, int]:
         """Returns a local address that forwards to a pod's port. Raises RuntimeServiceError if the port is
         closed.
 
-        ``pod`` is the key to pass to ``forget``, and defaults to the pod's IP.
+        ``pod`` is the key to pass to ``forget_pod``, and defaults to the pod's IP.
         """
-        if not CAN_TELL:
+        if not CAN_IDENTIFY_CLIENT:
             raise RuntimeServiceError(
                 "on Windows the API server can't reach pods of other machines without opening their ports to all "
                 "users; run it on Linux or macOS"
@@ -59,7 +59,7 @@ class Relay:
             _, writer = await self._dial(pod_ip, port)
         except OSError as error:
             raise RuntimeServiceError(f"dial tcp {pod_ip}:{port}: {error.strerror or error}") from None
-        await _close(writer)
+        await _close_writer(writer)
         target = _Target(pod or pod_ip, pod_ip, port)
         if target not in self._servers:
             server = await asyncio.start_server(partial(self._accept, target), _LOOPBACK, 0)
@@ -72,9 +72,9 @@ class Relay:
         host, number = self._servers[target].sockets[0].getsockname()
         return host, number
 
-    def forget(self, pod_ip: str) -> None:
+    def forget_pod(self, pod_ip: str) -> None:
         """Closes the listeners of a terminated pod, whose IP may be reused. ``pod_ip`` is the ``pod`` key
-        given to ``address``.
+        given to ``get_local_address``.
         """
         for target in [each for each in self._servers if each.pod == pod_ip]:
             self._stop_listening(target)
@@ -97,10 +97,10 @@ class Relay:
                 raise PermissionError("the client is another process")
             return await self._dial(target.ip, target.port)
 
-        start_passing(self._tasks, (reader, writer), dial)
+        start_proxy_task(self._tasks, (reader, writer), dial)
 
 
-class Passage:
+class TCPProxy:
     """A TCP proxy. ``dial`` receives each client's socket and opens the upstream connection."""
 
     def __init__(self, name: str, dial: Callable[[socket], Awaitable[Streams]]) -> None:
@@ -118,25 +118,27 @@ class Passage:
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         client = writer.get_extra_info("socket")
-        start_passing(self._tasks, (reader, writer), lambda: self._dial(client))
+        start_proxy_task(self._tasks, (reader, writer), lambda: self._dial(client))
 
 
-def start_passing(tasks: TaskOwner, client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
+def start_proxy_task(tasks: TaskOwner, client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
     """Proxies a connection in a new task. The client is closed even if the task is cancelled before it starts."""
     if tasks.closed:
         client[1].close()
     else:
-        tasks.start(_pass_on(client, dial), name="connection").add_done_callback(lambda _: client[1].close())
+        tasks.start(_proxy_connection(client, dial), name="connection").add_done_callback(
+            lambda _: client[1].close()
+        )
 
 
-async def _pass_on(client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
+async def _proxy_connection(client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
     """Copies data both ways between a client and the server that ``dial`` connects to, until both reach EOF.
     If dialing fails, the client's connection is closed.
     """
     server: Streams | None = None
     try:
         server = await dial()
-        await asyncio.gather(_copy(client[0], server[1]), _copy(server[0], client[1]))
+        await asyncio.gather(_copy_stream(client[0], server[1]), _copy_stream(server[0], client[1]))
     except (OSError, RuntimeServiceError):
         pass
     finally:
@@ -144,17 +146,17 @@ async def _pass_on(client: Streams, dial: Callable[[], Awaitable[Streams]]) -> N
         for writer in writers:
             writer.close()  # close all before the first await, which may be cancelled
         for writer in writers:
-            await _close(writer)
+            await _close_writer(writer)
 
 
-async def _close(writer: asyncio.StreamWriter) -> None:
+async def _close_writer(writer: asyncio.StreamWriter) -> None:
     writer.close()
     with suppress(OSError):
         await writer.wait_closed()
 
 
-async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
-    while data := await source.read(_PIECE):
+async def _copy_stream(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
+    while data := await source.read(_CHUNK_SIZE):
         await write_and_drain(target, data)
     with suppress(OSError):
         write_eof(target)

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 
 from kube.base.extras import install_command
 from kube.cri.host import cgroups, programs
-from kube.cri.host.diagnosis import diagnose, require_rights
-from kube.cri.host.finding import Finding, UnfitHostError, is_root, needs_root
+from kube.cri.host.diagnosis import diagnose_failure, require_cap_sys_admin
+from kube.cri.host.finding import HostFinding, UnsupportedHostError, is_root, suggest_running_as_root
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.node_runtime import NodeOptions, NodeRuntime
 
@@ -29,7 +29,7 @@ _TRIAL_SECONDS: Final = 120.0
 _NO_ROOT: Final = "auto uses real containers only for root, because rootless containers have no limits"
 
 
-class Choice(NamedTuple):
+class RuntimeChoice(NamedTuple):
     """A selected runtime. ``reason`` explains the choice made by ``auto``, and is empty if the user named the
     runtime.
     """
@@ -38,90 +38,97 @@ class Choice(NamedTuple):
     reason: str = ""
 
 
-class Verdict(NamedTuple):
+class RuntimeCheckResult(NamedTuple):
     """The result of testing a runtime. If it ``works``, the finding names the programs used and may still
     suggest an improvement.
     """
 
     works: bool
-    finding: Finding
+    finding: HostFinding
 
 
-def make(name: str, options: NodeOptions) -> NodeRuntime:
+def create_node_runtime(name: str, options: NodeOptions) -> NodeRuntime:
     return import_module(_MODULES[name]).make(options)  # type: ignore[no-any-return]  # imported dynamically
 
 
-async def choose(name: str, folder: Path | None = None) -> Choice:
-    """Resolves a name from ``NAMES`` to a working runtime. ``folder`` is passed to ``examine``. Raises
+async def choose_runtime(name: str, folder: Path | None = None) -> RuntimeChoice:
+    """Resolves a name from ``NAMES`` to a working runtime. ``folder`` is passed to ``check_runtime``. Raises
     RuntimeUnavailableError.
     """
     if name == AUTO:
-        return await best(lambda each: examine(each, folder))
-    works, finding = await examine(name, folder)
+        return await choose_best_runtime(lambda each: check_runtime(each, folder))
+    works, finding = await check_runtime(name, folder)
     if not works:
         raise RuntimeUnavailableError(f"the runtime {name} does not work here: {finding}")
-    return Choice(name)
+    return RuntimeChoice(name)
 
 
-async def best(verdict_on: Callable[[str], Awaitable[Verdict]]) -> Choice:
+async def choose_best_runtime(verdict_on: Callable[[str], Awaitable[RuntimeCheckResult]]) -> RuntimeChoice:
     if _IS_LINUX and not is_root():
-        return Choice(SIMULATED, _NO_ROOT)
+        return RuntimeChoice(SIMULATED, _NO_ROOT)
     reasons: list[str] = []
     for name in ("oci", "containerd"):
         works, finding = await verdict_on(name)
         if works:
-            return Choice(name, "; ".join((*reasons, "the best that works on this host")))
+            return RuntimeChoice(name, "; ".join((*reasons, "the best that works on this host")))
         reasons.append(f"{name} does not work: {finding.text}")
-    return Choice(SIMULATED, "; ".join((*reasons, "kube doctor shows how to fix this")))
+    return RuntimeChoice(SIMULATED, "; ".join((*reasons, "kube doctor shows how to fix this")))
 
 
-async def examine(name: str, folder: Path | None = None) -> Verdict:
+async def check_runtime(name: str, folder: Path | None = None) -> RuntimeCheckResult:
     """Tests a runtime by running a container, then cleans up. ``folder`` is where the nodes will keep their
     files, by default a temporary directory.
     """
     if name == SIMULATED:
-        return Verdict(True, Finding("it runs no containers, and needs nothing"))
+        return RuntimeCheckResult(True, HostFinding("it runs no containers, and needs nothing"))
     try:
-        found = await _trial(name, folder)
-    except UnfitHostError as error:
-        return Verdict(False, error.finding)
+        found = await _run_test_container(name, folder)
+    except UnsupportedHostError as error:
+        return RuntimeCheckResult(False, error.finding)
     except OSError as error:
-        return Verdict(False, Finding(str(error)))
-    found += f", cgroup v{2 if cgroups.is_unified() else 1}{'' if is_root() else ', no limits without root'}"
-    if programs.missing("nft"):
+        return RuntimeCheckResult(False, HostFinding(str(error)))
+    found += (
+        f", cgroup v{2 if cgroups.is_cgroup_v2() else 1}{'' if is_root() else ', no limits without root'}"
+    )
+    if programs.find_missing_programs("nft"):
         found += "; without nft, pods have no outbound connections, no host ports and no NetworkPolicies"
-        return Verdict(True, programs.to_install(found, "nft"))
-    return Verdict(True, Finding(found))
+        return RuntimeCheckResult(True, programs.suggest_install(found, "nft"))
+    return RuntimeCheckResult(True, HostFinding(found))
 
 
-async def _trial(name: str, parent: Path | None) -> str:
+async def _run_test_container(name: str, parent: Path | None) -> str:
     """Runs a test container and returns a description of the runtime. Raises UnfitHostError or OSError."""
     if not _IS_LINUX:
-        raise UnfitHostError(
-            Finding("real containers need Linux", "Run kube in a virtual machine with Linux")
+        raise UnsupportedHostError(
+            HostFinding("real containers need Linux", "Run kube in a virtual machine with Linux")
         )
     if is_root():
-        require_rights()
-        cgroups.require_limits()
+        require_cap_sys_admin()
+        cgroups.require_cgroup_controllers()
     elif name == "containerd":
-        raise UnfitHostError(needs_root("containerd needs root", name))
+        raise UnsupportedHostError(suggest_running_as_root("containerd needs root", name))
     try:
         module = import_module(_MODULES[name])
     except ImportError as error:
         if error.name != "grpc":
             raise
-        raise UnfitHostError(
-            Finding("Python lacks grpcio", "Install it", install_command("grpcio"))
+        raise UnsupportedHostError(
+            HostFinding("Python lacks grpcio", "Install it", install_command("grpcio"))
         ) from None
     if parent is not None:
         await asyncio.to_thread(parent.mkdir, parents=True, exist_ok=True)
-    with TemporaryDirectory(prefix="kube-trial-", dir=parent) as folder, cgroups.controllers_restored():
+    with (
+        TemporaryDirectory(prefix="kube-trial-", dir=parent) as folder,
+        cgroups.restore_controllers_on_exit(),
+    ):
         try:
             async with asyncio.timeout(_TRIAL_SECONDS):
                 return str(await module.trial(Path(folder)))
-        except UnfitHostError:
+        except UnsupportedHostError:
             raise
         except TimeoutError:
-            raise UnfitHostError(Finding(f"no container has run within {_TRIAL_SECONDS:.0f} s")) from None
+            raise UnsupportedHostError(
+                HostFinding(f"no container has run within {_TRIAL_SECONDS:.0f} s")
+            ) from None
         except RuntimeServiceError as error:
-            raise UnfitHostError(diagnose(str(error), Path(folder).parent)) from None
+            raise UnsupportedHostError(diagnose_failure(str(error), Path(folder).parent)) from None

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.streams import write_and_drain
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.base.wire.channels import Channel, SpdyChannels, TcpPipe
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Terminal
@@ -24,7 +24,7 @@ from kube.cri.streaming import Terminal
 COMMANDS: Final = "v4.channel.k8s.io"
 PORTS: Final = "portforward.k8s.io"
 _CONNECT_SECONDS: Final = 30.0
-_MAX_ANSWER: Final = 16 * 1024
+_MAX_ERROR_BODY: Final = 16 * 1024
 
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -33,7 +33,7 @@ Dial = Callable[[str, int], Awaitable[Streams]]
 
 
 @asynccontextmanager
-async def upgraded(
+async def open_spdy_channels(
     url: str, protocol: str, headers: Mapping[str, str] = EMPTY_MAP, dial: Dial = asyncio.open_connection
 ) -> AsyncIterator[SpdyChannels]:
     """Upgrades a connection to ``url`` to SPDY and yields its channels. Raises OSError, or
@@ -56,16 +56,16 @@ async def upgraded(
         lines = "".join(f"{name}: {value}\r\n" for name, value in fields.items())
         writer.write(f"POST {target} HTTP/1.1\r\n{lines}\r\n".encode())
         async with asyncio.timeout(_CONNECT_SECONDS):
-            await _accepted(reader)
+            await _read_upgrade_response(reader)
         channels = SpdyChannels(TcpPipe(reader, writer))
         async with TaskOwner("streams") as tasks:
-            tasks.start(_receive(channels), name="receive")
+            tasks.start(_run_receive_loop(channels), name="receive")
             yield channels
     finally:
         writer.close()
 
 
-async def _accepted(reader: asyncio.StreamReader) -> None:
+async def _read_upgrade_response(reader: asyncio.StreamReader) -> None:
     """Reads the response to the upgrade request. Raises RuntimeServiceError unless the status is 101."""
     try:
         head = await reader.readuntil(b"\r\n\r\n")
@@ -79,16 +79,16 @@ async def _accepted(reader: asyncio.StreamReader) -> None:
 
 async def _body_size(head: bytes, reader: asyncio.StreamReader) -> int:
     """Returns how many bytes of an error response to read, since the server may keep the connection open."""
-    size = _MAX_ANSWER
+    size = _MAX_ERROR_BODY
     if length := re.search(rb"(?i)\ncontent-length: *(\d{1,9})", head):
         size = int(length[1])
     elif re.search(rb"(?i)\ntransfer-encoding: *chunked", head):
         first = re.match(rb"[0-9a-fA-F]+", await reader.readline())
         size = int(first[0], 16) if first else 0
-    return min(size, _MAX_ANSWER)
+    return min(size, _MAX_ERROR_BODY)
 
 
-async def _receive(channels: SpdyChannels) -> None:
+async def _run_receive_loop(channels: SpdyChannels) -> None:
     with suppress(ConnectionError):
         await channels.run()
 
@@ -101,43 +101,45 @@ async def run_command(channels: SpdyChannels, terminal: Terminal) -> int:
     error = await channels.open({"streamtype": "error"})
     lost: list[BaseException] = []
 
-    def stop(_: object, why: BaseException) -> None:
+    def on_task_error(_: object, why: BaseException) -> None:
         lost.append(why)
-        error.end()
+        error.feed_eof()
 
-    async with TaskOwner("command", on_error=stop) as tasks:
+    async with TaskOwner("command", on_error=on_task_error) as tasks:
         typed = await channels.open({"streamtype": "stdin"}) if terminal.has_stdin else None
         outputs = []
         for name in ("stdout",) if terminal.is_tty else ("stdout", "stderr"):
             printed = await channels.open({"streamtype": name})
-            outputs.append(tasks.start(_show(printed, terminal, error=name == "stderr"), name=name))
+            outputs.append(
+                tasks.start(_copy_to_terminal(printed, terminal, error=name == "stderr"), name=name)
+            )
         if terminal.is_tty:
             sizes = await channels.open({"streamtype": "resize"})
-            tasks.start(_copy(lambda: _size(terminal), sizes), name="resize")
+            tasks.start(_copy_to_channel(lambda: _next_resize_message(terminal), sizes), name="resize")
         if typed is not None:  # start stdin last, or large input would block the other channels
-            tasks.start(_copy(terminal.read, typed), name="stdin")
+            tasks.start(_copy_to_channel(terminal.read, typed), name="stdin")
         status = await read_all(error)
         for output in outputs:
-            await ended(output)
+            await wait_for_task(output)
     if lost:
         raise lost[0]
-    return exit_code(status)
+    return parse_exit_code(status)
 
 
-async def _copy(read: Callable[[], Awaitable[bytes]], channel: Channel) -> None:
+async def _copy_to_channel(read: Callable[[], Awaitable[bytes]], channel: Channel) -> None:
     with suppress(ConnectionError):
         while piece := await read():
             await channel.write(piece)
         await channel.close()
 
 
-async def _show(channel: Channel, terminal: Terminal, *, error: bool) -> None:
+async def _copy_to_terminal(channel: Channel, terminal: Terminal, *, error: bool) -> None:
     while piece := await channel.read():
         await terminal.write(piece, error=error)
 
 
-async def _size(terminal: Terminal) -> bytes:
-    size = await terminal.resized()
+async def _next_resize_message(terminal: Terminal) -> bytes:
+    size = await terminal.wait_for_resize()
     return b"" if size is None else json.dumps({"Width": size[0], "Height": size[1]}).encode()
 
 
@@ -148,7 +150,7 @@ async def read_all(channel: Channel) -> bytes:
     return found
 
 
-def exit_code(status: bytes) -> int:
+def parse_exit_code(status: bytes) -> int:
     """Returns the exit code from the server's final status message. Raises RuntimeServiceError.
 
     >>> exit_code(b'{"status": "Success"}')
@@ -167,7 +169,7 @@ def exit_code(status: bytes) -> int:
         raise RuntimeServiceError(text or "the connection to the container was lost") from None
 
 
-async def forward(
+async def forward_port(
     channels: SpdyChannels, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
     """Relays bytes between the streams and a pod's port until the pod closes the connection.
@@ -179,7 +181,7 @@ async def forward(
     data = await channels.open({"streamtype": "data", **headers})
     await error.close()
     async with TaskOwner("port-forward") as tasks:
-        tasks.start(_copy(lambda: reader.read(32 * 1024), data), name="send")
+        tasks.start(_copy_to_channel(lambda: reader.read(32 * 1024), data), name="send")
         while piece := await data.read():
             await write_and_drain(writer, piece)
         if text := await read_all(error):

@@ -1,7 +1,8 @@
 """Interfaces for container logs, exec, attach and port forwarding.
 
 In CRI v1, a runtime serves streams over HTTP and writes logs to files. Here they are objects, so that
-simulated containers need no server or files. ``kube.cri.log_file`` reads the log files of real containers.
+simulated containers need no server or files. ``kube.cri.read_log_path`` reads the log files of real
+containers.
 """
 
 import asyncio
@@ -22,17 +23,17 @@ class LogLine(NamedTuple):
 class ContainerLog(Protocol):
     """The log of one run of a container. Lines are numbered from 0 in chronological order."""
 
-    def lines(self) -> range:
+    def line_numbers(self) -> range:
         """Returns the range of line numbers that can be read now. The oldest lines may have been dropped."""
 
-    def line(self, number: int) -> LogLine: ...
+    def read_line(self, number: int) -> LogLine: ...
 
-    async def wait(self, number: int) -> bool:
+    async def wait_for_line(self, number: int) -> bool:
         """Wait for a line. Returns False if the container has exited without writing it."""
 
 
 @runtime_checkable
-class OpenLog(ContainerLog, Protocol):
+class ClosableLog(ContainerLog, Protocol):
     """A log that keeps a file open after the first read. The reader must close it."""
 
     def close(self) -> None: ...
@@ -56,7 +57,7 @@ class Terminal(Protocol):
         raises ConnectionError when it has disconnected.
         """
 
-    async def resized(self) -> tuple[int, int] | None:
+    async def wait_for_resize(self) -> tuple[int, int] | None:
         """Wait until the client changes the size of its terminal. Returns the width and height in characters, or None
         if the size will not change again.
         """
@@ -79,7 +80,7 @@ class StreamingService(Protocol):
         processes may be rejected.
         """
 
-    def forget(self, pod_uid: str) -> None:
+    def close_pod_ports(self, pod_uid: str) -> None:
         """Closes the ports that ``port_address`` opened for a pod that has terminated."""
 
     async def connect(self, pod_uid: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

@@ -4,7 +4,7 @@ Matching takes linear time, because both patterns and strings come from users.
 """
 
 
-def fits(pattern: str, text: str) -> bool:
+def matches_wildcard(pattern: str, text: str) -> bool:
     first, *others = pattern.split("*")
     if not others:
         return text == pattern

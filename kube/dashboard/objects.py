@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.core_v1 import Secret
-from kube.apimachinery.errors import ApiError, generic
+from kube.apimachinery.errors import ApiError, generic_server_response
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.yaml.writer import write
@@ -22,10 +22,10 @@ from kube.client.typed import TypedClient
 SECRETS: Final = "/secrets"
 """The dashboard's own path for the Secrets table. The API server's table is not used because it exposes annotations."""
 HIDDEN: Final = "(hidden)"
-MOST_DEPENDENTS: Final = 200
+MAX_DEPENDENTS: Final = 200
 
 
-class Kind(Struct, frozen=True):
+class KindSummary(Struct, frozen=True):
     kind: str
     group: str
     path: str
@@ -36,7 +36,7 @@ class Kind(Struct, frozen=True):
     """The number of objects, or None if they can't be listed."""
 
 
-class Relative(Struct, frozen=True):
+class RelatedObject(Struct, frozen=True):
     """An owner or a dependent."""
 
     kind: str
@@ -49,16 +49,16 @@ class Relative(Struct, frozen=True):
     missing: bool = False
 
 
-class Described(Struct, frozen=True):
+class ObjectDescription(Struct, frozen=True):
     yaml: str
     status: Any
-    owners: tuple[Relative, ...]
+    owners: tuple[RelatedObject, ...]
     """The owners in depth-first order. ``dependents`` is ordered the same way."""
-    dependents: tuple[Relative, ...]
+    dependents: tuple[RelatedObject, ...]
     notes: tuple[str, ...]
 
 
-def listable(table: ResourceTable) -> list[Resource]:
+def listable_resources(table: ResourceTable) -> list[Resource]:
     """Returns the stored resources that support list, each in its preferred version."""
     found: dict[str, Resource] = {}
     for group, version in table.group_versions():
@@ -74,61 +74,67 @@ def table_path(resource: Resource) -> str:
     return SECRETS if resource.kind == "Secret" else f"/api/{resource.version}/{resource.plural}"
 
 
-async def kinds(client: TypedClient, namespace: str) -> list[Kind]:
+async def list_kinds(client: TypedClient, namespace: str) -> list[KindSummary]:
     """Returns all kinds with their object counts in ``namespace``, or in all namespaces if it is empty."""
     found = []
-    for each in listable(client.resources):
+    for each in listable_resources(client.resources):
         try:
-            page = await client.list(each, namespace=_scope(each, namespace), limit=1)
+            page = await client.list(each, namespace=_namespace_for_request(each, namespace), limit=1)
             count = len(page.items) + (page.remaining_item_count or 0)
         except ApiError:
             count = None
-        found.append(Kind(each.kind, each.group, table_path(each), each.namespaced, each.is_custom, count))
+        found.append(
+            KindSummary(each.kind, each.group, table_path(each), each.namespaced, each.is_custom, count)
+        )
     return found
 
 
-def _scope(resource: Resource, namespace: str) -> str | None:
+def _namespace_for_request(resource: Resource, namespace: str) -> str | None:
     return namespace if resource.namespaced and namespace else None
 
 
-def without_annotations(secret: Secret) -> Secret:
+def mask_annotations(secret: Secret) -> Secret:
     """Masks a Secret's annotation values, because kubectl, kopf and other tools copy the Secret's data there."""
     hidden = dict.fromkeys(secret.metadata.annotations, HIDDEN)
     return replace(secret, metadata=replace(secret.metadata, annotations=hidden))
 
 
-async def describe(client: TypedClient, group: str, kind: str, namespace: str, name: str) -> Described:
+async def describe_object(
+    client: TypedClient, group: str, kind: str, namespace: str, name: str
+) -> ObjectDescription:
     """Returns an object with its owners and dependents. Raises ApiError."""
-    resources = listable(client.resources)
+    resources = listable_resources(client.resources)
     resource = next((each for each in resources if (each.group, each.kind) == (group, kind)), None)
     if resource is None or not name:
-        raise generic(404, "")
-    obj: Any = await client.get(resource, name, namespace=_scope(resource, namespace))
-    family, notes = _Family(), []
+        raise generic_server_response(404, "")
+    obj: Any = await client.get(resource, name, namespace=_namespace_for_request(resource, namespace))
+    family, notes = _OwnerGraph(), []
     for each in resources:
         if (each.group, each.kind) != ("", "Event"):
             try:
-                family.add(each, (await client.list(each, namespace=_scope(each, namespace))).items)
+                family.add(
+                    each, (await client.list(each, namespace=_namespace_for_request(each, namespace))).items
+                )
             except ApiError as error:
                 notes.append(f"Objects of the kind {each.kind} could not be read: {error.message}")
     meta = obj.metadata
-    dependents = tuple(islice(family.dependents(meta.uid, {meta.uid}), MOST_DEPENDENTS + 1))
-    if len(dependents) > MOST_DEPENDENTS:
-        notes.append(f"These are the first {MOST_DEPENDENTS} dependents.")
-    yaml, status = await offload(_printed, obj)
-    return Described(
+    dependents = tuple(islice(family.walk_dependents(meta.uid, {meta.uid}), MAX_DEPENDENTS + 1))
+    if len(dependents) > MAX_DEPENDENTS:
+        notes.append(f"These are the first {MAX_DEPENDENTS} dependents.")
+    yaml, status = await offload(_render_yaml_and_status, obj)
+    return ObjectDescription(
         yaml=yaml,
         status=status,
-        owners=tuple(family.owners(meta, {meta.uid})),
-        dependents=dependents[:MOST_DEPENDENTS],
+        owners=tuple(family.walk_owners(meta, {meta.uid})),
+        dependents=dependents[:MAX_DEPENDENTS],
         notes=tuple(notes),
     )
 
 
-def _printed(obj: Any) -> tuple[str, Any]:
+def _render_yaml_and_status(obj: Any) -> tuple[str, Any]:
     """Returns an object's YAML and its status. The YAML omits managed fields and Secret values."""
     is_secret = isinstance(obj, Secret)
-    encoded = encode(without_annotations(obj) if is_secret else obj)
+    encoded = encode(mask_annotations(obj) if is_secret else obj)
     spend(5 * len(encoded))
     tree = msgspec.json.decode(encoded)
     tree["metadata"].pop("managedFields", None)
@@ -137,7 +143,7 @@ def _printed(obj: Any) -> tuple[str, Any]:
     return write(tree), tree.get("status")
 
 
-class _Family:
+class _OwnerGraph:
     """A graph of owner references. It may contain cycles, so traversals skip the UIDs in ``seen``."""
 
     def __init__(self) -> None:
@@ -151,22 +157,22 @@ class _Family:
             for owner in meta.owner_references:
                 self._owned[owner.uid].append(meta.uid)
 
-    def owners(self, meta: ObjectMeta, seen: set[str], depth: int = 1) -> Iterator[Relative]:
+    def walk_owners(self, meta: ObjectMeta, seen: set[str], depth: int = 1) -> Iterator[RelatedObject]:
         for owner in meta.owner_references:
             if owner.uid not in self._objects:
-                yield Relative(owner.kind, "", "", owner.name, owner.uid, depth, missing=True)
+                yield RelatedObject(owner.kind, "", "", owner.name, owner.uid, depth, missing=True)
             elif owner.uid not in seen:
                 seen.add(owner.uid)
-                yield self._relative(owner.uid, depth)
-                yield from self.owners(self._objects[owner.uid][1], seen, depth + 1)
+                yield self._to_related_object(owner.uid, depth)
+                yield from self.walk_owners(self._objects[owner.uid][1], seen, depth + 1)
 
-    def dependents(self, owner: str, seen: set[str], depth: int = 1) -> Iterator[Relative]:
+    def walk_dependents(self, owner: str, seen: set[str], depth: int = 1) -> Iterator[RelatedObject]:
         for uid in self._owned.get(owner, ()):
             if uid not in seen:
                 seen.add(uid)
-                yield self._relative(uid, depth)
-                yield from self.dependents(uid, seen, depth + 1)
+                yield self._to_related_object(uid, depth)
+                yield from self.walk_dependents(uid, seen, depth + 1)
 
-    def _relative(self, uid: str, depth: int) -> Relative:
+    def _to_related_object(self, uid: str, depth: int) -> RelatedObject:
         resource, meta = self._objects[uid]
-        return Relative(resource.kind, resource.group, meta.namespace, meta.name, uid, depth)
+        return RelatedObject(resource.kind, resource.group, meta.namespace, meta.name, uid, depth)

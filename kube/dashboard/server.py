@@ -21,10 +21,17 @@ from kube.api.printers.registry import printer_for
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import ApiError, service_unavailable
 from kube.apimachinery.meta.v1 import ListMeta
-from kube.apiserver.endpoints.tables import TableMaker
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, Query, first, text
+from kube.apiserver.endpoints.tables import TableBuilder
+from kube.apiserver.http.messages import (
+    Answer,
+    HttpRequest,
+    HttpResponse,
+    Query,
+    first_query_value,
+    text_response,
+)
 from kube.apiserver.server import Server
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.dashboard import objects
 from kube.why.answer import PodAnswer, why
 from kube.why.evidence import Finding
@@ -55,7 +62,7 @@ _READABLE: Final = re.compile(
 """The API paths that the page may read, in addition to listing any kind except Secrets."""
 
 
-class Explained(msgspec.Struct, frozen=True):
+class WhyResponse(msgspec.Struct, frozen=True):
     """The response body of ``/why``."""
 
     pod: PodAnswer | None
@@ -70,17 +77,17 @@ class Dashboard:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._token = urlsafe_b64encode(Chance.system().token(24)).decode()
+        self._token = urlsafe_b64encode(SeededRandom.system().token(24)).decode()
         self._files = {
             f"/{path.name}": (path.read_bytes(), _TYPES[path.suffix])
             for path in (Path(__file__).parent / "page").iterdir()
         }
         self._files["/"] = self._files["/index.html"]
         self._routes = {
-            "/why": self._explain,
-            "/kinds": self._kinds,
-            "/object": self._object,
-            objects.SECRETS: self._secrets,
+            "/why": self._handle_why,
+            "/kinds": self._handle_kinds,
+            "/object": self._handle_object,
+            objects.SECRETS: self._handle_secrets,
         }
         self._server = Server(self.handle, host=HOST, tls=None)
 
@@ -99,30 +106,30 @@ class Dashboard:
 
     async def handle(self, request: HttpRequest) -> Answer:
         try:
-            answer = await self._answer(request)
+            answer = await self._route_request(request)
         except ApiError as error:
-            answer = text(error.code, error.message)
+            answer = text_response(error.code, error.message)
         replaced = {name for name, _ in _HEADERS}
         answer.headers = [*(each for each in answer.headers if each[0] not in replaced), *_HEADERS]
         return answer
 
-    async def _answer(self, request: HttpRequest) -> Answer:
+    async def _route_request(self, request: HttpRequest) -> Answer:
         """Authenticates and routes a request. Raises ApiError."""
         # Check the Host header to prevent DNS rebinding.
         if request.header("Host") != f"{HOST}:{self._server.port}":
-            return text(421, "The Host header does not match this server.\n")
+            return text_response(421, "The Host header does not match this server.\n")
         if request.method != "GET" or request.upgrade:
-            return text(405, "The dashboard is read-only.\n")
+            return text_response(405, "The dashboard is read-only.\n")
         if request.path in self._files:
             return HttpResponse(200, *self._files[request.path])
         shown = request.header("Authorization").removeprefix("Bearer ")
         if not hmac.compare_digest(shown.encode("utf-8", "replace"), self._token.encode()):
-            return text(401, "Open the link that kube up has printed.\n")
+            return text_response(401, "Open the link that kube up has printed.\n")
         if request.path in self._routes:
             return HttpResponse(200, msgspec.json.encode(await self._routes[request.path](request.query)))
-        lists = map(objects.table_path, objects.listable(self._cluster.reader.resources))
+        lists = map(objects.table_path, objects.listable_resources(self._cluster.reader.resources))
         if not _READABLE.fullmatch(request.path) and request.path not in lists:
-            return text(404, "The dashboard does not serve this path.\n")
+            return text_response(404, "The dashboard does not serve this path.\n")
         # Forward the request as the cluster administrator, keeping only the browser's Accept header.
         request.headers = CIMultiDict(Accept=request.header("Accept"))
         administrator = self._cluster.kubeconfig().connection().client_certificate
@@ -131,32 +138,32 @@ class Dashboard:
             raise service_unavailable("the API server is not running")
         return await self._cluster.loopback.instance.handler(request)
 
-    async def _kinds(self, query: Query) -> object:
-        return await objects.kinds(self._cluster.reader, first(query, "namespace"))
+    async def _handle_kinds(self, query: Query) -> object:
+        return await objects.list_kinds(self._cluster.reader, first_query_value(query, "namespace"))
 
-    async def _object(self, query: Query) -> object:
-        named = [first(query, key) for key in ("group", "kind", "namespace", "name")]
-        return await objects.describe(self._cluster.reader, *named)
+    async def _handle_object(self, query: Query) -> object:
+        named = [first_query_value(query, key) for key in ("group", "kind", "namespace", "name")]
+        return await objects.describe_object(self._cluster.reader, *named)
 
-    async def _secrets(self, _: Query) -> object:
-        maker = TableMaker(printer_for("", "Secret"), "Metadata", "v1")
+    async def _handle_secrets(self, _: Query) -> object:
+        maker = TableBuilder(printer_for("", "Secret"), "Metadata", "v1")
         now = self._cluster.system.clock.now()
         secrets = await self._cluster.reader.list(Secret)
-        rows = [maker.row(objects.without_annotations(each), None, now) for each in secrets.items]
-        return msgspec.structs.replace(maker.head(ListMeta()), rows=tuple(rows))
+        rows = [maker.build_row(objects.mask_annotations(each), None, now) for each in secrets.items]
+        return msgspec.structs.replace(maker.build_header(ListMeta()), rows=tuple(rows))
 
-    async def _explain(self, query: Query) -> object:
-        name, namespace = first(query, "name"), first(query, "namespace")
+    async def _handle_why(self, query: Query) -> object:
+        name, namespace = first_query_value(query, "name"), first_query_value(query, "namespace")
         cluster = self._cluster
         answer = await why(
             cluster.reader,
             name,
             namespace=namespace,
             configuration=cluster.scheduler_configuration,
-            decide=first(query, "decision") != "known",
+            decide=first_query_value(query, "decision") != "known",
         )
         pod, summary = answer.pod, None
         if pod is not None and pod.decision is not None:
             summary = summarize(pod.decision)
             pod = msgspec.structs.replace(pod, decision=None)
-        return Explained(pod, answer.deleted, summary)
+        return WhyResponse(pod, answer.deleted, summary)

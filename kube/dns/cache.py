@@ -16,15 +16,17 @@ Question = tuple[Name, RdataType, bool]
 CAPACITY: Final = 10_000
 MAX_BYTES: Final = 1 << 20
 """The maximum total wire size of the cached responses. As Python objects they take tens of times more memory."""
-SHORTEST: Final = 5
-LONGEST: Final = 30
+MIN_TTL: Final = 5
+MAX_TTL: Final = 30
 """The maximum TTL in seconds, as in kubeadm's CoreDNS configuration."""
 _CACHED: Final = frozenset({dns.rcode.NOERROR, dns.rcode.NXDOMAIN})
 
 
 class Cache:
     def __init__(self) -> None:
-        self._answers: LruCache[Question, tuple[Message, float, int]] = LruCache(CAPACITY, MAX_BYTES, _size)
+        self._answers: LruCache[Question, tuple[Message, float, int]] = LruCache(
+            CAPACITY, MAX_BYTES, _entry_size
+        )
         """Maps each question to (response, expiry time, size)."""
 
     def get(self, question: Question, now: float) -> Message | None:
@@ -41,7 +43,7 @@ class Cache:
     def put(self, question: Question, answer: Message, now: float) -> None:
         if answer.rcode() in _CACHED:
             ttls = [rrset.ttl for rrset in (*answer.answer, *answer.authority)]
-            seconds = max(SHORTEST, min(LONGEST, *ttls)) if ttls else SHORTEST
+            seconds = max(MIN_TTL, min(MAX_TTL, *ttls)) if ttls else MIN_TTL
             if question in self._answers:
                 del self._answers[question]  # the new response may have a different size
             self._answers[question] = (
@@ -51,5 +53,5 @@ class Cache:
             )
 
 
-def _size(_: Question, entry: tuple[Message, float, int]) -> int:
+def _entry_size(_: Question, entry: tuple[Message, float, int]) -> int:
     return entry[2]

@@ -30,7 +30,7 @@ class Forwarder:
         self._servers = servers
         self._clock = clock
         self._cache = Cache()
-        self._open = 0
+        self._in_flight = 0
 
     async def resolve(self, question: Question) -> Message:
         """Resolves a question. The response is REFUSED if too many queries are in flight, or SERVFAIL if no
@@ -43,37 +43,37 @@ class Forwarder:
             return answer
         name, kind, signatures = question
         query = dns.message.make_query(name, kind, use_edns=True, payload=MAX_PACKET, want_dnssec=signatures)
-        if self._open >= MAX_CONCURRENT:
-            return _failure(query, dns.rcode.REFUSED)
-        self._open += 1
+        if self._in_flight >= MAX_CONCURRENT:
+            return _error_response(query, dns.rcode.REFUSED)
+        self._in_flight += 1
         try:
             async with asyncio.timeout(DEADLINE):
-                answer = await self._ask(query)
+                answer = await self._query_servers(query)
         except TimeoutError:
-            return _failure(query, dns.rcode.SERVFAIL)
+            return _error_response(query, dns.rcode.SERVFAIL)
         finally:
-            self._open -= 1
+            self._in_flight -= 1
         self._cache.put(question, answer, self._clock.monotonic())
         return self._cache.get(question, self._clock.monotonic()) or answer
 
-    async def _ask(self, query: Message) -> Message:
+    async def _query_servers(self, query: Message) -> Message:
         for server in self._servers:
             try:
                 async with asyncio.timeout(SERVER_SECONDS):
-                    answer = await _ask_by_udp(server, query)
-                    return await _ask_by_tcp(server, query) if answer.flags & dns.flags.TC else answer
+                    answer = await _query_udp(server, query)
+                    return await _query_tcp(server, query) if answer.flags & dns.flags.TC else answer
             except (OSError, EOFError, TimeoutError, dns.exception.DNSException):
                 continue
-        return _failure(query, dns.rcode.SERVFAIL)
+        return _error_response(query, dns.rcode.SERVFAIL)
 
 
-def _failure(query: Message, rcode: dns.rcode.Rcode) -> Message:
+def _error_response(query: Message, rcode: dns.rcode.Rcode) -> Message:
     answer = dns.message.make_response(query)
     answer.set_rcode(rcode)
     return answer
 
 
-class _Answer(asyncio.DatagramProtocol):
+class _UDPClientProtocol(asyncio.DatagramProtocol):
     """Waits for the response to one query, and ignores all other packets."""
 
     def __init__(self, query: Message) -> None:
@@ -93,10 +93,12 @@ class _Answer(asyncio.DatagramProtocol):
             self.received.set_exception(error)
 
 
-async def _ask_by_udp(server: Address, query: Message) -> Message:
+async def _query_udp(server: Address, query: Message) -> Message:
     """Sends a query over UDP. Raises OSError."""
     loop = asyncio.get_running_loop()
-    transport, protocol = await loop.create_datagram_endpoint(lambda: _Answer(query), remote_addr=server)
+    transport, protocol = await loop.create_datagram_endpoint(
+        lambda: _UDPClientProtocol(query), remote_addr=server
+    )
     try:
         transport.sendto(query.to_wire())
         return await protocol.received
@@ -104,7 +106,7 @@ async def _ask_by_udp(server: Address, query: Message) -> Message:
         transport.close()
 
 
-async def _ask_by_tcp(server: Address, query: Message) -> Message:
+async def _query_tcp(server: Address, query: Message) -> Message:
     """Sends a query over TCP. Raises OSError, EOFError or DNSException."""
     reader, writer = await asyncio.open_connection(*server)
     try:

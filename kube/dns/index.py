@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from kube.api.types.core_v1 import Namespace, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.api.validation.checks import valid_ips
+from kube.api.validation.checks import normalize_ips
 
 SERVICE_NAME: Final = "kubernetes.io/service-name"
 _MAX_PORT: Final = 65535
@@ -52,7 +52,7 @@ class Index:
     def endpoints(self, service: Key) -> Iterator[Endpoints]:
         yield from self._slices.get(service, {}).values()
 
-    def names(self, ip: str) -> list[str]:
+    def reverse_lookup(self, ip: str) -> list[str]:
         """Returns the names of an IP relative to ``svc``: the Service with that cluster IP, or else the
         endpoints with that IP.
         """
@@ -71,16 +71,16 @@ class Index:
         if old is not None:
             key = old.metadata.namespace, old.metadata.name
             del self.services[key]
-            for ip in valid_ips(old.spec.cluster_ips):
+            for ip in normalize_ips(old.spec.cluster_ips):
                 if self._cluster_ips.get(ip) == key:  # a new Service may already have taken the IP
                     del self._cluster_ips[ip]
         if new is not None:
             key = new.metadata.namespace, new.metadata.name
             self.services[key] = new
-            self._cluster_ips |= dict.fromkeys(valid_ips(new.spec.cluster_ips), key)
+            self._cluster_ips |= dict.fromkeys(normalize_ips(new.spec.cluster_ips), key)
 
     def endpoint_slice_changed(self, old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-        if old is not None and (service := _service_of(old)) in self._slices:
+        if old is not None and (service := _service_key(old)) in self._slices:
             slices = self._slices[service]
             hosts = slices.pop(old.metadata.name).hosts
             for ip in {ip for ips in hosts.values() for ip in ips}:  # several endpoints may share an IP
@@ -91,7 +91,7 @@ class Index:
             if not slices:
                 del self._slices[service]
         if new is not None:
-            service, found = _service_of(new), _endpoints(new)
+            service, found = _service_key(new), _ready_endpoints(new)
             self._slices.setdefault(service, {})[new.metadata.name] = found
             for host, host_ips in found.hosts.items():
                 for ip in host_ips:
@@ -112,7 +112,7 @@ class Index:
             self._pods[key] = self._pods.get(key, 0) + 1
 
 
-def _service_of(endpoints: EndpointSlice) -> Key:
+def _service_key(endpoints: EndpointSlice) -> Key:
     return endpoints.metadata.namespace, endpoints.metadata.labels.get(SERVICE_NAME, "")
 
 
@@ -120,23 +120,23 @@ def _pod_keys(pod: Pod | None) -> list[Key]:
     return [] if pod is None else [(pod.metadata.namespace, each.ip) for each in pod.status.pod_ips]
 
 
-def _endpoints(found: EndpointSlice) -> Endpoints:
+def _ready_endpoints(found: EndpointSlice) -> Endpoints:
     """Returns a slice's ready endpoints. Unknown readiness counts as ready. FQDN slices yield no addresses."""
     hosts: dict[str, list[str]] = {}
     for endpoint in () if found.address_type == "FQDN" else found.endpoints:
         if endpoint.conditions.ready is not False:
-            for ip in dict.fromkeys(valid_ips(endpoint.addresses)):
-                hosts.setdefault(endpoint.hostname or host_of(ip), []).append(ip)
-    ports = [port_of(each.name, each.protocol, each.port) for each in found.ports]
+            for ip in dict.fromkeys(normalize_ips(endpoint.addresses)):
+                hosts.setdefault(endpoint.hostname or hostname_from_ip(ip), []).append(ip)
+    ports = [normalize_port(each.name, each.protocol, each.port) for each in found.ports]
     return Endpoints(hosts, ports or (_NO_PORT,))
 
 
-def port_of(name: str | None, protocol: str | None, number: int | None) -> Port:
+def normalize_port(name: str | None, protocol: str | None, number: int | None) -> Port:
     """Builds a Port. A missing or out-of-range port number becomes 0."""
     return Port(name or "", (protocol or "").lower(), number if number and 0 < number <= _MAX_PORT else 0)
 
 
-def host_of(ip: str) -> str:
+def hostname_from_ip(ip: str) -> str:
     """Returns the default host name for an endpoint IP, such as ``10-244-0-7``."""
     dashed = ip.replace(".", "-").replace(":", "-")
     return f"{dashed}0" if dashed.endswith("-") else dashed

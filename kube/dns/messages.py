@@ -23,7 +23,7 @@ MAX_PACKET: Final = 1232
 MAX_MESSAGE: Final = 65535
 """The maximum size of a message over TCP, in bytes."""
 
-_SHORTEST: Final = 16
+_MIN_RECORD_BYTES: Final = 16
 """The size in bytes of an A record, the smallest record type."""
 _HEADER: Final = 12
 _RESPONSE: Final = 0x80
@@ -40,18 +40,18 @@ _NAMES: Final[Mapping[str, tuple[int, ...]]] = {
 """Maps each record type to the positions of the domain names in its data."""
 
 
-def name_text(name: Name) -> str:
+def name_to_string(name: Name) -> str:
     """Returns a name in lower case and without the trailing dot, as used in Record."""
     text: str = name.to_text(omit_final_dot=True)
     return text.lower()
 
 
-def rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
+def to_rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
     """Groups records into RRsets. ``asked`` is the name in the question, whose letter case the response preserves."""
-    names = {name_text(asked): asked}
+    names = {name_to_string(asked): asked}
     found: dict[tuple[str, str], RRset] = {}
 
-    def name(text: Any) -> Name:
+    def parse_name(text: Any) -> Name:
         if text not in names:
             names[text] = dns.name.from_text(text)
         return names[text]
@@ -59,30 +59,30 @@ def rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
     for owner, kind, ttl, data in records:
         rdtype = dns.rdatatype.from_text(kind)
         if (owner, kind) not in found:
-            found[owner, kind] = RRset(name(owner), dns.rdataclass.IN, rdtype)
+            found[owner, kind] = RRset(parse_name(owner), dns.rdataclass.IN, rdtype)
         values: list[Any] = list(data)
         for place in _NAMES.get(kind, ()):
-            values[place] = name(values[place])
+            values[place] = parse_name(values[place])
         data_type = _data_type(dns.rdataclass.IN, rdtype)
         found[owner, kind].add(data_type(dns.rdataclass.IN, rdtype, *values), ttl)
     return list(found.values())
 
 
-def fill(message: Message, answer: Answer, size: int, chance: random.Random) -> None:
+def add_answer_records(message: Message, answer: Answer, size: int, chance: random.Random) -> None:
     """Adds an answer's records to a message, dropping records that can't possibly fit in ``size`` bytes."""
-    asked, most = message.question[0].name, size // _SHORTEST
+    asked, most = message.question[0].name, size // _MIN_RECORD_BYTES
     records, additional = answer.records, answer.additional
     if len(records) > most:
         records = chance.sample(records, most)
         message.flags |= dns.flags.TC
     if len(records) + len(additional) > most:
         additional = ()
-    message.answer = rrsets((*answer.aliases, *records), asked)
-    message.additional = rrsets(additional, asked)
-    message.authority = rrsets(answer.authority, asked)
+    message.answer = to_rrsets((*answer.aliases, *records), asked)
+    message.additional = to_rrsets(additional, asked)
+    message.authority = to_rrsets(answer.authority, asked)
 
 
-def packed(message: Message, size: int, chance: random.Random) -> bytes:
+def encode_truncated(message: Message, size: int, chance: random.Random) -> bytes:
     """Encodes a message in at most ``size`` bytes.
 
     An oversized response keeps a random subset of its records, because some clients, such as old versions of
@@ -103,7 +103,7 @@ def packed(message: Message, size: int, chance: random.Random) -> bytes:
                 message.answer.append(dns.rrset.from_rdata_list(last.name, last.ttl, rest))
 
 
-def format_error(wire: bytes) -> bytes:
+def formerr_response(wire: bytes) -> bytes:
     """Returns a FORMERR response to an unparsable query, or b"" if the data is a response or is too short."""
     if len(wire) < _HEADER or wire[2] & _RESPONSE:
         return b""

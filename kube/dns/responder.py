@@ -32,7 +32,7 @@ class Responder:
         """
         self._zone = zone
         self._forwarder = forwarder
-        self._chance = chance
+        self._rng = chance
         self._is_complete = is_complete
 
     async def respond(self, wire: bytes, *, by_tcp: bool = False) -> bytes:
@@ -43,27 +43,27 @@ class Responder:
                 query, recursion_available=True, our_payload=messages.MAX_PACKET
             )
         except dns.exception.DNSException:
-            return messages.format_error(wire)
+            return messages.formerr_response(wire)
         size = messages.MAX_MESSAGE if by_tcp else min(max(512, query.payload), messages.MAX_PACKET)
-        problem = _problem(query)
+        problem = _validate_query(query)
         if problem is None:
             try:
-                await self._answer(query, response, size)
+                await self._fill_response(query, response, size)
             except (dns.exception.SyntaxError, dns.name.NameTooLong):  # a name in the API is not valid in DNS
                 problem = dns.rcode.SERVFAIL
         if problem is not None:
             response.set_rcode(problem)
-        return messages.packed(response, size, self._chance)
+        return messages.encode_truncated(response, size, self._rng)
 
-    async def _answer(self, query: Message, response: Message, size: int) -> None:
+    async def _fill_response(self, query: Message, response: Message, size: int) -> None:
         (question,) = query.question
         kind = dns.rdatatype.to_text(question.rdtype)
-        answer = self._zone.answer(messages.name_text(question.name), kind)
+        answer = self._zone.answer(messages.name_to_string(question.name), kind)
         if answer is None:
             await self._forward(query, question.name, response)
             return
         response.flags |= dns.flags.AA
-        messages.fill(response, answer, size, self._chance)
+        messages.add_answer_records(response, answer, size, self._rng)
         if not answer.exists:
             response.set_rcode(dns.rcode.NXDOMAIN if self._is_complete() else dns.rcode.SERVFAIL)
         if answer.alias:
@@ -78,7 +78,7 @@ class Responder:
         response.additional = found.additional
 
 
-def _problem(query: Message) -> dns.rcode.Rcode | None:
+def _validate_query(query: Message) -> dns.rcode.Rcode | None:
     """Returns the error code for a well-formed but unsupported query, or None."""
     if query.opcode() != dns.opcode.QUERY:
         return dns.rcode.NOTIMP

@@ -21,12 +21,12 @@ IDLE_SECONDS: Final = 10.0
 _LOG: Final = get_logger(__name__)
 
 
-class Respond(Protocol):
+class QueryHandler(Protocol):
     async def __call__(self, wire: bytes, *, by_tcp: bool = False) -> bytes:
         """Returns the response to a message, or b"" if no response should be sent."""
 
 
-def listen_at(host: str, port: int) -> Listen:
+def make_listener(host: str, port: int) -> Listen:
     """Returns a Listen function for a local address. With port 0, a free port is chosen."""
 
     async def listen(kind: socket.SocketKind) -> Sequence[socket.socket]:
@@ -47,9 +47,9 @@ def listen_at(host: str, port: int) -> Listen:
 
 
 class DnsServer:
-    def __init__(self, respond: Respond) -> None:
+    def __init__(self, respond: QueryHandler) -> None:
         self._respond = respond
-        self._acceptor = Acceptor(self._connection)
+        self._acceptor = Acceptor(self._create_tcp_protocol)
         self._packets: list[asyncio.DatagramTransport] = []
         self._tasks = TaskOwner(
             "DNS server", on_error=lambda _, error: _LOG.error("a query failed", exc_info=error)
@@ -66,7 +66,7 @@ class DnsServer:
         for opened in await listen(socket.SOCK_DGRAM):
             opened.setblocking(False)
             transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(
-                lambda: _Packets(self._respond, self._tasks), sock=opened
+                lambda: _UDPServerProtocol(self._respond, self._tasks), sock=opened
             )
             self._packets.append(transport)
 
@@ -76,13 +76,13 @@ class DnsServer:
         await self._acceptor.aclose()
         await self._tasks.aclose()
 
-    def _connection(self) -> asyncio.Protocol:
+    def _create_tcp_protocol(self) -> asyncio.Protocol:
         return asyncio.StreamReaderProtocol(asyncio.StreamReader(), self._accept)
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._tasks.start(self._serve(reader, writer), name="connection")
+        self._tasks.start(self._serve_connection(reader, writer), name="connection")
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answers the queries on a TCP connection sequentially."""
         try:
             with suppress(OSError, EOFError, TimeoutError):
@@ -99,8 +99,8 @@ class DnsServer:
             writer.close()
 
 
-class _Packets(asyncio.DatagramProtocol):
-    def __init__(self, respond: Respond, tasks: TaskOwner) -> None:
+class _UDPServerProtocol(asyncio.DatagramProtocol):
+    def __init__(self, respond: QueryHandler, tasks: TaskOwner) -> None:
         self._respond = respond
         self._tasks = tasks
         self._transport: asyncio.DatagramTransport | None = None
@@ -110,9 +110,9 @@ class _Packets(asyncio.DatagramProtocol):
 
     def datagram_received(self, data: bytes, client: Any) -> None:
         if not self._tasks.closed:
-            self._tasks.start(self._answer(data, client), name="query")
+            self._tasks.start(self._handle_query(data, client), name="query")
 
-    async def _answer(self, query: bytes, client: Any) -> None:
+    async def _handle_query(self, query: bytes, client: Any) -> None:
         answer = await self._respond(query)
         if answer and self._transport is not None:
             self._transport.sendto(answer, client)

@@ -22,18 +22,21 @@ def cluster_ip(service_cidr: str) -> str:
     return str(ip_network(service_cidr)[10])
 
 
-async def publish(client: TypedClient, service_ip: str, server: tuple[str, int]) -> None:
+async def publish_dns_service(client: TypedClient, service_ip: str, server: tuple[str, int]) -> None:
     """Point the Service at ``server``, unless it selects pods already. Raises ApiError."""
     with ignoring(is_not_found):
         if (await client.get(Service, NAME, namespace=NAMESPACE)).spec.selector:
             return
-    for kind, body in ((Service, _service(service_ip)), (EndpointSlice, _endpoint_slice(*server))):
+    for kind, body in (
+        (Service, _service_manifest(service_ip)),
+        (EndpointSlice, _endpoint_slice_manifest(*server)),
+    ):
         await client.patch(
             kind, NAME, body, type="apply", namespace=NAMESPACE, field_manager=_MANAGER, force=True
         )
 
 
-def _service(service_ip: str) -> Mapping[str, Any]:
+def _service_manifest(service_ip: str) -> Mapping[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "Service",
@@ -48,7 +51,7 @@ def _service(service_ip: str) -> Mapping[str, Any]:
     }
 
 
-def _endpoint_slice(ip: str, port: int) -> Mapping[str, Any]:
+def _endpoint_slice_manifest(ip: str, port: int) -> Mapping[str, Any]:
     return {
         "apiVersion": "discovery.k8s.io/v1",
         "kind": "EndpointSlice",

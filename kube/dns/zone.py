@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from kube.api.validation.checks import valid_ips
-from kube.dns.index import Index, Key, Port, port_of
+from kube.api.validation.checks import normalize_ips
+from kube.dns.index import Index, Key, Port, normalize_port
 
 VERSION: Final = "1.1.0"
 TTL: Final = 30
@@ -58,28 +58,28 @@ class Zone:
 
     def answer(self, name: str, kind: str) -> Answer | None:
         """Answers a query for a lower-case ``name``. Returns None if the query must be forwarded."""
-        if kind == "PTR" and (ip := _reversed_address(name)):
-            found = self._index.names(ip)
-            return _pointers(name, [f"{each}.svc.{self._domain}" for each in found]) if found else None
+        if kind == "PTR" and (ip := _parse_reverse_name(name)):
+            found = self._index.reverse_lookup(ip)
+            return _ptr_answer(name, [f"{each}.svc.{self._domain}" for each in found]) if found else None
         chain: list[Record] = []
-        while (labels := self._labels(name)) is not None:
-            alias = self._alias(labels)
+        while (labels := self._relative_labels(name)) is not None:
+            alias = self._find_external_name(labels)
             if not alias:
-                return self._records(name, labels, kind, chain)
+                return self._build_answer(name, labels, kind, chain)
             chain.append(Record(name, "CNAME", TTL, (alias,)))
             if kind == "CNAME" or len(chain) == _LONGEST_CHAIN:
                 return Answer(chain)
             name = alias
         return Answer(chain, alias=name) if chain else None
 
-    def _labels(self, name: str) -> list[str] | None:
+    def _relative_labels(self, name: str) -> list[str] | None:
         """Returns the labels before the cluster domain, or None if the name is outside of it."""
         if name == self._domain:
             return []
         inner = name.removesuffix(f".{self._domain}")
         return None if inner == name else inner.split(".")
 
-    def _alias(self, labels: list[str]) -> str:
+    def _find_external_name(self, labels: list[str]) -> str:
         match labels:
             case [name, namespace, "svc"]:
                 service = self._index.services.get((namespace, name))
@@ -87,61 +87,63 @@ class Zone:
                     return service.spec.external_name.removesuffix(".").lower()
         return ""
 
-    def _records(self, name: str, labels: list[str], kind: str, chain: list[Record]) -> Answer:
-        targets = self._targets(labels)
+    def _build_answer(self, name: str, labels: list[str], kind: str, chain: list[Record]) -> Answer:
+        targets = self._resolve_targets(labels)
         found: Sequence[Record] = ()
         additional: Sequence[Record] = ()
         match kind, labels:
             case (("A" | "AAAA"), _):
-                addresses = [_address(name, each.ip) for each in targets or ()]
+                addresses = [_address_record(name, each.ip) for each in targets or ()]
                 found = [each for each in dict.fromkeys(addresses) if each.type == kind]
             case "SRV", _:
-                found, additional = _srv(name, [each for each in targets or () if each.port])
+                found, additional = _srv_records(name, [each for each in targets or () if each.port])
             case "SOA", []:
-                found = (self._authority(),)
+                found = (self._soa_record(),)
             case "NS", []:
                 server = f"ns.dns.{self._domain}"
                 found = (Record(name, "NS", TTL, (server,)),)
-                additional = [_address(server, each.ip) for each in self._targets(["ns", "dns"]) or ()]
+                additional = [
+                    _address_record(server, each.ip) for each in self._resolve_targets(["ns", "dns"]) or ()
+                ]
             case "TXT", ["dns-version"]:
                 found = (Record(name, "TXT", _VERSION_TTL, (VERSION,)),)
-        authority = () if found else (self._authority(),)
+        authority = () if found else (self._soa_record(),)
         return Answer(chain, found, list(dict.fromkeys(additional)), authority, targets is not None)
 
-    def _authority(self) -> Record:
+    def _soa_record(self) -> Record:
         server, mailbox = f"ns.dns.{self._domain}", f"hostmaster.{self._domain}"
         return Record(self._domain, "SOA", TTL, (server, mailbox, self.serial, 7200, 1800, 86400, TTL))
 
-    def _targets(self, labels: list[str]) -> Sequence[Target] | None:
+    def _resolve_targets(self, labels: list[str]) -> Sequence[Target] | None:
         """Returns the addresses for a name, or None if the name does not exist."""
         match labels:
             case [] | ["svc"] | ["pod"] | ["dns"] | ["dns-version"]:
                 return ()
             case ["ns", "dns"]:
-                return self._service(_SERVER) or ()
+                return self._resolve_service(_SERVER) or ()
             case [*_, namespace, "svc" | "pod"] if namespace not in self._index.namespaces:
                 return None
             case [_, "svc" | "pod"]:
                 return ()
             case [dashed, namespace, "pod"]:
-                return self._pod(namespace, dashed)
+                return self._resolve_pod(namespace, dashed)
             case [name, namespace, "svc"]:
-                return self._service((namespace, name))
+                return self._resolve_service((namespace, name))
             case [host, name, namespace, "svc"]:
-                return self._service((namespace, name), host=host)
+                return self._resolve_service((namespace, name), host=host)
             case [port, protocol, name, namespace, "svc"]:
                 wanted = port.removeprefix("_"), protocol.removeprefix("_")
-                return self._service((namespace, name), wanted=wanted)
+                return self._resolve_service((namespace, name), wanted=wanted)
         return None
 
-    def _pod(self, namespace: str, dashed: str) -> Sequence[Target] | None:
+    def _resolve_pod(self, namespace: str, dashed: str) -> Sequence[Target] | None:
         is_ipv4 = dashed.count("-") == 3 and "--" not in dashed
         ip = dashed.replace("-", "." if is_ipv4 else ":")
         if not _is_address(ip) or (self._verify_pods and not self._index.has_pod(namespace, ip)):
             return None
         return (Target("", ip, 0),)
 
-    def _service(
+    def _resolve_service(
         self, key: Key, *, host: str = "", wanted: tuple[str, str] = ("", "")
     ) -> Sequence[Target] | None:
         """Returns a Service's addresses, filtered by ``wanted`` (port name, protocol). Returns None if the
@@ -152,44 +154,44 @@ class Zone:
             return None
         spec, name = service.spec, f"{key[1]}.{key[0]}.svc.{self._domain}"
         if not host and spec.cluster_ip != "None":
-            ports = [port_of(each.name, each.protocol, each.port) for each in spec.ports]
+            ports = [normalize_port(each.name, each.protocol, each.port) for each in spec.ports]
             return [
                 Target(name, ip, port.number)
-                for port in _chosen(ports, wanted)
-                for ip in valid_ips(spec.cluster_ips)
+                for port in _filter_ports(ports, wanted)
+                for ip in normalize_ips(spec.cluster_ips)
             ] or None
         return [
             Target(f"{each}.{name}", ip, port.number)
             for endpoints in self._index.endpoints(key)
-            for port in _chosen(endpoints.ports, wanted)
+            for port in _filter_ports(endpoints.ports, wanted)
             for each in ((host,) if host else endpoints.hosts)
             for ip in endpoints.hosts.get(each, ())
         ] or None
 
 
-def _chosen(ports: Sequence[Port], wanted: tuple[str, str]) -> list[Port]:
+def _filter_ports(ports: Sequence[Port], wanted: tuple[str, str]) -> list[Port]:
     name, protocol = wanted
     return [each for each in ports if name in {"", each.name} and protocol in {"", each.protocol}]
 
 
-def _srv(name: str, targets: Sequence[Target]) -> tuple[list[Record], list[Record]]:
+def _srv_records(name: str, targets: Sequence[Target]) -> tuple[list[Record], list[Record]]:
     """Returns the SRV records and the address records of their targets. All SRV records have the same
     priority and share a total weight of 100.
     """
     weight = max(1, 100 // max(1, len(targets)))
     found = [Record(name, "SRV", TTL, (0, weight, each.port, each.name)) for each in targets]
-    return list(dict.fromkeys(found)), [_address(each.name, each.ip) for each in targets]
+    return list(dict.fromkeys(found)), [_address_record(each.name, each.ip) for each in targets]
 
 
-def _address(name: str, ip: str) -> Record:
+def _address_record(name: str, ip: str) -> Record:
     return Record(name, "AAAA" if ":" in ip else "A", TTL, (ip,))
 
 
-def _pointers(name: str, targets: Sequence[str]) -> Answer:
+def _ptr_answer(name: str, targets: Sequence[str]) -> Answer:
     return Answer(records=[Record(name, "PTR", TTL, (each,)) for each in targets])
 
 
-def _reversed_address(name: str) -> str:
+def _parse_reverse_name(name: str) -> str:
     """Returns the IP that a name in ``in-addr.arpa`` or ``ip6.arpa`` encodes, or an empty string."""
     match name.split(".")[::-1]:
         case ["arpa", "in-addr", *numbers] if len(numbers) == 4:

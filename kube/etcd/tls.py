@@ -21,17 +21,17 @@ class TLSFiles(msgspec.Struct, frozen=True):
 
     def server_context(self) -> ssl.SSLContext:
         """Raises AddressError if a file can't be loaded."""
-        context = self._loaded(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER))
+        context = self._load_certificates(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER))
         if self.client_cert_auth:
             context.verify_mode = ssl.CERT_REQUIRED
         return context
 
     def client_context(self) -> ssl.SSLContext:
         """Returns a client context that verifies the server's host name. Raises AddressError."""
-        return self._loaded(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+        return self._load_certificates(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
-    def _loaded(self, context: ssl.SSLContext) -> ssl.SSLContext:
-        pem.relax(context)
+    def _load_certificates(self, context: ssl.SSLContext) -> ssl.SSLContext:
+        pem.relax_verification(context)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         try:
             pem.load_chain(context, self.cert_file.read_bytes(), self.key_file.read_bytes())
@@ -41,7 +41,9 @@ class TLSFiles(msgspec.Struct, frozen=True):
         if self.trusted_ca_file is None:
             return context
         try:
-            context.load_verify_locations(cadata=pem.certificates(self.trusted_ca_file.read_bytes()).decode())
+            context.load_verify_locations(
+                cadata=pem.normalize_certificates(self.trusted_ca_file.read_bytes()).decode()
+            )
         except (pem.PEMError, ssl.SSLError, OSError) as error:
             raise AddressError(f"{self.trusted_ca_file} contains no usable certificates: {error}") from None
         return context

@@ -23,10 +23,10 @@ def parse_urls(text: str) -> tuple[str, ...]:
     """Parses comma-separated ``http://host:port`` or ``https://host:port`` URLs and returns them sorted.
     Raises AddressError.
     """
-    return tuple(sorted(checked_url(each.strip()) for each in text.split(",")))
+    return tuple(sorted(validate_url(each.strip()) for each in text.split(",")))
 
 
-def checked_url(url: str) -> str:
+def validate_url(url: str) -> str:
     """Validates a URL and returns it without a trailing slash. Raises AddressError."""
     try:
         parts = urlsplit(url)
@@ -49,18 +49,18 @@ def checked_url(url: str) -> str:
     return f"{parts.scheme}://{parts.netloc}"
 
 
-def address_of(url: str) -> Address:
-    """Splits a URL that ``checked_url`` or ``parse_urls`` has already validated."""
+def split_url(url: str) -> Address:
+    """Splits a URL that ``validate_url`` or ``parse_urls`` has already validated."""
     parts = urlsplit(url)
     assert parts.hostname is not None
     assert parts.port is not None
     return Address(parts.scheme == "https", parts.hostname, parts.port)
 
 
-def checked_member_urls(urls: Iterable[str]) -> tuple[str, ...]:
+def validate_member_urls(urls: Iterable[str]) -> tuple[str, ...]:
     """Validates and sorts the peer URLs of a member that is added or updated. Raises BadMemberURLsError."""
     try:
-        checked = tuple(sorted(map(checked_url, urls)))
+        checked = tuple(sorted(map(validate_url, urls)))
     except AddressError:
         raise BadMemberURLsError from None
     if not checked:
@@ -77,7 +77,7 @@ def parse_initial_cluster(text: str) -> dict[str, tuple[str, ...]]:
         name, equals, url = part.strip().partition("=")
         if not equals or not name:
             raise AddressError(f"{part.strip()!r} in the initial cluster is not NAME=URL")
-        found.setdefault(name, []).append(checked_url(url))
+        found.setdefault(name, []).append(validate_url(url))
     urls = [url for each in found.values() for url in each]
     twice = next((url for url in urls if urls.count(url) > 1), None)
     if twice is not None:

@@ -8,7 +8,7 @@ from typing import Final
 
 INITIAL: Final = 10.0
 MAX: Final = 300.0
-RESTARTS_FORGOTTEN: Final = 600.0
+RESTART_BACKOFF_RESET: Final = 600.0
 """A container's back-off resets after this many seconds without a restart."""
 
 
@@ -31,24 +31,24 @@ class Backoff:
     def next(self, key: str, event_time: float, now: float) -> None:
         """Increases the delay when an operation that failed at ``event_time`` is retried."""
         entry = self._entries.get(key)
-        if entry is None or self._expired(event_time, entry[1]):
+        if entry is None or self._has_expired(event_time, entry[1]):
             self._entries[key] = (self._initial, now)
         else:
             self._entries[key] = (min(entry[0] * 2, self._max), now)
 
-    def due(self, key: str, event_time: float) -> float:
+    def next_attempt_time(self, key: str, event_time: float) -> float:
         """Returns the time of the next attempt after a failure at ``event_time``. It may be in the past."""
         entry = self._entries.get(key)
-        if entry is None or self._expired(event_time, entry[1]):
+        if entry is None or self._has_expired(event_time, entry[1]):
             return event_time
         return event_time + entry[0]
 
-    def due_since_update(self, key: str, now: float) -> float:
+    def next_attempt_since_update(self, key: str, now: float) -> float:
         """Returns the time of the next attempt, counted from the previous attempt."""
         entry = self._entries.get(key)
-        if entry is None or self._expired(now, entry[1]):
+        if entry is None or self._has_expired(now, entry[1]):
             return now
         return entry[1] + entry[0]
 
-    def _expired(self, event_time: float, last_update: float) -> bool:
+    def _has_expired(self, event_time: float, last_update: float) -> bool:
         return event_time - last_update > self._forgotten

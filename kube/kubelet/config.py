@@ -109,10 +109,10 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
         return self.node_lease_duration_seconds * 0.25
 
     def __post_init__(self) -> None:
-        for problem in self._problems():
+        for problem in self._validation_errors():
             raise ValueError(f"node {self.node_name!r}: {problem}")
 
-    def _problems(self) -> Iterator[str]:
+    def _validation_errors(self) -> Iterator[str]:
         yield from names.name_is_dns_subdomain(self.node_name)
         for field, given in (("capacity", self.capacity), ("reserved", self.reserved)):
             for resource, amount in given.items():
@@ -126,12 +126,15 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                     if nano % NANO and is_integer(resource):
                         yield f"{field} of {resource} is not a whole number: {amount}"
         for key, value in self.labels.items():
-            yield from (f"label {key!r}: {why}" for why in (*names.label_key(key), *names.label_value(value)))
+            yield from (
+                f"label {key!r}: {why}"
+                for why in (*names.check_label_key(key), *names.check_label_value(value))
+            )
         for key in self.annotations:
-            yield from (f"annotation {key!r}: {why}" for why in names.label_key(key.lower()))
+            yield from (f"annotation {key!r}: {why}" for why in names.check_label_key(key.lower()))
         kinds = [(taint.key, taint.effect) for taint in self.taints]
         for taint in self.taints:
-            problems = (*names.label_key(taint.key), *names.label_value(taint.value))
+            problems = (*names.check_label_key(taint.key), *names.check_label_value(taint.value))
             yield from (f"taint {taint.key!r}: {why}" for why in problems)
             if kinds.count((taint.key, taint.effect)) > 1:
                 yield f"taint {taint.key!r}: two taints have this key and the effect {taint.effect}"

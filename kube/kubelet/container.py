@@ -16,7 +16,7 @@ class VolumeError(Exception):
     """A volume can't be set up. The pod waits, and the message is reported in a FailedMount event."""
 
 
-class ClaimError(Exception):
+class ResourceClaimError(Exception):
     """A ResourceClaim can't be prepared. The pod waits, and the message is reported in a
     FailedPrepareDynamicResources event.
     """
@@ -41,7 +41,7 @@ def ephemeral_containers(spec: PodSpec) -> tuple[Container, ...]:
     )
 
 
-def api_status(statuses: Sequence[ApiContainerStatus], name: str) -> ApiContainerStatus | None:
+def find_container_status(statuses: Sequence[ApiContainerStatus], name: str) -> ApiContainerStatus | None:
     for status in statuses:
         if status.name == name:
             return status

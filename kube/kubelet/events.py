@@ -36,13 +36,13 @@ IMAGE_GC_FAILED: Final = "ImageGCFailed"
 STARTING_KUBELET: Final = "Starting"
 
 
-def full_name(pod: Pod) -> str:
+def format_pod(pod: Pod) -> str:
     """Formats a pod for messages as ``NAME_NAMESPACE(UID)``."""
     metadata = pod.metadata
     return f"{metadata.name}_{metadata.namespace}({metadata.uid})"
 
 
-def field_path(spec: PodSpec, container: str) -> str:
+def container_field_path(spec: PodSpec, container: str) -> str:
     field = "containers"
     if spec.init_containers and any(each.name == container for each in spec.init_containers):
         field = "initContainers"
@@ -55,7 +55,7 @@ def node_reference(node: Node) -> ObjectReference:
     return ObjectReference(kind="Node", api_version="v1", name=node.metadata.name, uid=node.metadata.uid)
 
 
-def reference(pod: Pod, path: str = "") -> ObjectReference:
+def pod_reference(pod: Pod, path: str = "") -> ObjectReference:
     metadata = pod.metadata
     return ObjectReference(
         kind="Pod",

@@ -8,7 +8,7 @@ from kube.api.types.core_v1 import Pod
 from kube.base.logging import Logger
 from kube.base.timers import Timer, Timers
 
-Background = Callable[[Coroutine[Any, Any, None], str], None]
+BackgroundRunner = Callable[[Coroutine[Any, Any, None], str], None]
 """Runs a coroutine as a named task of the pod's worker, and syncs the pod again when it is done."""
 
 
@@ -23,7 +23,7 @@ class Host(Protocol):
     def start(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
         """Run a task that is cancelled when the kubelet stops. An exception in it fails the whole kubelet."""
 
-    def after(self, seconds: float, call: Callable[[], object]) -> Timer:
+    def call_later(self, seconds: float, call: Callable[[], object]) -> Timer:
         """Calls a function after ``seconds``, unless the kubelet has stopped by then."""
 
     @property
@@ -45,8 +45,8 @@ class WorkerHost(Host, Protocol):
         if the pod exceeded its own limits.
         """
 
-    def gone(self, uid: str) -> None:
+    def remove_worker(self, uid: str) -> None:
         """Removes the finished worker of the pod with this UID."""
 
-    def wake(self, uid: str) -> None:
+    def request_sync(self, uid: str) -> None:
         """Schedules a sync of the pod with this UID."""

@@ -7,7 +7,7 @@ from kube.api.types.core_v1 import Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.proxy.endpoints import endpoints_by_port
 from kube.proxy.service_port import ServicePortName, service_ports
-from kube.proxy.virtual_server import VirtualServer, virtual_server
+from kube.proxy.virtual_server import VirtualServer, build_virtual_server
 
 SERVICE_NAME: Final = "kubernetes.io/service-name"
 """The label with which an EndpointSlice names its Service."""
@@ -21,7 +21,7 @@ _Key = tuple[str, str]
 
 class ChangeTracker:
     """Tracks changes for one node and one IP family. Multiple changes to a Service between two calls of
-    ``changes`` are coalesced.
+    ``pop_changes`` are coalesced.
     """
 
     def __init__(self, family: str, node_name: str = "", zone: str = "") -> None:
@@ -47,13 +47,13 @@ class ChangeTracker:
         """Records an EndpointSlice change. A slice can move to another Service, and a slice without the
         service-name label is ignored.
         """
-        if old is not None and (key := _service_of(old)) is not None:
+        if old is not None and (key := _service_key(old)) is not None:
             slices = self._slices.get(key, {})
             slices.pop(old.metadata.name, None)
             if not slices:
                 self._slices.pop(key, None)
             self._changed[key] = None
-        if new is not None and (key := _service_of(new)) is not None:
+        if new is not None and (key := _service_key(new)) is not None:
             self._slices.setdefault(key, {})[new.metadata.name] = new
             self._changed[key] = None
 
@@ -62,11 +62,11 @@ class ChangeTracker:
             self.zone = zone
             self._changed.update(dict.fromkeys(self._services))
 
-    def changes(self) -> dict[ServicePortName, VirtualServer | None]:
+    def pop_changes(self) -> dict[ServicePortName, VirtualServer | None]:
         """Returns the virtual servers that changed since the last call."""
         found: dict[ServicePortName, VirtualServer | None] = {}
         for key in self._changed:
-            before, now = self._servers.pop(key, {}), self._serve(key)
+            before, now = self._servers.pop(key, {}), self._build_virtual_servers(key)
             if now:
                 self._servers[key] = now
             found |= {name: server for name, server in now.items() if before.get(name) != server}
@@ -75,23 +75,23 @@ class ChangeTracker:
         return found
 
     def servers(self) -> dict[ServicePortName, VirtualServer]:
-        """All virtual servers as of the last call of ``changes``."""
+        """All virtual servers as of the last call of ``pop_changes``."""
         return {name: server for servers in self._servers.values() for name, server in servers.items()}
 
-    def _serve(self, key: _Key) -> dict[ServicePortName, VirtualServer]:
+    def _build_virtual_servers(self, key: _Key) -> dict[ServicePortName, VirtualServer]:
         service = self._services.get(key)
         ports = {} if service is None else service_ports(service, self.family)
         if not ports:
             return {}
         endpoints = endpoints_by_port(self._slices.get(key, {}).values(), self.family, self.node_name)
         return {
-            name: virtual_server(
+            name: build_virtual_server(
                 port, endpoints.get((name.port, name.protocol), ()), self.node_name, self.zone
             )
             for name, port in ports.items()
         }
 
 
-def _service_of(piece: EndpointSlice) -> _Key | None:
+def _service_key(piece: EndpointSlice) -> _Key | None:
     name = piece.metadata.labels.get(SERVICE_NAME)
     return (piece.metadata.namespace, name) if name else None

@@ -39,7 +39,7 @@ class Flow(NamedTuple):
     """The endpoint address that replies."""
 
 
-def end_udp_flows(
+def delete_stale_udp_flows(
     netlink: socket.socket, version: int, services: Mapping[Address, Collection[Address]]
 ) -> int:
     """Deletes the flows to a Service that lead to an address other than its current endpoints, and returns
@@ -48,54 +48,56 @@ def end_udp_flows(
     A key in ``services`` with an empty IP address is a node port. ``version`` is the IP version.
     """
     stale = []
-    for flow in _udp_flows(netlink, version):
+    for flow in _list_udp_flows(netlink, version):
         endpoints = services.get(flow.service, services.get(("", flow.service[1])))
         if endpoints is not None and flow.endpoint not in endpoints:
             stale.append(flow)
     for flow in stale:
-        body = _attribute(_TUPLE_ORIG | _NESTED, flow.original) + _attribute(_ID, flow.number)
-        netlink.send(_message(_DELETE, _REQUEST | _ACK, version, body))
-        for _ in _answers(netlink):
+        body = _encode_attribute(_TUPLE_ORIG | _NESTED, flow.original) + _encode_attribute(_ID, flow.number)
+        netlink.send(_encode_message(_DELETE, _REQUEST | _ACK, version, body))
+        for _ in _read_responses(netlink):
             pass
     return len(stale)
 
 
-def _udp_flows(netlink: socket.socket, version: int) -> Iterator[Flow]:
-    protocol = _attribute(_TUPLE_PROTO | _NESTED, _attribute(_PROTO_NUM, bytes([socket.IPPROTO_UDP])))
-    match = _attribute(_FILTER | _NESTED, _attribute(1, struct.pack("=I", _MATCH_PROTO_NUM)))
-    body = _attribute(_TUPLE_ORIG | _NESTED, protocol) + match
-    netlink.send(_message(_GET, _REQUEST | _DUMP, version, body))
-    for entry in _answers(netlink):
-        found = dict(_attributes(entry[4:]))
-        service = _address(found[_TUPLE_ORIG], _IP_DST[version], _PROTO_DST_PORT)
-        endpoint = _address(found[_TUPLE_REPLY], _IP_SRC[version], _PROTO_SRC_PORT)
+def _list_udp_flows(netlink: socket.socket, version: int) -> Iterator[Flow]:
+    protocol = _encode_attribute(
+        _TUPLE_PROTO | _NESTED, _encode_attribute(_PROTO_NUM, bytes([socket.IPPROTO_UDP]))
+    )
+    match = _encode_attribute(_FILTER | _NESTED, _encode_attribute(1, struct.pack("=I", _MATCH_PROTO_NUM)))
+    body = _encode_attribute(_TUPLE_ORIG | _NESTED, protocol) + match
+    netlink.send(_encode_message(_GET, _REQUEST | _DUMP, version, body))
+    for entry in _read_responses(netlink):
+        found = dict(_parse_attributes(entry[4:]))
+        service = _parse_tuple_address(found[_TUPLE_ORIG], _IP_DST[version], _PROTO_DST_PORT)
+        endpoint = _parse_tuple_address(found[_TUPLE_REPLY], _IP_SRC[version], _PROTO_SRC_PORT)
         yield Flow(found[_TUPLE_ORIG], found[_ID], service, endpoint)
 
 
-def _address(tuple_: bytes, ip: int, port: int) -> Address:
-    parts = dict(_attributes(tuple_))
-    packed = dict(_attributes(parts[_TUPLE_IP]))[ip]
-    (number,) = struct.unpack("!H", dict(_attributes(parts[_TUPLE_PROTO]))[port])
+def _parse_tuple_address(tuple_: bytes, ip: int, port: int) -> Address:
+    parts = dict(_parse_attributes(tuple_))
+    packed = dict(_parse_attributes(parts[_TUPLE_IP]))[ip]
+    (number,) = struct.unpack("!H", dict(_parse_attributes(parts[_TUPLE_PROTO]))[port])
     return str(ip_address(packed)), number
 
 
-def _message(kind: int, flags: int, version: int, body: bytes) -> bytes:
+def _encode_message(kind: int, flags: int, version: int, body: bytes) -> bytes:
     family = socket.AF_INET if version == 4 else socket.AF_INET6
     return struct.pack("=IHHII", 20 + len(body), kind, flags, 0, 0) + struct.pack("!BBH", family, 0, 0) + body
 
 
-def _attribute(kind: int, value: bytes) -> bytes:
+def _encode_attribute(kind: int, value: bytes) -> bytes:
     return struct.pack("=HH", 4 + len(value), kind) + value + bytes(-len(value) % 4)
 
 
-def _attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
+def _parse_attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
     while len(data) >= 4:
         length, kind = struct.unpack_from("=HH", data)
         yield kind & ~_NESTED, data[4:length]
         data = data[(length + 3) & ~3 :]
 
 
-def _answers(netlink: socket.socket) -> Iterator[bytes]:
+def _read_responses(netlink: socket.socket) -> Iterator[bytes]:
     """Yields the body of each response message. An entry that was already deleted is not an error."""
     while True:
         data = netlink.recv(_BUFFER)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from kube.api.types.discovery_v1 import Endpoint as SliceEndpoint
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.proxy.service_port import MAX_PORT, of_family
+from kube.proxy.service_port import MAX_PORT, filter_ips_by_family
 
 """The API accepts any number as an EndpointSlice port. Endpoints with a port outside 1 to MAX_PORT are ignored."""
 
@@ -45,15 +45,15 @@ def endpoints_by_port(
                 continue
             known = found.setdefault((port.name, port.protocol or "TCP"), {})
             for each in piece.endpoints:
-                endpoint = _endpoint(each, number, family, node_name)
+                endpoint = _convert_endpoint(each, number, family, node_name)
                 if endpoint is not None and (endpoint.address not in known or not endpoint.is_terminating):
                     known[endpoint.address] = endpoint
     return {port: tuple(sorted(known.values(), key=itemgetter(0))) for port, known in found.items() if known}
 
 
-def _endpoint(endpoint: SliceEndpoint, port: int, family: str, node_name: str) -> Endpoint | None:
+def _convert_endpoint(endpoint: SliceEndpoint, port: int, family: str, node_name: str) -> Endpoint | None:
     """Converts an EndpointSlice endpoint, or returns None if it has no valid address."""
-    addresses = of_family(endpoint.addresses[:1], family)
+    addresses = filter_ips_by_family(endpoint.addresses[:1], family)
     if not addresses:
         return None
     conditions, hints = endpoint.conditions, endpoint.hints

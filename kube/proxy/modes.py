@@ -9,9 +9,9 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.proxy.network import Network
 from kube.proxy.proxier import Proxier, ProxierError
-from kube.proxy.service_health import ServiceHealth
+from kube.proxy.service_health import HealthCheckingProxier
 from kube.proxy.service_port import IPV4, IPV6
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from kube.proxy.userspace.proxier import UserspaceProxier
 
 Mode = Literal["auto", "nftables", "userspace"]
@@ -19,13 +19,15 @@ Mode = Literal["auto", "nftables", "userspace"]
 _LOG: Final = get_logger(__name__)
 
 
-class Proxiers(NamedTuple):
+class ProxierFactory(NamedTuple):
     mode: str
     make: Callable[[str], Proxier]
     """Creates the proxier for an IP family."""
 
 
-async def proxiers(network: Network, clock: Clock, chance: random.Random, mode: Mode = "auto") -> Proxiers:
+async def select_proxier_factory(
+    network: Network, clock: Clock, chance: random.Random, mode: Mode = "auto"
+) -> ProxierFactory:
     """Selects the proxy mode; ``auto`` uses nftables if the node supports it. Raises ProxierError if the
     requested mode is unavailable.
     """
@@ -33,12 +35,14 @@ async def proxiers(network: Network, clock: Clock, chance: random.Random, mode: 
         if sys.platform == "linux":
             from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # only Linux can import it
 
-            probe = NftablesProxier(network, Settings(IPV4))
+            probe = NftablesProxier(network, ProxierSettings(IPV4))
             try:
-                await probe.probe()
-                return Proxiers(
+                await probe.check_kernel_support()
+                return ProxierFactory(
                     "nftables",
-                    lambda family: ServiceHealth(NftablesProxier(network, Settings(family)), network),
+                    lambda family: HealthCheckingProxier(
+                        NftablesProxier(network, ProxierSettings(family)), network
+                    ),
                 )
             except ProxierError as error:
                 why = str(error)
@@ -50,16 +54,18 @@ async def proxiers(network: Network, clock: Clock, chance: random.Random, mode: 
             raise ProxierError(why)
         _LOG.warning("nftables is unavailable, using the slower userspace proxy", why=why)
 
-    return Proxiers("userspace", lambda _: ServiceHealth(UserspaceProxier(network, clock, chance), network))
+    return ProxierFactory(
+        "userspace", lambda _: HealthCheckingProxier(UserspaceProxier(network, clock, chance), network)
+    )
 
 
-async def clean_up(network: Network) -> None:
+async def remove_proxy_rules(network: Network) -> None:
     """Remove the rules that a kube-proxy has left in the network. Raises ProxierError."""
     if sys.platform == "linux":
         from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # only Linux can import it
 
         for family in (IPV4, IPV6):
-            proxier = NftablesProxier(network, Settings(family))
+            proxier = NftablesProxier(network, ProxierSettings(family))
             try:
                 await proxier.clean_up()
             finally:

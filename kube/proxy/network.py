@@ -6,21 +6,21 @@ from typing import Any, Protocol
 from kube.base.child_process import Process, start_process
 
 
-class Sockets(Protocol):
+class SocketFactory(Protocol):
     async def open_socket(
         self, family: int = socket.AF_INET, kind: int = socket.SOCK_STREAM, protocol: int = 0
     ) -> socket.socket:
         """Returns a new non-blocking socket."""
 
 
-class Network(Sockets, Protocol):
+class Network(SocketFactory, Protocol):
     """A node's network namespace. ``kube.cri.machine.Machine`` implements it for nodes that share a host."""
 
     async def spawn(self, *command: str, **options: Any) -> Process:
         """Starts a process in the network namespace. ``options`` are passed to ``subprocess.Popen``."""
 
 
-class OwnNetwork:
+class ProcessNetwork:
     """The network namespace of this process."""
 
     async def spawn(self, *command: str, **options: Any) -> Process:

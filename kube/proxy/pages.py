@@ -8,10 +8,12 @@ from kube.base.wire.pages import Page, PageProtocol, Reply
 from kube.proxy.network import Network
 
 
-async def serve(network: Network, ip: str, port: int, page: Callable[[str], Page]) -> asyncio.Server:
+async def start_http_server(
+    network: Network, ip: str, port: int, page: Callable[[str], Page]
+) -> asyncio.Server:
     """Starts an HTTP server that responds to each request with ``page(path)``. Raises OSError."""
 
-    def answer(_method: str, target: str, reply: Reply) -> None:
+    def handle_request(_method: str, target: str, reply: Reply) -> None:
         reply(page(target.partition("?")[0]))
 
     listening = await network.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
@@ -20,7 +22,9 @@ async def serve(network: Network, ip: str, port: int, page: Callable[[str], Page
         if ":" in ip:
             listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         listening.bind((ip, port))
-        return await asyncio.get_running_loop().create_server(lambda: PageProtocol(answer), sock=listening)
+        return await asyncio.get_running_loop().create_server(
+            lambda: PageProtocol(handle_request), sock=listening
+        )
     except OSError:
         listening.close()
         raise

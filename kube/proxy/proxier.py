@@ -3,7 +3,7 @@
 from typing import Protocol
 
 from kube.proxy.change_tracker import Changes
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 
 
 class ProxierError(Exception):
@@ -13,7 +13,7 @@ class ProxierError(Exception):
 class Proxier(Protocol):
     """Applies the virtual servers of one IP family."""
 
-    async def sync(self, changes: Changes, settings: Settings, now: float) -> None:
+    async def sync(self, changes: Changes, settings: ProxierSettings, now: float) -> None:
         """Applies the changes. ``now`` is a monotonic time in seconds. Raises ProxierError.
 
         After an error, the next call also applies the changes that failed.

@@ -13,20 +13,20 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.wire.pages import JSON, TEXT, Page
 from kube.proxy.network import Network
-from kube.proxy.pages import serve
+from kube.proxy.pages import start_http_server
 from kube.proxy.proxy_metrics import ProxyMetrics
 
 HEALTH: Final = "0.0.0.0:10256"
 STATUS: Final = "127.0.0.1:10249"
 """The default bind addresses: HEALTH for ``/healthz`` and ``/livez``, STATUS for ``/metrics`` and ``/proxyMode``."""
-LATE_SECONDS: Final = 60.0
+HEALTH_TIMEOUT_SECONDS: Final = 60.0
 """How long a change may stay unsynced before kube-proxy counts as unhealthy."""
 _TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
 _NOT_FOUND: Final = Page(HTTPStatus.NOT_FOUND, TEXT, b"404 page not found\n")
 _LOG: Final = get_logger(__name__)
 
 
-class ProxyHealth:
+class ProxyHealthServer:
     """Serves kube-proxy's health and metrics endpoints. ``mode`` is the proxy mode. ``health`` and ``status``
     are bind addresses; an empty string disables that server.
 
@@ -44,7 +44,7 @@ class ProxyHealth:
         """The time of the last successful sync for each IP family."""
         self._waiting_since: float | None = None
         self._network = network
-        self._pages = (health, self.health), (status, self._status)
+        self._pages = (health, self.handle_health_request), (status, self._handle_status_request)
         self._servers: list[asyncio.Server] = []
 
     async def start(self) -> None:
@@ -53,7 +53,9 @@ class ProxyHealth:
             ip, _, port = address.rpartition(":")
             if ip:
                 try:
-                    self._servers.append(await serve(self._network, ip.strip("[]"), int(port), page))
+                    self._servers.append(
+                        await start_http_server(self._network, ip.strip("[]"), int(port), page)
+                    )
                 except OSError as error:
                     _LOG.warning(
                         "failed to start a kube-proxy health server", address=address, error=str(error)
@@ -64,44 +66,44 @@ class ProxyHealth:
             server.close()
         self._servers.clear()
 
-    def queued(self) -> None:
+    def record_queued(self) -> None:
         """Records that a change is waiting to be synced."""
         now = self._clock.now()
-        self.metrics.queued(now)
+        self.metrics.record_queued(now)
         if self._waiting_since is None:
             self._waiting_since = now
 
-    def updated(self, family: str) -> None:
+    def record_updated(self, family: str) -> None:
         self._updated[family] = self._clock.now()
 
-    def settled(self) -> None:
+    def record_all_synced(self) -> None:
         """Record that all IP families are synced."""
         self._waiting_since = None
-        self.metrics.settled()
+        self.metrics.record_all_synced()
 
-    def health(self, path: str) -> Page:
+    def handle_health_request(self, path: str) -> Page:
         if path not in {"/healthz", "/livez"}:
             return _NOT_FOUND
         now, since = self._clock.now(), self._waiting_since
-        is_healthy = since is None or now - since < LATE_SECONDS
-        is_ok = is_healthy and (path == "/livez" or _is_eligible(self.node))
+        is_healthy = since is None or now - since < HEALTH_TIMEOUT_SECONDS
+        is_ok = is_healthy and (path == "/livez" or _is_node_eligible(self.node))
         last = now if is_ok else max(self._updated.values(), default=0.0)
         answer: dict[str, Any] = {
             "lastUpdated": micro_from_seconds(last),
             "currentTime": micro_from_seconds(now),
         }
         if path == "/healthz":
-            answer["nodeEligible"] = _is_eligible(self.node)
+            answer["nodeEligible"] = _is_node_eligible(self.node)
         answer["healthy"] = is_healthy
         answer["status"] = {
             family: {"lastUpdated": micro_from_seconds(updated), "healthy": is_healthy}
             for family, updated in self._updated.items()
         }
         status = HTTPStatus.OK if is_ok else HTTPStatus.SERVICE_UNAVAILABLE
-        self.metrics.answered(path, status.value)
+        self.metrics.record_health_response(path, status.value)
         return Page(status, JSON, json.dumps(answer, separators=(",", ":")).encode())
 
-    def _status(self, path: str) -> Page:
+    def _handle_status_request(self, path: str) -> Page:
         if path == "/metrics":
             return Page(
                 HTTPStatus.OK, "text/plain; version=0.0.4; charset=utf-8", self.metrics.render().encode()
@@ -110,7 +112,7 @@ class ProxyHealth:
         return Page(HTTPStatus.OK, TEXT, texts[path].encode()) if path in texts else _NOT_FOUND
 
 
-def _is_eligible(node: Node | None) -> bool:
+def _is_node_eligible(node: Node | None) -> bool:
     """Returns whether load balancers may use the node: it exists and is not about to be deleted."""
     if node is None or node.metadata.deletion_timestamp is not None:
         return False

@@ -47,7 +47,7 @@ class ProxyMetrics:
             family,
             _PROGRAMMING_SECONDS,
         )
-        self._lacking = metrics.gauge(
+        self._no_local_endpoints = metrics.gauge(
             f"{_PREFIX}no_local_endpoints_total",
             "Number of services with a Local traffic policy and no endpoints",
             ("traffic_policy", *family),
@@ -64,7 +64,7 @@ class ProxyMetrics:
             ).child()
             for kind, name in _KINDS.items()
         }
-        self._answers = {
+        self._health_responses = {
             f"/{name}": metrics.counter(
                 f"kubeproxy_proxy_{name}_total", f"Cumulative proxy {name} HTTP status", ("code",)
             )
@@ -72,11 +72,11 @@ class ProxyMetrics:
         }
         self._triggers: dict[tuple[str, str], tuple[str, float]] = {}
         """Maps each unsynced EndpointSlice to its IP family and its last-change trigger time."""
-        self._without: dict[str, set[ServicePortName]] = {
+        self._ports_without_local: dict[str, set[ServicePortName]] = {
             f"{policy} {version}": set() for policy in ("internal", "external") for version in (IPV4, IPV6)
         }
 
-    def changed(self, kind: type, new: object) -> None:
+    def record_change(self, kind: type, new: object) -> None:
         """Count the change of an object. ``new`` is None if the object was deleted."""
         if kind in _KINDS:
             self._pending[kind].inc()
@@ -87,28 +87,28 @@ class ProxyMetrics:
                 if triggered > self._since:
                     self._triggers[new.metadata.namespace, new.metadata.name] = new.address_type, triggered
 
-    def queued(self, now: float) -> None:
+    def record_queued(self, now: float) -> None:
         for family in (IPV4, IPV6):
             self._queued.child(family).set(now)
 
-    def failed(self, family: str) -> None:
+    def record_sync_failure(self, family: str) -> None:
         self._failures.child(family).inc()
 
-    def synced(self, family: str, changes: Changes, seconds: float, now: float) -> None:
+    def record_sync(self, family: str, changes: Changes, seconds: float, now: float) -> None:
         """Record that these changes are synced for an IP family."""
         self._duration.child(family).observe(seconds)
         self._synced.child(family).set(now)
         for key in [key for key, (version, _) in self._triggers.items() if version == family]:
             self._programming.child(family).observe(now - self._triggers.pop(key)[1])
-        self._count_lacking(family, changes)
+        self._update_no_local_endpoints(family, changes)
 
-    def settled(self) -> None:
+    def record_all_synced(self) -> None:
         """Records that no changes are pending."""
         self._triggers.clear()  # drop the triggers of slices that no proxier serves
         for each in self._pending.values():
             each.set(0)
 
-    def _count_lacking(self, family: str, changes: Changes) -> None:
+    def _update_no_local_endpoints(self, family: str, changes: Changes) -> None:
         for name, server in changes.items():
             port = None if server is None else server.port
             lacks = server is not None and server.has_endpoints and not server.local
@@ -116,14 +116,16 @@ class ProxyMetrics:
                 ("internal", port is not None and port.internal_local),
                 ("external", port is not None and port.external_local),
             ):
-                names = self._without[f"{policy} {family}"]
+                names = self._ports_without_local[f"{policy} {family}"]
                 (names.add if lacks and is_local else names.discard)(name)
         for policy in ("internal", "external"):
-            self._lacking.child(policy, family).set(len(self._without[f"{policy} {family}"]))
+            self._no_local_endpoints.child(policy, family).set(
+                len(self._ports_without_local[f"{policy} {family}"])
+            )
 
-    def answered(self, path: str, code: int) -> None:
+    def record_health_response(self, path: str, code: int) -> None:
         """Counts a health check response by status code."""
-        self._answers[path].child(str(code)).inc()
+        self._health_responses[path].child(str(code)).inc()
 
     def render(self) -> str:
         return self._all.render().decode()

@@ -13,15 +13,15 @@ from kube.base.logging import get_logger
 from kube.base.wire.pages import JSON, Page
 from kube.proxy.change_tracker import Changes
 from kube.proxy.network import Network
-from kube.proxy.pages import serve
+from kube.proxy.pages import start_http_server
 from kube.proxy.proxier import Proxier, ProxierError
 from kube.proxy.service_port import IPV6, ServicePortName
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 
 _LOG: Final = get_logger(__name__)
 
 
-class _Check:
+class _ServiceHealthCheck:
     """The health check of one Service. ``ready`` maps each Service port to the addresses of this node's ready
     endpoints.
     """
@@ -37,7 +37,7 @@ class _Check:
         if self.server is not None:
             self.server.close()
 
-    def page(self, *, is_healthy: bool) -> Page:
+    def build_response(self, *, is_healthy: bool) -> Page:
         count = len({ip for ips in self.ready.values() for ip in ips})
         body = {
             "service": {"namespace": self.namespace, "name": self.name},
@@ -49,17 +49,17 @@ class _Check:
         return Page(status, JSON, json.dumps(body, indent="\t").encode(), (weight,))
 
 
-class ServiceHealth:
+class HealthCheckingProxier:
     """Wraps a proxier and also serves load balancer health checks."""
 
     def __init__(self, proxier: Proxier, network: Network) -> None:
         self._proxier = proxier
         self._network = network
-        self._checks: dict[tuple[str, str], _Check] = {}
+        self._checks: dict[tuple[str, str], _ServiceHealthCheck] = {}
         self._is_healthy = False
 
-    async def sync(self, changes: Changes, settings: Settings, now: float) -> None:
-        await self._update(changes, settings)
+    async def sync(self, changes: Changes, settings: ProxierSettings, now: float) -> None:
+        await self._update_health_checks(changes, settings)
         try:
             await self._proxier.sync(changes, settings, now)
         except ProxierError:
@@ -72,7 +72,7 @@ class ServiceHealth:
             check.close()
         await self._proxier.aclose()
 
-    async def _update(self, changes: Changes, settings: Settings) -> None:
+    async def _update_health_checks(self, changes: Changes, settings: ProxierSettings) -> None:
         for name, server in changes.items():
             key = name.namespace, name.service
             check = self._checks.get(key)
@@ -84,14 +84,14 @@ class ServiceHealth:
                     check = None
             if server is not None and port:
                 if check is None:
-                    check = self._checks[key] = _Check(*key, port)
+                    check = self._checks[key] = _ServiceHealthCheck(*key, port)
                     await self._listen(check, "::" if settings.family == IPV6 else "0.0.0.0")
                 check.ready[name] = server.local_ready
 
-    async def _listen(self, check: _Check, ip: str) -> None:
+    async def _listen(self, check: _ServiceHealthCheck, ip: str) -> None:
         try:
-            check.server = await serve(
-                self._network, ip, check.port, lambda _: check.page(is_healthy=self._is_healthy)
+            check.server = await start_http_server(
+                self._network, ip, check.port, lambda _: check.build_response(is_healthy=self._is_healthy)
             )
         except OSError as error:
             service = f"{check.namespace}/{check.name}"

@@ -10,7 +10,7 @@ from kube.api.helpers.services import EXTERNAL_NAME, is_externally_accessible, i
 from kube.api.types.core_v1 import Service
 from kube.api.types.core_v1 import ServicePort as ApiServicePort
 from kube.api.validation.checks import is_plain_ipv4, parse_cidr, parse_ip
-from kube.apimachinery.names import dns1123_label
+from kube.apimachinery.names import check_dns1123_label
 
 IPV4: Final = "IPv4"
 IPV6: Final = "IPv6"
@@ -66,7 +66,7 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
     address in the family.
     """
     spec, metadata = service.spec, service.metadata
-    cluster_ips = of_family(spec.cluster_ips or (spec.cluster_ip,), family)
+    cluster_ips = filter_ips_by_family(spec.cluster_ips or (spec.cluster_ip,), family)
     if spec.type == EXTERNAL_NAME or is_headless(service) or not cluster_ips:
         return {}
     ingress = service.status.load_balancer.ingress
@@ -74,8 +74,10 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
         protocol="",
         cluster_ip=cluster_ips[0],
         port=0,
-        external_ips=of_family(spec.external_ips, family),
-        load_balancer_ips=of_family((each.ip for each in ingress if each.ip_mode in (None, "VIP")), family),
+        external_ips=filter_ips_by_family(spec.external_ips, family),
+        load_balancer_ips=filter_ips_by_family(
+            (each.ip for each in ingress if each.ip_mode in (None, "VIP")), family
+        ),
         source_ranges=_source_ranges(spec.load_balancer_source_ranges, family),
         affinity_seconds=_affinity_seconds(service),
         external_local=is_externally_accessible(service) and spec.external_traffic_policy == "Local",
@@ -83,19 +85,19 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
         health_check_node_port=spec.health_check_node_port if needs_health_check(service) else 0,
     )
     found = {}
-    for port in filter(_can_be_served, spec.ports):
+    for port in filter(_is_valid_port, spec.ports):
         name = ServicePortName(metadata.namespace, metadata.name, port.name, port.protocol or "TCP")
         found[name] = replace(shared, protocol=name.protocol, port=port.port, node_port=port.node_port)
     return found
 
 
-def _can_be_served(port: ApiServicePort) -> bool:
+def _is_valid_port(port: ApiServicePort) -> bool:
     """Returns whether the port is valid. One invalid port would make nftables reject the rules of all Services."""
     return (
         0 < port.port <= MAX_PORT
         and 0 <= port.node_port <= MAX_PORT
         and port.protocol in ("", "TCP", "UDP", "SCTP")
-        and not (port.name and dns1123_label(port.name))
+        and not (port.name and check_dns1123_label(port.name))
     )
 
 
@@ -110,15 +112,15 @@ def _source_ranges(ranges: Iterable[str], family: str) -> tuple[str, ...]:
     """Parses the source ranges, stripping the whitespace that API validation allows. A /0 range is equivalent
     to no ranges.
     """
-    found = ranges_of_family(map(str.strip, ranges), family)
+    found = filter_cidrs_by_family(map(str.strip, ranges), family)
     return () if any(each.endswith("/0") for each in found) else found
 
 
-def ranges_of_family(cidrs: Iterable[str], family: str) -> tuple[str, ...]:
+def filter_cidrs_by_family(cidrs: Iterable[str], family: str) -> tuple[str, ...]:
     return tuple(str(each) for each in map(parse_cidr, cidrs) if each and f"IPv{each.version}" == family)
 
 
-def of_family(addresses: Iterable[str], family: str) -> tuple[str, ...]:
+def filter_ips_by_family(addresses: Iterable[str], family: str) -> tuple[str, ...]:
     """Returns the addresses of the IP family in canonical form, skipping empty and invalid addresses."""
     found = []
     for address in addresses:

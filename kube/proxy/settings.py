@@ -6,12 +6,12 @@ from typing import Final
 import msgspec
 
 from kube.api.types.core_v1 import Node
-from kube.proxy.service_port import IPV6, of_family, ranges_of_family
+from kube.proxy.service_port import IPV6, filter_cidrs_by_family, filter_ips_by_family
 
 PRIMARY: Final = "primary"
 
 
-class Settings(msgspec.Struct, frozen=True):
+class ProxierSettings(msgspec.Struct, frozen=True):
     """The proxier settings for one node and one IP family."""
 
     family: str
@@ -31,24 +31,28 @@ class Settings(msgspec.Struct, frozen=True):
         return "ip6" if self.family == IPV6 else "ip"
 
 
-def settings(
+def build_proxier_settings(
     family: str, node: Node | None, service_cidrs: Iterable[str], node_port_addresses: Sequence[str] = ()
-) -> Settings:
+) -> ProxierSettings:
     """Builds the settings. ``node`` is None until the Node is registered. ``node_port_addresses`` holds
     CIDRs, or just ``primary`` for the addresses in the Node's status.
     """
     if node is None:
-        return Settings(family, service_cidrs=_ranges(family, service_cidrs))
-    ips = of_family((each.address for each in node.status.addresses if each.type == "InternalIP"), family)
-    pod_cidrs = _ranges(family, node.spec.pod_cidrs or (node.spec.pod_cidr,))
-    return Settings(
+        return ProxierSettings(family, service_cidrs=_sorted_cidrs_of_family(family, service_cidrs))
+    ips = filter_ips_by_family(
+        (each.address for each in node.status.addresses if each.type == "InternalIP"), family
+    )
+    pod_cidrs = _sorted_cidrs_of_family(family, node.spec.pod_cidrs or (node.spec.pod_cidr,))
+    return ProxierSettings(
         family,
         pod_cidrs[0] if pod_cidrs else "",
-        _ranges(family, service_cidrs),
+        _sorted_cidrs_of_family(family, service_cidrs),
         ips,
-        ips if tuple(node_port_addresses) == (PRIMARY,) else _ranges(family, node_port_addresses),
+        ips
+        if tuple(node_port_addresses) == (PRIMARY,)
+        else _sorted_cidrs_of_family(family, node_port_addresses),
     )
 
 
-def _ranges(family: str, cidrs: Iterable[str]) -> tuple[str, ...]:
-    return ranges_of_family(sorted(cidrs), family)
+def _sorted_cidrs_of_family(family: str, cidrs: Iterable[str]) -> tuple[str, ...]:
+    return filter_cidrs_by_family(sorted(cidrs), family)

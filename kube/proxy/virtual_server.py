@@ -31,7 +31,7 @@ class VirtualServer(msgspec.Struct, frozen=True):
     """The addresses of this node's ready endpoints, for load balancer health checks."""
 
 
-def virtual_server(
+def build_virtual_server(
     port: ServicePort, endpoints: Sequence[Endpoint], node_name: str = "", zone: str = ""
 ) -> VirtualServer:
     """Builds a virtual server. If no endpoint is ready, it falls back to terminating endpoints that are still
@@ -40,10 +40,10 @@ def virtual_server(
     cluster: tuple[Endpoint, ...] = ()
     local: tuple[Endpoint, ...] = ()
     if port.uses_cluster_endpoints:
-        is_near = _preference(endpoints, node_name, zone)
-        cluster = _usable([each for each in endpoints if not each.is_ready or is_near(each)])
+        is_near = _topology_hint_filter(endpoints, node_name, zone)
+        cluster = _usable_endpoints([each for each in endpoints if not each.is_ready or is_near(each)])
     if port.uses_local_endpoints:
-        local = _usable([each for each in endpoints if each.is_local])
+        local = _usable_endpoints([each for each in endpoints if each.is_local])
     return VirtualServer(
         port,
         tuple(each.address for each in cluster),
@@ -59,12 +59,14 @@ def virtual_server(
     )
 
 
-def _usable(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, ...]:
+def _usable_endpoints(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, ...]:
     ready = tuple(each for each in endpoints if each.is_ready)
     return ready or tuple(each for each in endpoints if each.is_serving and each.is_terminating)
 
 
-def _preference(endpoints: Sequence[Endpoint], node_name: str, zone: str) -> Callable[[Endpoint], bool]:
+def _topology_hint_filter(
+    endpoints: Sequence[Endpoint], node_name: str, zone: str
+) -> Callable[[Endpoint], bool]:
     """Returns an endpoint filter that follows node hints, or else zone hints. Hints apply only if every ready
     endpoint has them and at least one matches this node.
     """

@@ -8,32 +8,34 @@ RunFilterPluginsWithNominatedPods in pkg/scheduler/framework/runtime/framework.g
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.nominations import Nominations
-from kube.scheduler.schedule_one import Placed, Rejected, SchedulingCycle
+from kube.scheduler.schedule_one import PlacementResult, RejectionResult, SchedulingCycle
 
 
-def run(cycle: SchedulingCycle, nominations: Nominations, pod: Pod) -> Placed | Rejected:
-    nominations.show_to(pod)
-    nominated = nominations.node_of(pod.metadata.uid)
+def schedule_with_nominated_pods(
+    cycle: SchedulingCycle, nominations: Nominations, pod: Pod
+) -> PlacementResult | RejectionResult:
+    nominations.apply_for_pod(pod)
+    nominated = nominations.nominated_node(pod.metadata.uid)
     columns = cycle.cache.columns
-    if not _needs_others(pod) or not columns.count:
+    if not _depends_on_other_pods(pod) or not columns.count:
         return cycle.run(pod, nominated)
-    info = PodInfo(pod, cycle.cache.facts.of(pod))
+    info = PodInfo(pod, cycle.cache.facts.get_facts(pod))
     beside = cycle.evaluate(info)
-    if isinstance(beside, Rejected) or not beside.feasible.any():
+    if isinstance(beside, RejectionResult) or not beside.feasible.any():
         return cycle.run(pod, nominated)
-    nominations.hide()
-    alone = cycle.evaluate_anew(
-        info, frozenset(columns.names[row] for row in beside.rows_that_fit().tolist())
+    nominations.hide_all()
+    alone = cycle.evaluate_uncached(
+        info, frozenset(columns.names[row] for row in beside.feasible_rows().tolist())
     )
-    if isinstance(alone, Rejected):
+    if isinstance(alone, RejectionResult):
         return alone
-    chosen = cycle.choose(info, alone, nominated)
+    chosen = cycle.choose_node(info, alone, nominated)
     if chosen is not None:
         return chosen
     rejections = alone.diagnose().rejections
-    nominations.show_to(pod)
+    nominations.apply_for_pod(pod)
     beside = cycle.evaluate(info)
-    if isinstance(beside, Rejected):
+    if isinstance(beside, RejectionResult):
         return beside
     diagnosis = beside.diagnose()
     diagnosis.rejections += rejections
@@ -41,7 +43,7 @@ def run(cycle: SchedulingCycle, nominations: Nominations, pod: Pod) -> Placed | 
     return cycle.post_filter(info, beside.state, diagnosis)
 
 
-def _needs_others(pod: Pod) -> bool:
+def _depends_on_other_pods(pod: Pod) -> bool:
     """Returns whether the presence of other pods can make this pod fit, through required pod affinity or a
     hard spread constraint.
     """

@@ -26,7 +26,7 @@ class BestRows:
         """All rows with the highest score, plus some stale rows that no longer have it. None if unknown."""
         self._is_narrow = False
 
-    def changed(self, row: int, before: int, score: int) -> None:
+    def on_score_changed(self, row: int, before: int, score: int) -> None:
         """Updates the candidates after a row's score changed from ``before`` to ``score``."""
         rows = self._rows
         # While narrowed, even a change that doesn't raise the score may have made this row allowed.
@@ -37,14 +37,14 @@ class BestRows:
         elif not (rows == row).any():
             self._rows = np.append(rows, row)
 
-    def narrow(self, rows: Ints) -> None:
-        """Restricts the candidates to ``rows`` until ``widen`` is called, because no higher-scoring row is
-        currently allowed.
+    def restrict_to(self, rows: Ints) -> None:
+        """Restricts the candidates to ``rows`` until ``clear_restriction`` is called, because no
+        higher-scoring row is currently allowed.
         """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 
-    def widen(self) -> None:
-        """Undoes ``narrow``, because other rows may now be allowed."""
+    def clear_restriction(self) -> None:
+        """Undoes ``restrict_to``, because other rows may now be allowed."""
         if self._is_narrow:
             self._rows, self._is_narrow = None, False
 
@@ -56,7 +56,7 @@ class BestRows:
         """
         rows, scores, fits = self._rows, self._scores, self._fits
         if rows is None:
-            rows = self._rows = self._find()
+            rows = self._rows = self._find_best_rows()
         number = len(rows)
         for _ in range(_DRAWS if number else 0):
             row = rows.item(int(chance.random() * number))
@@ -69,7 +69,7 @@ class BestRows:
         self._rows, self._is_narrow = None, False
         return None
 
-    def _find(self) -> Ints:
+    def _find_best_rows(self) -> Ints:
         scores = self._scores.copy()
         np.putmask(scores, ~self._fits, REJECTED)
         self._highest = scores.max(initial=REJECTED).item()

@@ -13,7 +13,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from kube.scheduler.best_rows import REJECTED, BestRows
-from kube.scheduler.cache.columns import Bools, Change, Columns, Ints, View, highest_of, lowest_of
+from kube.scheduler.cache.columns import Bools, Change, Ints, NodeColumns, RowView, array_max, array_min
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.diagnosis import Diagnosis, diagnose
@@ -21,9 +21,9 @@ from kube.scheduler.framework.interface import VectorPlugin, check_score
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.selection import Scorer
 from kube.scheduler.framework.status import unresolvable
-from kube.scheduler.row_answers import RowAnswers
+from kube.scheduler.row_answers import RowScoreCache
 
-_ROWS_ONE_BY_ONE: Final = 24
+_MAX_INCREMENTAL_ROWS: Final = 24
 """With more changed rows than this, re-evaluating all rows at once is faster."""
 
 
@@ -33,7 +33,7 @@ class Evaluation:
     def __init__(
         self,
         framework: Framework,
-        columns: Columns,
+        columns: NodeColumns,
         pod: PodInfo,
         state: CycleState,
         *,
@@ -44,7 +44,7 @@ class Evaluation:
         self._framework = framework
         self._columns = columns
         self._structure = columns.structure
-        self._position = columns.position
+        self._position = columns.log_position
         self.pod = pod
         self.state = state
         self._only = only
@@ -53,34 +53,34 @@ class Evaluation:
         """Whether ``feasible`` and ``total`` are out of date."""
         self._reasons: Diagnosis | None = None
         """The cached result of ``diagnose``, cleared on each change."""
-        filters = self._filters = framework.filters_without(state.skip_filter)
-        view = self._view = View.everything(columns) if only is None else View(columns, only)
+        filters = self._filters = framework.get_active_filters(state.skip_filter)
+        view = self._view = RowView.all_rows(columns) if only is None else RowView(columns, only)
         fits: Bools = columns.valid[view.rows].copy()
-        self._reject(fits, filters.static)
+        self._apply_filters(fits, filters.static)
         self._static_fits = fits
-        self._ask_about_pods()
+        self._evaluate_all_rows()
 
     @property
-    def serves_one_cycle(self) -> bool:
+    def is_single_use(self) -> bool:
         return self._only is not None
 
     @property
     def feasible(self) -> Bools:
         """Whether the pod fits, for each row."""
-        self._catch_up()
+        self._recompute_if_stale()
         return self._feasible
 
     @property
     def total(self) -> Ints:
         """The weighted score of each row, or REJECTED if the pod does not fit."""
-        self._catch_up()
+        self._recompute_if_stale()
         return self._total
 
-    def _catch_up(self) -> None:
+    def _recompute_if_stale(self) -> None:
         if self._is_stale:
             self._is_stale = False
-            self._find_feasible()
-            self._find_totals()
+            self._compute_feasible()
+            self._compute_totals()
 
     def refresh(self) -> bool:
         """Applies recent cache changes to the results. Returns False if that is impossible and a new
@@ -94,27 +94,27 @@ class Evaluation:
             return True
         self._position += len(changes)
         self._reasons = None
-        reaches_far = bool(self._filters.extensions) and self._tell(changes)
+        reaches_far = bool(self._filters.extensions) and self._notify_plugins(changes)
         rows = {change[0] for change in changes}
-        if len(rows) > _ROWS_ONE_BY_ONE:
-            self._ask_about_pods()
+        if len(rows) > _MAX_INCREMENTAL_ROWS:
+            self._evaluate_all_rows()
         elif self._best is not None:
             if reaches_far:
-                self._best.widen()
+                self._best.clear_restriction()
             for row in rows:
-                self._refresh_best(row, self._best)
+                self._refresh_best_row(row, self._best)
             self._is_stale = True
         else:
             is_stale = reaches_far
             for row in rows:
                 is_stale |= self._refresh_row(row, reaches_far=reaches_far)
             if reaches_far:
-                self._find_feasible()
+                self._compute_feasible()
             if is_stale:
-                self._find_totals()
+                self._compute_totals()
         return True
 
-    def _tell(self, changes: Iterable[Change]) -> bool:
+    def _notify_plugins(self, changes: Iterable[Change]) -> bool:
         """Reports the changed pods to the plugins that count pods across nodes. Returns whether other rows
         are affected.
         """
@@ -128,57 +128,59 @@ class Evaluation:
 
     # All rows
 
-    def _ask_about_pods(self) -> None:
+    def _evaluate_all_rows(self) -> None:
         """Recomputes the pod-dependent filter and score results for all rows."""
         self._row_fits = fits = self._static_fits.copy()
-        self._reject(fits, self._filters.by_row)
+        self._apply_filters(fits, self._filters.by_row)
         self._scored = self._is_stale = False
-        self._find_feasible()
-        self._find_totals()
+        self._compute_feasible()
+        self._compute_totals()
         self._best = None
         """Set if the scores do not depend on which rows fit. In that case, cross-node filters run only on the
         chosen row.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestRows(self._base, self._row_fits)
-            self._answers = RowAnswers(
+            self._answers = RowScoreCache(
                 self._columns, self.pod, self.state, self._filters.by_row, self._dynamic
             )
 
-    def _reject(self, fits: Bools, plugins: Iterable[VectorPlugin]) -> None:
+    def _apply_filters(self, fits: Bools, plugins: Iterable[VectorPlugin]) -> None:
         for plugin in plugins:
             rejected = plugin.filter_all(self.state, self.pod, self._view)
             if rejected is not None:
                 fits &= rejected == 0 if rejected.dtype != np.bool_ else ~rejected
 
-    def _find_feasible(self) -> None:
+    def _compute_feasible(self) -> None:
         self._feasible = self._row_fits
         if self._filters.by_pods:
             self._feasible = self._row_fits.copy()
-            self._reject(self._feasible, self._filters.by_pods)
+            self._apply_filters(self._feasible, self._filters.by_pods)
 
-    def _find_totals(self) -> None:
+    def _compute_totals(self) -> None:
         feasible = self._feasible
         fitting = np.count_nonzero(feasible)  # five times as fast as any() or all()
         if not fitting:
             self._total: Ints = np.full(len(feasible), REJECTED, np.int64)
             return
         if not self._scored:
-            self._score()
+            self._compute_base_scores()
         total = self._base + self._constant
         for scorer, scores in self._normalized:
-            self._add(total, feasible, scorer, scores[feasible])
+            self._add_normalized_scores(total, feasible, scorer, scores[feasible])
         if self._reaching_scorers:
             is_all = self._only is None and fitting == len(feasible)
             chosen = slice(0, len(feasible)) if is_all else feasible
-            view = self._view if is_all else View(self._columns, self.rows_that_fit())
+            view = self._view if is_all else RowView(self._columns, self.feasible_rows())
             for scorer in self._reaching_scorers:
-                self._add(total, chosen, scorer, scorer.plugin.score_all(self.state, self.pod, view))
+                self._add_normalized_scores(
+                    total, chosen, scorer, scorer.plugin.score_all(self.state, self.pod, view)
+                )
         if fitting < len(feasible):
             np.putmask(total, ~feasible, REJECTED)
         self._total = total
 
-    def _score(self) -> None:
+    def _compute_base_scores(self) -> None:
         """Computes the scores that do not depend on which rows fit."""
         self._framework.run_pre_score(self.state, self.pod)
         skipped = self.state.skip_score
@@ -214,14 +216,16 @@ class Evaluation:
         self._base = np.zeros(self._view.size, np.int64) if base is None else base
         self._scored = True
 
-    def _add(self, total: Ints, chosen: Bools | slice, scorer: Scorer, scores: Ints | None) -> None:
+    def _add_normalized_scores(
+        self, total: Ints, chosen: Bools | slice, scorer: Scorer, scores: Ints | None
+    ) -> None:
         """Adds normalized, weighted scores to the totals of the ``chosen`` (feasible) rows."""
         if scores is None:
             total += scorer.of_zeros
             return
         normalized = scores if scorer.normalize is None else scorer.normalize(scores)
         if len(normalized):
-            check_score(scorer.plugin.name, lowest_of(normalized), highest_of(normalized))
+            check_score(scorer.plugin.name, array_min(normalized), array_max(normalized))
         total[chosen] += normalized * scorer.weight
 
     # One row
@@ -251,15 +255,15 @@ class Evaluation:
             self._total[row] += self._base.item(row) - before
         return False
 
-    def _refresh_best(self, row: int, best: BestRows) -> None:
+    def _refresh_best_row(self, row: int, best: BestRows) -> None:
         before = self._base.item(row) if self._row_fits.item(row) else REJECTED
-        score = self._answers.of(row) if self._static_fits.item(row) else REJECTED
+        score = self._answers.get_score(row) if self._static_fits.item(row) else REJECTED
         self._row_fits[row] = score != REJECTED
         if score != REJECTED:
             if self._static is not None:
                 score += self._static.item(row)
             self._base[row] = score
-        best.changed(row, before, score)
+        best.on_score_changed(row, before, score)
 
     def _is_rejected(self, plugins: Iterable[VectorPlugin], row: int) -> bool:
         for plugin in plugins:  # noqa: SIM110  # any() takes twice as long
@@ -267,7 +271,7 @@ class Evaluation:
                 return True
         return False
 
-    def _is_allowed(self, row: int) -> bool:
+    def _passes_cross_node_filters(self, row: int) -> bool:
         return not self._is_rejected(self._filters.by_pods, row)
 
     def _refresh_score(self, row: int) -> None:
@@ -284,28 +288,28 @@ class Evaluation:
 
     def fits(self, node: str) -> bool:
         row = self._columns.row_of.get(node)
-        return row is not None and row in self.rows_that_fit()
+        return row is not None and row in self.feasible_rows()
 
-    def best(self) -> Ints:
+    def best_rows(self) -> Ints:
         """The rows with the highest score, ascending; empty if the pod fits nowhere."""
         total = self.total
-        highest = highest_of(total) if len(total) else REJECTED
+        highest = array_max(total) if len(total) else REJECTED
         if highest == REJECTED:
             return total[:0]
         found: Ints = (total == highest).nonzero()[0]
         return found if self._only is None else self._only[found]
 
-    def pick(self, chance: random.Random) -> int | None:
+    def pick_best_row(self, chance: random.Random) -> int | None:
         """Picks one of the best rows uniformly at random. Returns None if the pod fits nowhere."""
         if self._best is not None:
-            row = self._best.pick(chance, self._is_allowed if self._filters.by_pods else None)
+            row = self._best.pick(chance, self._passes_cross_node_filters if self._filters.by_pods else None)
             if row is not None:
                 return row
-        rows = self.best()
+        rows = self.best_rows()
         if not len(rows):
             return None
         if self._best is not None:
-            self._best.narrow(rows)
+            self._best.restrict_to(rows)
         return rows.item(int(chance.random() * len(rows)))
 
     def diagnose(self) -> Diagnosis:
@@ -328,13 +332,13 @@ class Evaluation:
             found.unschedulable_plugins |= set(self._narrowing)
         return found
 
-    def rows_that_fit(self) -> Ints:
+    def feasible_rows(self) -> Ints:
         return np.flatnonzero(self.feasible) if self._only is None else self._only[self.feasible]
 
-    def scores(self) -> dict[str, tuple[Ints, Ints]]:
+    def scores_by_plugin(self) -> dict[str, tuple[Ints, Ints]]:
         """The raw and the normalized scores of each plugin, before weighting, for the rows that fit."""
-        rows = self.rows_that_fit()
-        view = View(self._columns, rows)
+        rows = self.feasible_rows()
+        view = RowView(self._columns, rows)
         parts = {}
         for scorer in self._framework.scorers:
             if scorer.plugin.name not in self.state.skip_score:

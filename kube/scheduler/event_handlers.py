@@ -7,7 +7,7 @@ pkg/scheduler/eventhandlers.go.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kube.api.helpers.pods import group_key, is_pod_terminal
+from kube.api.helpers.pods import is_pod_terminal, pod_group_key
 from kube.api.types.core_v1 import Node, Pod
 from kube.base.logging import get_logger
 from kube.scheduler.cache.cache import Cache
@@ -21,17 +21,17 @@ from kube.scheduler.framework.events import (
     ClusterEvent,
     ClusterEventWithHint,
     Resource,
+    classify_node_update,
+    classify_pod_update,
     is_pod_updated,
-    node_changes,
     object_event,
-    pod_changes,
 )
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.nominations import Nominations
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
 from kube.scheduler.schedule_one import SchedulingCycle
 
-_MOST_LOGGED: Final = 1024
+_MAX_LOGGED_OBJECTS: Final = 1024
 
 _LOG: Final = get_logger(__name__)
 
@@ -71,7 +71,7 @@ class EventHandlers:
         elif old is None:
             self._queue.move_all(NODE_ADD, None, new, now)
         else:
-            action = node_changes(old, new)
+            action = classify_node_update(old, new)
             if action:
                 self._queue.move_all(ClusterEvent(Resource.NODE, action), old, new, now)
 
@@ -82,14 +82,14 @@ class EventHandlers:
         pod = old if new is None else new
         assert pod is not None
         if pod.spec.scheduling_group is not None:
-            self._note_member(pod, is_gone=new is None)
+            self._update_gang_membership(pod, is_gone=new is None)
         try:
             if new is None or is_pod_terminal(new):
-                self._pod_gone(pod, now)
+                self._on_pod_removed(pod, now)
             elif new.spec.node_name:
-                self._pod_assigned(old, new, now)
+                self._on_assigned_pod(old, new, now)
             elif new.spec.scheduler_name in self._cycles:
-                self._pod_waits(old, new, now)
+                self._on_unassigned_pod(old, new, now)
         except Exception as error:  # noqa: BLE001  # invalid values can cause any error
             self._log_ignored("pod", pod, error)
 
@@ -106,14 +106,14 @@ class EventHandlers:
         name = f"{metadata.namespace}/{metadata.name}".lstrip("/")
         if (name, metadata.uid) not in self._logged:
             self._logged[name, metadata.uid] = None
-            if len(self._logged) > _MOST_LOGGED:
+            if len(self._logged) > _MAX_LOGGED_OBJECTS:
                 del self._logged[next(iter(self._logged))]
             _LOG.error(
                 "the scheduler ignores an object that it cannot process", kind=kind, name=name, exc_info=error
             )
 
-    def _note_member(self, pod: Pod, *, is_gone: bool) -> None:
-        key, uid = group_key(pod), pod.metadata.uid
+    def _update_gang_membership(self, pod: Pod, *, is_gone: bool) -> None:
+        key, uid = pod_group_key(pod), pod.metadata.uid
         if key is None:
             return
         if is_gone or is_pod_terminal(pod) or (pod.metadata.deletion_timestamp and not pod.spec.node_name):
@@ -124,16 +124,16 @@ class EventHandlers:
         else:
             self._gangs.setdefault(key, {})[uid] = pod
 
-    def _pod_gone(self, pod: Pod, now: float) -> None:
+    def _on_pod_removed(self, pod: Pod, now: float) -> None:
         uid = pod.metadata.uid
         self._queue.delete(uid)
-        self._end_nomination(pod, now)
+        self._clear_nomination(pod, now)
         if self._cache.get(uid) is not None:
-            self._end_waiting(uid)
+            self._reject_waiting_pod(uid)
             self._cache.remove_pod(uid)
             self._queue.move_all(ASSIGNED_POD_DELETE, pod, None, now)
 
-    def _pod_assigned(self, old: Pod | None, new: Pod, now: float) -> None:
+    def _on_assigned_pod(self, old: Pod | None, new: Pod, now: float) -> None:
         uid = new.metadata.uid
         self._queue.delete(uid)
         self._nominations.drop(uid)
@@ -141,47 +141,49 @@ class EventHandlers:
             self._queue.move_all(ASSIGNED_POD_ADD, None, new, now)
         elif old is not None and len(self._queue):
             # Diffing the pod is slow, and is needed only if unschedulable pods are waiting for events.
-            is_awaited = self._queue.has_parked
-            events = pod_changes(Resource.ASSIGNED_POD, old, new) if is_awaited else (ASSIGNED_POD_UPDATE,)
+            is_awaited = self._queue.has_unschedulable_pods
+            events = (
+                classify_pod_update(Resource.ASSIGNED_POD, old, new) if is_awaited else (ASSIGNED_POD_UPDATE,)
+            )
             for event in events:
                 self._queue.move_all(event, old, new, now)
 
-    def _pod_waits(self, old: Pod | None, new: Pod, now: float) -> None:
+    def _on_unassigned_pod(self, old: Pod | None, new: Pod, now: float) -> None:
         """Queues an unassigned pod. If the cache already has the pod, it is being bound or the event is
         stale, so it is not queued.
         """
         uid = new.metadata.uid
         if new.metadata.deletion_timestamp is not None:
             self._queue.delete(uid)
-            self._end_nomination(new, now)
+            self._clear_nomination(new, now)
             if self._cache.is_assumed(uid):  # its binding can no longer succeed
-                self._end_waiting(uid)
+                self._reject_waiting_pod(uid)
                 self._cache.forget(uid)
                 self._queue.move_all(ASSIGNED_POD_DELETE, new, None, now)
         elif self._cache.get(uid) is not None:
-            self._queue.note(new, may_help=old is not None and is_pod_updated(old, new))
+            self._queue.update_in_flight(new, may_help=old is not None and is_pod_updated(old, new))
         else:
-            self.admit(new)
+            self.load_plugins_for_pod(new)
             known = self._queue.get(uid)
-            self._follow_nomination(None if known is None else known.pod, new, now)
+            self._sync_nomination(None if known is None else known.pod, new, now)
             if known is not None:
                 is_updated = is_pod_updated(known.pod, new)
-                events = pod_changes(Resource.UNSCHEDULED_POD, known.pod, new) if is_updated else ()
+                events = classify_pod_update(Resource.UNSCHEDULED_POD, known.pod, new) if is_updated else ()
                 self._queue.update(new, events, now)
                 return
             self._queue.add(new, now)
             if self._counts_waiting_pods:
                 self._queue.move_all(UNSCHEDULED_POD_ADD, None, new, now)
 
-    def admit(self, pod: Pod) -> None:
+    def load_plugins_for_pod(self, pod: Pod) -> None:
         """Creates any lazily loaded plugins that this pod is the first to need."""
         framework = self._cycles[pod.spec.scheduler_name].framework
-        if framework.admit(pod):
+        if framework.load_plugins_for_pod(pod):
             self._cache.columns.structure += 1  # cached results lack the new plugins
-            self._queue.hints.register(framework.name, hints_of(framework))
+            self._queue.hints.register(framework.name, collect_queueing_hints(framework))
             self._counts_waiting_pods = self._queue.hints.is_registered(UNSCHEDULED_POD_ADD)
 
-    def _follow_nomination(self, old: Pod | None, new: Pod, now: float) -> None:
+    def _sync_nomination(self, old: Pod | None, new: Pod, now: float) -> None:
         """Syncs the nomination with the pod's status, because other components can also set or clear
         nominatedNodeName.
         """
@@ -191,14 +193,14 @@ class EventHandlers:
         if before and before != after:
             if not after:
                 self._nominations.drop(new.metadata.uid)
-            self._move_less_important(new, now)
+            self._requeue_blocked_pods(new, now)
 
-    def _end_nomination(self, pod: Pod, now: float) -> None:
+    def _clear_nomination(self, pod: Pod, now: float) -> None:
         if pod.metadata.uid in self._nominations:
             self._nominations.drop(pod.metadata.uid)
-            self._move_less_important(pod, now)
+            self._requeue_blocked_pods(pod, now)
 
-    def _move_less_important(self, pod: Pod, now: float) -> None:
+    def _requeue_blocked_pods(self, pod: Pod, now: float) -> None:
         """Requeues pods of equal or lower priority, because the resources reserved for this pod are free again."""
         uid, most = pod.metadata.uid, pod.spec.priority or 0
 
@@ -207,7 +209,7 @@ class EventHandlers:
 
         self._queue.move_all(ASSIGNED_POD_DELETE, pod, None, now, only=was_blocked)
 
-    def _end_waiting(self, uid: str) -> None:
+    def _reject_waiting_pod(self, uid: str) -> None:
         """Rejects a deleted pod that is waiting for Permit plugins."""
         for cycle in self._cycles.values():
             waiting = cycle.framework.waiting_pods.get(uid)
@@ -215,7 +217,7 @@ class EventHandlers:
                 waiting.reject("", "the pod has been deleted")
 
 
-def hints_of(framework: Framework) -> dict[str, tuple[ClusterEventWithHint, ...]]:
+def collect_queueing_hints(framework: Framework) -> dict[str, tuple[ClusterEventWithHint, ...]]:
     return {
         plugin.name: tuple(plugin.events_to_register())
         for plugin in framework.plugins

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 import numpy as np
 from msgspec import Struct, field
 
-from kube.scheduler.cache.columns import Columns
+from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.evaluation import Evaluation
 from kube.scheduler.framework.diagnosis import Diagnosis
 from kube.scheduler.framework.status import SUCCESS, Status
@@ -34,10 +34,10 @@ class Explanation(Struct, frozen=True):
     message: str = ""
     """The reason if a PreFilter plugin rejected the pod, in which case no nodes were evaluated."""
 
-    def fitting(self) -> tuple[NodeExplanation, ...]:
+    def feasible_nodes(self) -> tuple[NodeExplanation, ...]:
         return tuple(node for node in self.nodes if node.status.is_success)
 
-    def rejections(self) -> dict[Status, list[str]]:
+    def nodes_by_rejection(self) -> dict[Status, list[str]]:
         """Groups the names of rejected nodes by reason, most common reason first."""
         found: dict[Status, list[str]] = {}
         for node in self.nodes:
@@ -46,20 +46,20 @@ class Explanation(Struct, frozen=True):
         return dict(sorted(found.items(), key=lambda item: -len(item[1])))
 
 
-def explain(evaluation: Evaluation, columns: Columns, weights: Mapping[str, int]) -> Explanation:
+def explain(evaluation: Evaluation, columns: NodeColumns, weights: Mapping[str, int]) -> Explanation:
     """Builds the per-node explanation. The cost is linear in the number of nodes."""
     names = columns.names
-    fitting = _fitting(evaluation, names)
-    rejected = _rejected(columns, evaluation.diagnose(), {node.name for node in fitting})
-    best = tuple(sorted(names[row] for row in map(int, evaluation.best())))
+    fitting = _explain_feasible_nodes(evaluation, names)
+    rejected = _explain_rejected_nodes(columns, evaluation.diagnose(), {node.name for node in fitting})
+    best = tuple(sorted(names[row] for row in map(int, evaluation.best_rows())))
     return Explanation((*fitting, *rejected), best, weights)
 
 
-def summary(explanation: Explanation, chosen: str) -> str:
+def summarize_choice(explanation: Explanation, chosen: str) -> str:
     """Returns a one-line summary of why a node was chosen. A node chosen by preemption may not have the
     highest score.
     """
-    fitting = explanation.fitting()
+    fitting = explanation.feasible_nodes()
     node = next(each for each in fitting if each.name == chosen)
     parts = " + ".join(f"{name} {explanation.weights[name] * score}" for name, score in node.scores.items())
     what = (
@@ -68,15 +68,18 @@ def summary(explanation: Explanation, chosen: str) -> str:
     text = f"{chosen} has {what} of {len(fitting)} nodes that fit: {node.total} = {parts}"
     if len(explanation.best) > 1 and chosen in explanation.best:
         text += f"; {len(explanation.best)} nodes have it"
-    reasons = (f"{len(nodes)} {status.message}" for status, nodes in explanation.rejections().items())
+    reasons = (f"{len(nodes)} {status.message}" for status, nodes in explanation.nodes_by_rejection().items())
     return "; ".join((text, *reasons))
 
 
-def _fitting(evaluation: Evaluation, names: list[str]) -> list[NodeExplanation]:
+def _explain_feasible_nodes(evaluation: Evaluation, names: list[str]) -> list[NodeExplanation]:
     if not evaluation.feasible.any():
         return []
-    parts = {plugin: (raw.tolist(), scores.tolist()) for plugin, (raw, scores) in evaluation.scores().items()}
-    rows = evaluation.rows_that_fit().tolist()
+    parts = {
+        plugin: (raw.tolist(), scores.tolist())
+        for plugin, (raw, scores) in evaluation.scores_by_plugin().items()
+    }
+    rows = evaluation.feasible_rows().tolist()
     totals = evaluation.total[evaluation.feasible].tolist()
     nodes = [
         NodeExplanation(
@@ -91,7 +94,9 @@ def _fitting(evaluation: Evaluation, names: list[str]) -> list[NodeExplanation]:
     return sorted(nodes, key=lambda node: (-node.total, node.name))
 
 
-def _rejected(columns: Columns, diagnosis: Diagnosis, fitting: set[str]) -> list[NodeExplanation]:
+def _explain_rejected_nodes(
+    columns: NodeColumns, diagnosis: Diagnosis, fitting: set[str]
+) -> list[NodeExplanation]:
     statuses = {
         row: rejection.status for rejection in diagnosis.rejections for row in rejection.rows.tolist()
     }

@@ -18,8 +18,8 @@ from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.scheduler.extenders import NAME, Extenders
 from kube.scheduler.framework.diagnosis import Rejection
 from kube.scheduler.framework.status import Status, unschedulable
-from kube.scheduler.preemption.candidates import best
-from kube.scheduler.schedule_one import Placed, Rejected, SchedulingCycle
+from kube.scheduler.preemption.candidates import pick_best_candidate
+from kube.scheduler.schedule_one import PlacementResult, RejectionResult, SchedulingCycle
 
 MIN_FEASIBLE: Final = 100
 """With fewer nodes than this, all feasible nodes are sent to the extenders."""
@@ -27,66 +27,68 @@ _MIN_PERCENTAGE: Final = 5
 _LEFT_OUT: Final = unschedulable("node(s) were filtered out by an extender")
 
 
-class ExtendedCycle:
+class ExtenderCycle:
     def __init__(self, cycle: SchedulingCycle, extenders: Extenders, chance: random.Random) -> None:
         self._cycle = cycle
         self._extenders = extenders
-        self._chance = chance
+        self._rng = chance
 
-    async def run(self, pod: Pod, nominated: str, prepare: Callable[[], None]) -> Placed | Rejected:
+    async def run(
+        self, pod: Pod, nominated: str, prepare: Callable[[], None]
+    ) -> PlacementResult | RejectionResult:
         """Schedules a pod with the extenders. ``prepare`` applies the nominations that this pod must respect
         to the cache. Raises ExtenderError.
         """
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns
-        info = PodInfo(pod, cycle.cache.facts.of(pod))
+        info = PodInfo(pod, cycle.cache.facts.get_facts(pod))
         evaluation = cycle.evaluate(info) if columns.count else None
         if not isinstance(evaluation, Evaluation) or not evaluation.feasible.any():
             return await self._preempt(pod, cycle.run(pod))
-        names = [columns.names[row] for row in evaluation.rows_that_fit().tolist()]
+        names = [columns.names[row] for row in evaluation.feasible_rows().tolist()]
         is_nominated = nominated in names
         filtered = await extenders.filter(
-            pod, self._nodes([nominated] if is_nominated else self._sample(names))
+            pod, self._get_nodes([nominated] if is_nominated else self._sample_nodes(names))
         )
         scores: dict[str, int] = {}
         if len(filtered.names) > 1:
-            scores = await extenders.prioritize(pod, self._nodes(filtered.names))
+            scores = await extenders.prioritize(pod, self._get_nodes(filtered.names))
         prepare()
         if not filtered.names and not is_nominated:
-            return await self._preempt(pod, self._reject(info, filtered.rejected))
-        chosen = cycle.evaluate_anew(info, frozenset(filtered.names))
+            return await self._preempt(pod, self._build_rejection(info, filtered.rejected))
+        chosen = cycle.evaluate_uncached(info, frozenset(filtered.names))
         if not isinstance(chosen, Evaluation) or not chosen.feasible.any():
             # The extenders rejected the nominated node, or the nodes changed in the meantime.
             return await self.run(pod, "", prepare)
         totals = {
             columns.names[row]: total + scores.get(columns.names[row], 0)
             for row, total in zip(
-                chosen.rows_that_fit().tolist(), chosen.total[chosen.feasible].tolist(), strict=True
+                chosen.feasible_rows().tolist(), chosen.total[chosen.feasible].tolist(), strict=True
             )
         }
         highest = max(totals.values())
         best_ones = [name for name, total in totals.items() if total == highest]
 
-        def extend(reasons: Explanation) -> Explanation:
-            return _extended(reasons, filtered.names, filtered.rejected, scores)
+        def add_extender_results(reasons: Explanation) -> Explanation:
+            return _add_extender_results(reasons, filtered.names, filtered.rejected, scores)
 
-        return cycle.commit(info, chosen.state, self._chance.choice(best_ones), extend)
+        return cycle.assume_and_reserve(info, chosen.state, self._rng.choice(best_ones), add_extender_results)
 
-    def _nodes(self, names: Iterable[str]) -> Mapping[str, Node]:
+    def _get_nodes(self, names: Iterable[str]) -> Mapping[str, Node]:
         columns = self._cycle.cache.columns
         rows = {name: columns.row_of[name] for name in names if name in columns.row_of}
         return {name: node for name, row in rows.items() if (node := columns.nodes[row]) is not None}
 
-    def _sample(self, names: list[str]) -> list[str]:
+    def _sample_nodes(self, names: list[str]) -> list[str]:
         """Returns as many nodes as percentageOfNodesToScore allows, starting at a random offset."""
-        number = number_to_find(self._cycle.cache.columns.count, self._cycle.framework.percentage)
-        start = self._chance.randrange(len(names))
+        number = num_feasible_nodes_to_find(self._cycle.cache.columns.count, self._cycle.framework.percentage)
+        start = self._rng.randrange(len(names))
         return (names[start:] + names[:start])[:number]
 
-    def _reject(self, info: PodInfo, rejected: Mapping[str, Status]) -> Rejected:
+    def _build_rejection(self, info: PodInfo, rejected: Mapping[str, Status]) -> RejectionResult:
         """Builds the rejection for a pod when the extenders filtered out every node."""
         evaluation = self._cycle.evaluate(info)
-        if isinstance(evaluation, Rejected):
+        if isinstance(evaluation, RejectionResult):
             return evaluation
         diagnosis, row_of = evaluation.diagnose(), self._cycle.cache.columns.row_of
         for name, status in rejected.items():
@@ -95,18 +97,20 @@ class ExtendedCycle:
         diagnosis.unschedulable_plugins |= {NAME}
         return self._cycle.post_filter(info, evaluation.state, diagnosis)
 
-    async def _preempt(self, pod: Pod, rejected: Placed | Rejected) -> Placed | Rejected:
+    async def _preempt(
+        self, pod: Pod, rejected: PlacementResult | RejectionResult
+    ) -> PlacementResult | RejectionResult:
         """Let the extenders choose between the candidates for preemption."""
-        diagnosis = rejected.diagnosis if isinstance(rejected, Rejected) else None
+        diagnosis = rejected.diagnosis if isinstance(rejected, RejectionResult) else None
         if diagnosis is None or not diagnosis.candidates:
             return rejected
         left = await self._extenders.preempt(pod, diagnosis.candidates)
-        chosen = best(left) if left else None
+        chosen = pick_best_candidate(left) if left else None
         diagnosis.victims = chosen.victims if chosen is not None else ()
         return replace(rejected, nominated=chosen.node if chosen is not None else None)
 
 
-def _extended(
+def _add_extender_results(
     explanation: Explanation, left: Collection[str], rejected: Mapping[str, Status], scores: Mapping[str, int]
 ) -> Explanation:
     """Adds the extenders' results to an explanation: the nodes that they accepted, their reasons for
@@ -127,7 +131,7 @@ def _extended(
     return Explanation(tuple(nodes), best, {**explanation.weights, NAME: 1}, explanation.message)
 
 
-def number_to_find(nodes: int, percentage: int) -> int:
+def num_feasible_nodes_to_find(nodes: int, percentage: int) -> int:
     """Returns how many feasible nodes are enough. A percentage of 0 selects a default that decreases with the
     cluster size.
     """

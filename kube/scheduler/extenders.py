@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct, field
 
 from kube.api.types.core_v1 import Container, Node, Pod
-from kube.apimachinery.serializer import encode, prepared
+from kube.apimachinery.serializer import encode, ensure_decoder
 from kube.apimachinery.time import Duration
 from kube.base.logging import get_logger
 from kube.scheduler.framework.failures import PluginError
@@ -69,7 +69,7 @@ class ExtenderError(PluginError):
     """An extender is unreachable or responded with an error."""
 
 
-class Filtered(Struct):
+class ExtenderFilterResult(Struct):
     """The result of extender filtering. ``names`` are the remaining nodes, and ``rejected`` has the reasons
     given for rejected nodes.
     """
@@ -85,26 +85,26 @@ class Extenders:
         self._all = sorted(configured, key=lambda extender: extender.ignorable)
         self._send = send
 
-    def interested_in(self, pod: Pod) -> list[Extender]:
-        return [extender for extender in self._all if _manages(extender, pod)]
+    def extenders_for_pod(self, pod: Pod) -> list[Extender]:
+        return [extender for extender in self._all if _is_interested(extender, pod)]
 
-    async def filter(self, pod: Pod, nodes: Mapping[str, Node]) -> Filtered:
+    async def filter(self, pod: Pod, nodes: Mapping[str, Node]) -> ExtenderFilterResult:
         """Filters the nodes through each interested extender. Raises ExtenderError."""
-        found = Filtered(list(nodes), {})
-        for extender in self.interested_in(pod):
+        found = ExtenderFilterResult(list(nodes), {})
+        for extender in self.extenders_for_pod(pod):
             if not found.names or not extender.filter_verb:
                 continue
-            body = _candidates(extender, pod, (nodes[name] for name in found.names))
-            answer = await self._ask(extender, extender.filter_verb, body)
+            body = _encode_extender_args(extender, pod, (nodes[name] for name in found.names))
+            answer = await self._call_extender(extender, extender.filter_verb, body)
             if answer is None:
                 continue
             try:
-                left = _left(extender, answer, found.names)
+                left = _parse_filtered_nodes(extender, answer, found.names)
             except ExtenderError as error:
-                _skip(extender, error)
+                _raise_unless_ignorable(extender, error)
                 continue
-            failed = _texts(answer, "failednodes")
-            unresolved = _texts(answer, "failedandunresolvablenodes")
+            failed = _get_string_map(answer, "failednodes")
+            unresolved = _get_string_map(answer, "failedandunresolvablenodes")
             found.rejected |= {name: unschedulable(text) for name, text in failed.items()}
             found.rejected |= {name: unresolvable(text) for name, text in unresolved.items()}
             found.names = left
@@ -113,15 +113,15 @@ class Extenders:
     async def prioritize(self, pod: Pod, nodes: Mapping[str, Node]) -> dict[str, int]:
         """The weighted scores of the nodes, to be added to those of the plugins. Errors are ignored."""
         scores = dict.fromkeys(nodes, 0)
-        for extender in self.interested_in(pod):
+        for extender in self.extenders_for_pod(pod):
             if not extender.prioritize_verb:
                 continue
             try:
-                body = _candidates(extender, pod, nodes.values())
-                for each in _decoded(
+                body = _encode_extender_args(extender, pod, nodes.values())
+                for each in _decode_response(
                     await self._send(extender, extender.prioritize_verb, body), list[dict[str, Any]]
                 ):
-                    entry = _lowered(each)
+                    entry = _lowercase_keys(each)
                     if entry.get("host") in scores:
                         score = int(entry.get("score", 0))
                         scores[entry["host"]] += score * extender.weight * (MAX_NODE_SCORE // MAX_PRIORITY)
@@ -136,10 +136,12 @@ class Extenders:
         Raises ExtenderError.
         """
         found = list(candidates)
-        for extender in self.interested_in(pod):
+        for extender in self.extenders_for_pod(pod):
             if not extender.preempt_verb or not found:
                 continue
-            answer = await self._ask(extender, extender.preempt_verb, _victims(extender, pod, found))
+            answer = await self._call_extender(
+                extender, extender.preempt_verb, _encode_preemption_args(extender, pod, found)
+            )
             if answer is not None:
                 known = {candidate.node: candidate for candidate in candidates}
                 chosen = answer.get("nodenametometavictims") or {}
@@ -147,16 +149,17 @@ class Extenders:
                     found = [
                         candidate
                         for node, victims in chosen.items()
-                        if (candidate := _chosen(extender, node, _lowered(victims), known)) is not None
+                        if (candidate := _parse_candidate(extender, node, _lowercase_keys(victims), known))
+                        is not None
                     ]
                 except ExtenderError as error:
-                    _skip(extender, error)
+                    _raise_unless_ignorable(extender, error)
         return found
 
     async def bind(self, pod: Pod, node: str) -> bool:
         """Binds the pod through an extender, and returns whether any extender did so. Raises ExtenderError."""
         metadata = pod.metadata
-        for extender in self.interested_in(pod):
+        for extender in self.extenders_for_pod(pod):
             if extender.bind_verb:
                 request = {
                     "PodName": metadata.name,
@@ -164,43 +167,46 @@ class Extenders:
                     "PodUID": metadata.uid,
                     "Node": node,
                 }
-                if await self._ask(extender, extender.bind_verb, msgspec.json.encode(request)) is not None:
+                if (
+                    await self._call_extender(extender, extender.bind_verb, msgspec.json.encode(request))
+                    is not None
+                ):
                     return True
         return False
 
-    async def _ask(self, extender: Extender, verb: str, body: bytes) -> dict[str, Any] | None:
+    async def _call_extender(self, extender: Extender, verb: str, body: bytes) -> dict[str, Any] | None:
         """Calls an extender and returns its response, or None if an ignorable extender fails. Raises ExtenderError."""
         try:
-            answer = _lowered(_decoded(await self._send(extender, verb, body), dict))
+            answer = _lowercase_keys(_decode_response(await self._send(extender, verb, body), dict))
             if answer.get("error"):
                 raise ExtenderError(str(answer["error"]))
         except ExtenderError as error:
-            _skip(extender, error)
+            _raise_unless_ignorable(extender, error)
             return None
         return answer
 
 
-def _skip(extender: Extender, error: ExtenderError) -> None:
+def _raise_unless_ignorable(extender: Extender, error: ExtenderError) -> None:
     """Raises the error unless the extender's errors are to be ignored."""
     if not extender.ignorable:
         raise error
     _LOG.warning("skipping an ignorable extender that failed", extender=extender.url_prefix, error=str(error))
 
 
-def _manages(extender: Extender, pod: Pod) -> bool:
+def _is_interested(extender: Extender, pod: Pod) -> bool:
     """Returns whether the pod requests a resource that the extender manages. An extender without managed
     resources gets all pods.
     """
     managed = {resource.name for resource in extender.managed_resources}
 
-    def asks(container: Container) -> bool:
+    def uses_managed_resource(container: Container) -> bool:
         resources = container.resources
         return not managed.isdisjoint(resources.requests) or not managed.isdisjoint(resources.limits)
 
-    return not managed or any(map(asks, (*pod.spec.containers, *pod.spec.init_containers)))
+    return not managed or any(map(uses_managed_resource, (*pod.spec.containers, *pod.spec.init_containers)))
 
 
-def _candidates(extender: Extender, pod: Pod, nodes: Iterable[Node]) -> bytes:
+def _encode_extender_args(extender: Extender, pod: Pod, nodes: Iterable[Node]) -> bytes:
     """Encodes ExtenderArgs. A nodeCacheCapable extender gets only the node names."""
     body: dict[str, Any] = {"Pod": pod, "Nodes": None, "NodeNames": None}
     if extender.node_cache_capable:
@@ -210,7 +216,7 @@ def _candidates(extender: Extender, pod: Pod, nodes: Iterable[Node]) -> bytes:
     return encode(body)
 
 
-def _victims(extender: Extender, pod: Pod, candidates: Iterable[Candidate]) -> bytes:
+def _encode_preemption_args(extender: Extender, pod: Pod, candidates: Iterable[Candidate]) -> bytes:
     """Encodes ExtenderPreemptionArgs, with either pod UIDs or whole pods."""
     only_uids = extender.node_cache_capable
     chosen = {
@@ -225,7 +231,7 @@ def _victims(extender: Extender, pod: Pod, candidates: Iterable[Candidate]) -> b
     return encode(body)
 
 
-def _chosen(
+def _parse_candidate(
     extender: Extender, node: str, victims: dict[str, Any], known: Mapping[str, Candidate]
 ) -> Candidate | None:
     """Converts an extender's victims to a candidate. Returns None if an ignorable extender lists no victims.
@@ -233,7 +239,7 @@ def _chosen(
     """
     before = known.get(node)
     pods = {pod.metadata.uid: pod for pod in before.victims} if before is not None else {}
-    uids = [_lowered(each).get("uid", "") for each in victims.get("pods") or ()]
+    uids = [_lowercase_keys(each).get("uid", "") for each in victims.get("pods") or ()]
     if not uids:
         if extender.ignorable:
             return None
@@ -247,11 +253,11 @@ def _chosen(
     return Candidate(node, tuple(pods[uid] for uid in uids), int(victims.get("numpdbviolations") or 0))
 
 
-def _left(extender: Extender, answer: Mapping[str, Any], names: Sequence[str]) -> list[str]:
+def _parse_filtered_nodes(extender: Extender, answer: Mapping[str, Any], names: Sequence[str]) -> list[str]:
     if extender.node_cache_capable and answer.get("nodenames") is not None:
         left = [str(name) for name in answer["nodenames"]]
     else:
-        nodes = _lowered(answer.get("nodes") or {})
+        nodes = _lowercase_keys(answer.get("nodes") or {})
         left = [str(node["metadata"]["name"]) for node in nodes.get("items") or ()]
     for name in left:
         if name not in names:
@@ -262,17 +268,17 @@ def _left(extender: Extender, answer: Mapping[str, Any], names: Sequence[str]) -
     return left
 
 
-def _texts(answer: Mapping[str, Any], key: str) -> dict[str, str]:
+def _get_string_map(answer: Mapping[str, Any], key: str) -> dict[str, str]:
     return {str(name): str(text) for name, text in (answer.get(key) or {}).items()}
 
 
-def _decoded(body: bytes, kind: type[Any]) -> Any:
+def _decode_response(body: bytes, kind: type[Any]) -> Any:
     try:
-        return msgspec.json.decode(body, type=prepared(kind))
+        return msgspec.json.decode(body, type=ensure_decoder(kind))
     except msgspec.MsgspecError as error:
         raise ExtenderError(f"cannot decode the response: {error}") from None
 
 
-def _lowered(answer: Mapping[str, Any]) -> dict[str, Any]:
+def _lowercase_keys(answer: Mapping[str, Any]) -> dict[str, Any]:
     """Lowercases the keys of a response, because Go matches JSON field names case-insensitively."""
     return {key.lower(): value for key, value in answer.items()}

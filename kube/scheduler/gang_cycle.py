@@ -15,26 +15,26 @@ from kube.scheduler.framework.failures import PluginError
 from kube.scheduler.framework.status import Code, Status
 from kube.scheduler.nominations import Nominations
 from kube.scheduler.plugins.gang_scheduling import GangScheduling
-from kube.scheduler.preemption.gang import GangTrial, Room
+from kube.scheduler.preemption.gang import GangPreemptionResult, GangTrial
 from kube.scheduler.queue.queued_pod import QueuedPod
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
-from kube.scheduler.schedule_one import Placed, Rejected, SchedulingCycle
+from kube.scheduler.schedule_one import PlacementResult, RejectionResult, SchedulingCycle
 
 _UNSCHEDULABLE: Final = "pod group is unschedulable"
 
 
-class Attempt(Struct):
+class PodAttempt(Struct):
     queued: QueuedPod
-    result: Placed | Rejected | Exception
+    result: PlacementResult | RejectionResult | Exception
     """The outcome, or the exception that a plugin raised."""
 
 
-class Attempts(Struct):
+class GangAttempt(Struct):
     """The outcome for a whole group. ``why`` explains why too few pods got a node, and is empty on success.
     ``victims`` must be preempted for the group to fit.
     """
 
-    of_pods: list[Attempt] = field(default_factory=list)
+    of_pods: list[PodAttempt] = field(default_factory=list)
     why: str = ""
     victims: tuple[Pod, ...] = ()
 
@@ -46,7 +46,7 @@ class GangCycle:
         cycle: SchedulingCycle,
         queue: SchedulingQueue,
         nominations: Nominations,
-        run_one: Callable[[Pod], Placed | Rejected],
+        run_one: Callable[[Pod], PlacementResult | RejectionResult],
     ) -> None:
         self._gangs = gangs
         self._cycle = cycle
@@ -54,43 +54,43 @@ class GangCycle:
         self._nominations = nominations
         self._run_one = run_one
 
-    def run(self, first: QueuedPod) -> Attempts:
+    def run(self, first: QueuedPod) -> GangAttempt:
         """Schedules the group of ``first``, which was just popped from the queue. The group's other pods are
         taken from the queue here.
         """
         status = self._gangs.pre_enqueue(first.pod)
         if not status.is_success:  # other members or the group were deleted after the pod was queued
-            return Attempts([Attempt(first, _rejected(status.message))])
+            return GangAttempt([PodAttempt(first, _gang_rejection(status.message))])
         members = self._gangs.members(first.pod)
-        taken = (first if uid == first.pod.metadata.uid else self._queue.take(uid) for uid in members)
+        taken = (first if uid == first.pod.metadata.uid else self._queue.pop_by_uid(uid) for uid in members)
         waiting = [queued for queued in taken if queued is not None]
-        fault = self._gangs.fault(first.pod)
+        fault = self._gangs.validate_group(first.pod)
         if fault:
-            self._gangs.report(first.pod, "error", fault)
-            return Attempts([Attempt(queued, PluginError(fault)) for queued in waiting])
-        held = {uid: node for uid in members if (node := self._nominations.node_of(uid))}
-        found = self._try_all(waiting)
+            self._gangs.record_attempt(first.pod, "error", fault)
+            return GangAttempt([PodAttempt(queued, PluginError(fault)) for queued in waiting])
+        held = {uid: node for uid in members if (node := self._nominations.nominated_node(uid))}
+        found = self._try_schedule_all(waiting)
         if not found.why:
-            self._gangs.report(first.pod, "scheduled")
+            self._gangs.record_attempt(first.pod, "scheduled")
             return found
-        self._give_back(found.of_pods)
+        self._unreserve_all(found.of_pods)
         error = next((each.result for each in found.of_pods if isinstance(each.result, Exception)), None)
         if error is not None:
             why = f"failed to schedule other pod from a pod group: {error}"
-            self._gangs.report(first.pod, "error", why)
-            return self._failed(found, waiting, PluginError(why), {})
-        room = self._make_room(first.pod, waiting, found, held)
+            self._gangs.record_attempt(first.pod, "error", why)
+            return self._fail_all_pods(found, waiting, PluginError(why), {})
+        room = self._preempt_for_group(first.pod, waiting, found, held)
         if room is not None and not room.victims and room.nodes != held:
             # Enough pods fit, but only on other nodes than they would get if placed one by one.
             self._nominate(waiting, room.nodes)
-            placed = self._try_all(waiting)
+            placed = self._try_schedule_all(waiting)
             if not placed.why:
-                self._gangs.report(first.pod, "scheduled")
+                self._gangs.record_attempt(first.pod, "scheduled")
                 return placed
-            self._give_back(placed.of_pods)
+            self._unreserve_all(placed.of_pods)
         result = "unschedulable" if room is None else "waiting_on_preemption"
-        self._gangs.report(first.pod, result, found.why)
-        return self._failed(found, waiting, None, {} if room is None else room.nodes)
+        self._gangs.record_attempt(first.pod, result, found.why)
+        return self._fail_all_pods(found, waiting, None, {} if room is None else room.nodes)
 
     def _nominate(self, waiting: Sequence[QueuedPod], nodes: Mapping[str, str]) -> None:
         """Nominates each pod for its node in ``nodes``, which is keyed by pod UID."""
@@ -98,23 +98,23 @@ class GangCycle:
             if node := nodes.get(queued.pod.metadata.uid):
                 self._nominations.put(queued.pod, node)
 
-    def _try_all(self, waiting: Sequence[QueuedPod]) -> Attempts:
+    def _try_schedule_all(self, waiting: Sequence[QueuedPod]) -> GangAttempt:
         """Schedules the pods one by one, stopping early once minCount can no longer be reached."""
-        found = Attempts()
+        found = GangAttempt()
         pod = waiting[0].pod
-        minimum, members = self._gangs.minimum(pod), self._gangs.members(pod)
+        minimum, members = self._gangs.min_count(pod), self._gangs.members(pod)
         scheduled = sum(self._cycle.cache.get(uid) is not None for uid in members)
         before, remaining = scheduled, len(waiting)
         for queued in waiting:
             if scheduled + remaining < minimum:
                 break
-            result = self._try(queued)
-            found.of_pods.append(Attempt(queued, result))
+            result = self._try_schedule_pod(queued)
+            found.of_pods.append(PodAttempt(queued, result))
             if isinstance(result, Exception):
                 found.why = str(result) or type(result).__name__
                 return found
             remaining -= 1
-            scheduled += isinstance(result, Placed)
+            scheduled += isinstance(result, PlacementResult)
         if scheduled < minimum:
             found.why = (
                 f"minCount ({minimum}) cannot be satisfied: {scheduled} scheduled, {remaining} remaining"
@@ -123,7 +123,7 @@ class GangCycle:
             found.why = _UNSCHEDULABLE
         return found
 
-    def _try(self, queued: QueuedPod) -> Placed | Rejected | Exception:
+    def _try_schedule_pod(self, queued: QueuedPod) -> PlacementResult | RejectionResult | Exception:
         try:
             if queued.error is not None:
                 raise queued.error
@@ -131,17 +131,17 @@ class GangCycle:
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this group
             return error
 
-    def _give_back(self, attempts: Sequence[Attempt]) -> None:
+    def _unreserve_all(self, attempts: Sequence[PodAttempt]) -> None:
         for attempt in reversed(attempts):
             result = attempt.result
-            if isinstance(result, Placed):
-                self._cycle.give_back(attempt.queued.pod, result.state, result.node_name)
+            if isinstance(result, PlacementResult):
+                self._cycle.unreserve(attempt.queued.pod, result.state, result.node_name)
 
     # Preemption
 
-    def _make_room(
-        self, pod: Pod, waiting: Sequence[QueuedPod], found: Attempts, held: Mapping[str, str]
-    ) -> Room | None:
+    def _preempt_for_group(
+        self, pod: Pod, waiting: Sequence[QueuedPod], found: GangAttempt, held: Mapping[str, str]
+    ) -> GangPreemptionResult | None:
         """Asks the plugins to choose victims so that the group fits. If they find no victims, the reason is
         added to ``found``.
         """
@@ -149,16 +149,18 @@ class GangCycle:
             self._nominations.drop(uid)
         pods = [queued.pod for queued in waiting]
 
-        def attempt() -> tuple[list[tuple[Pod, Placed]], str]:
-            tried = self._try_all(waiting)
-            self._nominations.show_to(pod)  # the last attempt may have hidden the nominations
+        def attempt() -> tuple[list[tuple[Pod, PlacementResult]], str]:
+            tried = self._try_schedule_all(waiting)
+            self._nominations.apply_for_pod(pod)  # the last attempt may have hidden the nominations
             placed = [
-                (each.queued.pod, each.result) for each in tried.of_pods if isinstance(each.result, Placed)
+                (each.queued.pod, each.result)
+                for each in tried.of_pods
+                if isinstance(each.result, PlacementResult)
             ]
             return placed, tried.why
 
-        self._nominations.show_to(pod)
-        trial = GangTrial(self._cycle, pods, self._gangs.priority(pod), held, attempt)
+        self._nominations.apply_for_pod(pod)
+        trial = GangTrial(self._cycle, pods, self._gangs.group_priority(pod), held, attempt)
         for plugin in self._cycle.framework.post_filter:
             if not hasattr(plugin, "post_filter_group"):
                 continue
@@ -172,31 +174,31 @@ class GangCycle:
         self._nominate(waiting, held)
         return None
 
-    def _failed(
+    def _fail_all_pods(
         self,
-        found: Attempts,
+        found: GangAttempt,
         waiting: Sequence[QueuedPod],
         error: Exception | None,
         nodes: Mapping[str, str],
-    ) -> Attempts:
+    ) -> GangAttempt:
         """Marks every pod of the group as failed. ``nodes`` maps pod UIDs to the nodes nominated by preemption."""
         tried = {attempt.queued.pod.metadata.uid: attempt.result for attempt in found.of_pods}
-        failures: list[Attempt] = []
+        failures: list[PodAttempt] = []
         for queued in waiting:
             uid = queued.pod.metadata.uid
             result = tried.get(uid)
             if error is not None:
-                failure: Rejected | Exception = result if isinstance(result, Exception) else error
-            elif isinstance(result, Rejected):
+                failure: RejectionResult | Exception = result if isinstance(result, Exception) else error
+            elif isinstance(result, RejectionResult):
                 failure = replace(result, nominated=nodes.get(uid, ""))
             else:
-                is_alone = isinstance(result, Placed) and not nodes
+                is_alone = isinstance(result, PlacementResult) and not nodes
                 text = f"{_UNSCHEDULABLE}, {found.why}" if is_alone else found.why
-                failure = _rejected(text, nodes.get(uid, ""))
-            failures.append(Attempt(queued, failure))
+                failure = _gang_rejection(text, nodes.get(uid, ""))
+            failures.append(PodAttempt(queued, failure))
         return replace(found, of_pods=failures)
 
 
-def _rejected(message: str, nominated: str = "") -> Rejected:
+def _gang_rejection(message: str, nominated: str = "") -> RejectionResult:
     status = Status(Code.UNSCHEDULABLE, (message,), GangScheduling.name)
-    return Rejected(status, message, frozenset({GangScheduling.name}), nominated=nominated)
+    return RejectionResult(status, message, frozenset({GangScheduling.name}), nominated=nominated)

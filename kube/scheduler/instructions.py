@@ -17,9 +17,9 @@ NOTE_LIMIT: Final = 1024
 """The maximum length of an event message, in characters."""
 
 
-class Bind(Struct, frozen=True):
+class BindInstruction(Struct, frozen=True):
     """An instruction to run the binding cycle (Permit, PreBind, Bind) and then call ``bound`` or
-    ``bind_failed``.
+    ``on_bind_failed``.
 
     If ``again`` is true, only Bind runs, because the result of the first attempt is unknown.
     """
@@ -33,7 +33,7 @@ class Bind(Struct, frozen=True):
     again: bool = False
 
 
-class Failed(Struct, frozen=True):
+class FailureInstruction(Struct, frozen=True):
     """An instruction to record ``note`` as a FailedScheduling event and to write ``condition``, unless it is
     None, to the pod's status.
 
@@ -50,7 +50,9 @@ class Failed(Struct, frozen=True):
     nominated: str | None = None
     """The new ``nominatedNodeName`` of the pod, or None if it does not change."""
     victims: tuple[Pod, ...] = ()
-    """The pods to delete from the nominated node. The actor calls ``preempted`` or ``preemption_failed`` afterwards."""
+    """The pods to delete from the nominated node. The actor calls ``preempted`` or ``on_preemption_failed``
+    afterwards.
+    """
     displaced: tuple[Pod, ...] = ()
     """The lower-priority pods that lose their nomination for the nominated node."""
     group: str = ""
@@ -61,20 +63,20 @@ class Failed(Struct, frozen=True):
     """The UIDs of the group's pods that are waiting for this preemption."""
 
 
-class Consult(Struct, frozen=True):
-    """An instruction to await ``Scheduler.consult``, because extenders take part in the decision. No other
-    pod is scheduled in the meantime.
+class ConsultExtendersInstruction(Struct, frozen=True):
+    """An instruction to await ``Scheduler.schedule_with_extenders``, because extenders take part in the
+    decision. No other pod is scheduled in the meantime.
     """
 
     queued: QueuedPod
     pod: Pod
 
 
-Decision = Bind | Failed
-Instruction = Decision | Consult
+Decision = BindInstruction | FailureInstruction
+Instruction = Decision | ConsultExtendersInstruction
 
 
-def new_condition(pod: Pod, message: str, *, is_error: bool) -> PodCondition | None:
+def build_unscheduled_condition(pod: Pod, message: str, *, is_error: bool) -> PodCondition | None:
     """Returns the PodScheduled=False condition, or None if the pod already has it. The caller fills in the times."""
     reason = REASON_SCHEDULER_ERROR if is_error else REASON_UNSCHEDULABLE
     wanted = POD_SCHEDULED, "False", reason, message
@@ -89,5 +91,5 @@ def new_condition(pod: Pod, message: str, *, is_error: bool) -> PodCondition | N
     )
 
 
-def truncated(note: str) -> str:
+def truncate_event_message(note: str) -> str:
     return note if len(note) <= NOTE_LIMIT else f"{note[: NOTE_LIMIT - 4]} ..."

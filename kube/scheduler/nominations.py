@@ -17,7 +17,7 @@ from kube.scheduler.cache.cache import Cache
 _PREFIX: Final = "nominated "
 
 
-def is_stand_in(pod: Pod) -> bool:
+def is_nomination_placeholder(pod: Pod) -> bool:
     return pod.metadata.uid.startswith(_PREFIX)
 
 
@@ -30,11 +30,11 @@ class _Nomination(Struct, eq=False):
 
 
 class Nominations:
-    """Tracks nominated pods. Call ``show_to`` before evaluating whether a pod fits."""
+    """Tracks nominated pods. Call ``apply_for_pod`` before evaluating whether a pod fits."""
 
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
-        self._held: dict[str, _Nomination] = {}
+        self._by_uid: dict[str, _Nomination] = {}
         self._by_priority: dict[int, dict[str, _Nomination]] = {}
         self._lowest: int | None = None
         """The lowest priority whose nominations are in the cache, or None if all are."""
@@ -42,27 +42,27 @@ class Nominations:
         """The UID of the pod whose own nomination is currently excluded from the cache."""
 
     def __contains__(self, uid: str) -> bool:
-        return uid in self._held
+        return uid in self._by_uid
 
     def __len__(self) -> int:
-        return len(self._held)
+        return len(self._by_uid)
 
-    def node_of(self, uid: str) -> str:
-        return self._held[uid].node if uid in self._held else ""
+    def nominated_node(self, uid: str) -> str:
+        return self._by_uid[uid].node if uid in self._by_uid else ""
 
     def put(self, pod: Pod, node: str) -> None:
         uid = pod.metadata.uid
-        if self.node_of(uid) == node:
+        if self.nominated_node(uid) == node:
             return
         self.drop(uid)
         stand_in = replace(pod, metadata=replace(pod.metadata, uid=f"{_PREFIX}{uid}"))
-        nomination = self._held[uid] = _Nomination(stand_in, node)
+        nomination = self._by_uid[uid] = _Nomination(stand_in, node)
         priority = pod.spec.priority or 0
         self._by_priority.setdefault(priority, {})[uid] = nomination
-        self._set_counting(nomination, self._is_shown(nomination))
+        self._set_in_cache(nomination, self._meets_min_priority(nomination))
 
     def drop(self, uid: str) -> None:
-        nomination = self._held.pop(uid, None)
+        nomination = self._by_uid.pop(uid, None)
         if nomination is None:
             return
         priority = nomination.pod.spec.priority or 0
@@ -70,9 +70,9 @@ class Nominations:
         del group[uid]
         if not group:
             del self._by_priority[priority]
-        self._set_counting(nomination, False)
+        self._set_in_cache(nomination, False)
 
-    def below(self, priority: int, node: str) -> tuple[str, ...]:
+    def lower_priority_uids(self, priority: int, node: str) -> tuple[str, ...]:
         """The uids of the pods with a lower priority that are nominated for the node."""
         return tuple(
             uid
@@ -82,36 +82,36 @@ class Nominations:
             if nomination.node == node
         )
 
-    def show_to(self, pod: Pod) -> None:
+    def apply_for_pod(self, pod: Pod) -> None:
         """Puts into the cache the nominations that this pod must respect: those of other pods with equal or
         higher priority.
         """
         uid, priority = pod.metadata.uid, pod.spec.priority or 0
-        self._restore_own()
-        self._count_from(priority)
-        if uid in self._held:
+        self._restore_excluded_nomination()
+        self._set_min_priority(priority)
+        if uid in self._by_uid:
             self._own = uid
-            self._set_counting(self._held[uid], False)
+            self._set_in_cache(self._by_uid[uid], False)
 
-    def hide(self) -> None:
-        """Removes all nominations from the cache until ``show_to`` is called."""
-        self._restore_own()
+    def hide_all(self) -> None:
+        """Removes all nominations from the cache until ``apply_for_pod`` is called."""
+        self._restore_excluded_nomination()
         if self._by_priority:
-            self._count_from(max(self._by_priority) + 1)
+            self._set_min_priority(max(self._by_priority) + 1)
 
-    def _restore_own(self) -> None:
-        """Restores the excluded nomination, because ``_count_from`` expects all nominations of one priority
-        to be in the same state.
+    def _restore_excluded_nomination(self) -> None:
+        """Restores the excluded nomination, because ``_set_min_priority`` expects all nominations of one
+        priority to be in the same state.
         """
-        if self._own in self._held:
-            nomination = self._held[self._own]
-            self._set_counting(nomination, self._is_shown(nomination))
+        if self._own in self._by_uid:
+            nomination = self._by_uid[self._own]
+            self._set_in_cache(nomination, self._meets_min_priority(nomination))
         self._own = ""
 
-    def _is_shown(self, nomination: _Nomination) -> bool:
+    def _meets_min_priority(self, nomination: _Nomination) -> bool:
         return self._lowest is None or (nomination.pod.spec.priority or 0) >= self._lowest
 
-    def _count_from(self, lowest: int) -> None:
+    def _set_min_priority(self, lowest: int) -> None:
         if lowest == self._lowest:
             return
         self._lowest = lowest
@@ -119,13 +119,13 @@ class Nominations:
             for nomination in group.values():
                 if nomination.counts == (priority >= lowest):
                     break  # all nominations of this priority are already in that state
-                self._set_counting(nomination, priority >= lowest)
+                self._set_in_cache(nomination, priority >= lowest)
 
-    def _set_counting(self, nomination: _Nomination, counts: bool) -> None:
+    def _set_in_cache(self, nomination: _Nomination, counts: bool) -> None:
         if nomination.counts is counts:
             return
         nomination.counts = counts
         if counts:
-            self._cache.assume(nomination.pod, self._cache.facts.of(nomination.pod), nomination.node)
+            self._cache.assume(nomination.pod, self._cache.facts.get_facts(nomination.pod), nomination.node)
         else:
             self._cache.forget(nomination.pod.metadata.uid)

@@ -6,7 +6,7 @@ from typing import Final
 
 from kube.base.cache import LruCache
 from kube.scheduler.best_rows import REJECTED
-from kube.scheduler.cache.columns import Columns
+from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.interface import VectorPlugin
@@ -15,14 +15,14 @@ from kube.scheduler.framework.selection import Scorer
 _CACHE_SIZE: Final = 1024
 
 
-class RowAnswers:
+class RowScoreCache:
     """The per-row results for one kind of pod. Caching pays off because most clusters have many identical
     nodes that fill up in the same way.
     """
 
     def __init__(
         self,
-        columns: Columns,
+        columns: NodeColumns,
         pod: PodInfo,
         state: CycleState,
         filters: Sequence[VectorPlugin],
@@ -39,17 +39,17 @@ class RowAnswers:
             self._amounts = columns.amounts(pod.facts.requests)
         self._known: LruCache[tuple[int, ...], int] = LruCache(_CACHE_SIZE)
 
-    def of(self, row: int) -> int:
+    def get_score(self, row: int) -> int:
         """The sum of the weighted scores, or REJECTED if the pod does not fit."""
         if self._amounts is None:
-            return self._ask(row)
+            return self._evaluate_row(row)
         amounts = tuple(map(itemgetter(row), self._amounts))
         answer = self._known.get(amounts)
         if answer is None:
-            answer = self._known[amounts] = self._ask(row)
+            answer = self._known[amounts] = self._evaluate_row(row)
         return answer
 
-    def _ask(self, row: int) -> int:
+    def _evaluate_row(self, row: int) -> int:
         state, pod, columns = self._state, self._pod, self._columns
         for plugin in self._filters:
             if plugin.filter_row(state, pod, columns, row):

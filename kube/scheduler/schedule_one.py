@@ -16,10 +16,10 @@ from kube.base.cache import LruCache
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.evaluation import Evaluation
-from kube.scheduler.explain import Explanation, explain, summary
+from kube.scheduler.explain import Explanation, explain, summarize_choice
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.diagnosis import NO_NODES, Diagnosis, FitError, Rejection
-from kube.scheduler.framework.failures import describe
+from kube.scheduler.framework.failures import describe_plugin_error
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import Code, Status, unresolvable
 from kube.scheduler.trial import Trial
@@ -31,7 +31,7 @@ _CACHE_SIZE: Final = 64
 """The number of kinds of pods whose evaluations are cached for each profile."""
 
 
-class Placed(Struct, frozen=True):
+class PlacementResult(Struct, frozen=True):
     """The pod was assumed on a node. ``waits`` maps Permit plugins to their timeouts in seconds."""
 
     node_name: str
@@ -39,7 +39,7 @@ class Placed(Struct, frozen=True):
     waits: dict[str, float]
 
 
-class Rejected(Struct, frozen=True):
+class RejectionResult(Struct, frozen=True):
     """No node was chosen. The queueing hints of ``plugins`` may requeue the pod; the set is empty after an error."""
 
     status: Status
@@ -54,20 +54,20 @@ class Rejected(Struct, frozen=True):
     """
 
 
-def failure(error: Exception, framework: Framework) -> Rejected:
+def rejection_from_error(error: Exception, framework: Framework) -> RejectionResult:
     """The result of an attempt in which ``error`` was raised."""
-    text = describe(error, framework.weights)
-    return Rejected(Status(Code.ERROR, (text,)), text, frozenset(), nominated="")
+    text = describe_plugin_error(error, framework.weights)
+    return RejectionResult(Status(Code.ERROR, (text,)), text, frozenset(), nominated="")
 
 
-def late_rejection(status: Status) -> Rejected:
+def rejection_after_selection(status: Status) -> RejectionResult:
     """Returns the result for a plugin that rejects the node after it was chosen. The message counts only that node."""
     if not status.is_rejected:
-        return Rejected(status, status.message, frozenset(), nominated="")
+        return RejectionResult(status, status.message, frozenset(), nominated="")
     plugins = frozenset({status.plugin})
     diagnosis = Diagnosis([Rejection(status, np.zeros(1, np.int64))], unschedulable_plugins=plugins)
     message = str(FitError(1, diagnosis))
-    return Rejected(status, message, plugins, diagnosis.pending_plugins(), nominated="")
+    return RejectionResult(status, message, plugins, diagnosis.pending_plugins(), nominated="")
 
 
 class SchedulingCycle:
@@ -76,7 +76,7 @@ class SchedulingCycle:
     def __init__(self, framework: Framework, cache: Cache, chance: random.Random) -> None:
         self.framework = framework
         self.cache = cache
-        self._chance = chance
+        self._rng = chance
         self.evaluations: LruCache[Any, Evaluation] = LruCache(_CACHE_SIZE)
         """Cached evaluations, by the signature of the pods."""
 
@@ -84,45 +84,49 @@ class SchedulingCycle:
     def _filter_names(self) -> frozenset[str]:
         return frozenset(plugin.name for plugin in self.framework.filters)
 
-    def run(self, pod: Pod, nominated: str = "") -> Placed | Rejected:
+    def run(self, pod: Pod, nominated: str = "") -> PlacementResult | RejectionResult:
         """Schedules one pod. If the pod fits on the ``nominated`` node, that node is chosen regardless of scores."""
-        info = PodInfo(pod, self.cache.facts.of(pod))
+        info = PodInfo(pod, self.cache.facts.get_facts(pod))
         columns = self.cache.columns
         if not columns.count:
-            return Rejected(unresolvable(NO_NODES), NO_NODES, self._filter_names, nominated="")
+            return RejectionResult(unresolvable(NO_NODES), NO_NODES, self._filter_names, nominated="")
         evaluation = self.evaluate(info)
-        if isinstance(evaluation, Rejected):
+        if isinstance(evaluation, RejectionResult):
             diagnosis = evaluation.diagnosis
             return evaluation if diagnosis is None else self.post_filter(info, diagnosis.state, diagnosis)
-        chosen = self.choose(info, evaluation, nominated)
+        chosen = self.choose_node(info, evaluation, nominated)
         return self.post_filter(info, evaluation.state, evaluation.diagnose()) if chosen is None else chosen
 
-    def choose(self, info: PodInfo, evaluation: Evaluation, nominated: str) -> Placed | Rejected | None:
+    def choose_node(
+        self, info: PodInfo, evaluation: Evaluation, nominated: str
+    ) -> PlacementResult | RejectionResult | None:
         """Chooses the nominated node if the pod fits there, or else one of the best nodes. Returns None if
         the pod fits nowhere.
         """
         if nominated and evaluation.fits(nominated):
-            return self.commit(info, evaluation.state, nominated)
-        row = evaluation.pick(self._chance)
+            return self.assume_and_reserve(info, evaluation.state, nominated)
+        row = evaluation.pick_best_row(self._rng)
         if row is None:
             return None
-        return self.commit(info, evaluation.state, self.cache.columns.names[row])
+        return self.assume_and_reserve(info, evaluation.state, self.cache.columns.names[row])
 
-    def evaluate(self, info: PodInfo) -> Evaluation | Rejected:
+    def evaluate(self, info: PodInfo) -> Evaluation | RejectionResult:
         """The plugins' results for all nodes, from the cache if possible, or the rejection of a PreFilter plugin."""
-        signature = self.framework.sign(info)
+        signature = self.framework.pod_signature(info)
         if signature is None:
-            return self.evaluate_anew(info)
+            return self.evaluate_uncached(info)
         known = self.evaluations.get(signature)
         if known is None or not known.refresh():
-            found = self.evaluate_anew(info)
-            if isinstance(found, Rejected) or found.serves_one_cycle:
+            found = self.evaluate_uncached(info)
+            if isinstance(found, RejectionResult) or found.is_single_use:
                 return found
             known = self.evaluations[signature] = found
         self.evaluations.move_to_end(signature)
         return known
 
-    def evaluate_anew(self, info: PodInfo, among: frozenset[str] | None = None) -> Evaluation | Rejected:
+    def evaluate_uncached(
+        self, info: PodInfo, among: frozenset[str] | None = None
+    ) -> Evaluation | RejectionResult:
         """Evaluates the pod without using cached results. ``among`` restricts the evaluation to these node names."""
         state = CycleState()
         names, status, narrowing = self.framework.run_pre_filter(state, info)
@@ -136,18 +140,20 @@ class SchedulingCycle:
             only = np.array(sorted(row_of[name] for name in names if name in row_of), np.int64)
         return Evaluation(self.framework, self.cache.columns, info, state, only=only, narrowing=narrowing)
 
-    def _pre_filter_rejection(self, state: CycleState, status: Status, narrowing: Sequence[str]) -> Rejected:
+    def _pre_filter_rejection(
+        self, state: CycleState, status: Status, narrowing: Sequence[str]
+    ) -> RejectionResult:
         """Builds the result for a PreFilter failure, whose status applies to every node."""
         if not status.is_rejected:
             text = f'running PreFilter plugin "{status.plugin}": {status.message}'
-            return Rejected(status, text, frozenset(), nominated="")
+            return RejectionResult(status, text, frozenset(), nominated="")
         plugins = frozenset((*narrowing, status.plugin)) - {""}
         diagnosis = Diagnosis(
             absent=status, unschedulable_plugins=plugins, pre_filter_message=status.message, state=state
         )
-        return self._rejected(diagnosis)
+        return self._build_rejection(diagnosis)
 
-    def post_filter(self, info: PodInfo, state: CycleState, diagnosis: Diagnosis) -> Rejected:
+    def post_filter(self, info: PodInfo, state: CycleState, diagnosis: Diagnosis) -> RejectionResult:
         diagnosis.trial = Trial(self.framework, self.cache, state, info)
         nominated = None if self.framework.post_filter else ""
         reasons = list(self.framework.idle_reasons)
@@ -159,31 +165,31 @@ class SchedulingCycle:
                 break
             reasons += status.reasons
         diagnosis.post_filter_message = ", ".join(reasons)
-        return replace(self._rejected(diagnosis), nominated=nominated)
+        return replace(self._build_rejection(diagnosis), nominated=nominated)
 
-    def _rejected(self, diagnosis: Diagnosis) -> Rejected:
+    def _build_rejection(self, diagnosis: Diagnosis) -> RejectionResult:
         message = str(FitError(self.cache.columns.count, diagnosis))
         status = Status(Code.UNSCHEDULABLE, (message,))
         plugins = diagnosis.unschedulable_plugins or self._filter_names
-        return Rejected(status, message, plugins, diagnosis.pending_plugins(), diagnosis)
+        return RejectionResult(status, message, plugins, diagnosis.pending_plugins(), diagnosis)
 
     def explain(self, pod: Pod) -> Explanation:
         """Runs the plugins for the pod and explains the result, without changing any state."""
         weights = {scorer.plugin.name: scorer.weight for scorer in self.framework.scorers}
         if not self.cache.columns.count:
             return Explanation((), (), weights, NO_NODES)
-        evaluation = self.evaluate(PodInfo(pod, self.cache.facts.of(pod)))
-        if isinstance(evaluation, Rejected):
+        evaluation = self.evaluate(PodInfo(pod, self.cache.facts.get_facts(pod)))
+        if isinstance(evaluation, RejectionResult):
             return Explanation((), (), weights, evaluation.message)
         return explain(evaluation, self.cache.columns, weights)
 
-    def commit(
+    def assume_and_reserve(
         self,
         info: PodInfo,
         state: CycleState,
         node_name: str,
         extend: "Callable[[Explanation], Explanation] | None" = None,
-    ) -> Placed | Rejected:
+    ) -> PlacementResult | RejectionResult:
         """Assumes the pod on the node and runs Reserve and Permit. ``extend`` adds the extenders' results to
         the explanation.
         """
@@ -192,24 +198,26 @@ class SchedulingCycle:
             reasons = self.explain(pod)
             if extend is not None:
                 reasons = extend(reasons)
-            state = replace(state, annotations={DECISION: summary(reasons, node_name)})
+            state = replace(state, annotations={DECISION: summarize_choice(reasons, node_name)})
         self.cache.assume(pod, info.facts, node_name)
         if not framework.reserve and not framework.permit:
-            return Placed(node_name, state, {})
+            return PlacementResult(node_name, state, {})
         try:
-            status, waits = self._reserve(pod, state, node_name)
+            status, waits = self._run_reserve_and_permit(pod, state, node_name)
         except Exception:
-            self.give_back(pod, state, node_name)
+            self.unreserve(pod, state, node_name)
             raise
         if status.is_success:
-            return Placed(node_name, state, waits)
-        self.give_back(pod, state, node_name)
-        return late_rejection(status)
+            return PlacementResult(node_name, state, waits)
+        self.unreserve(pod, state, node_name)
+        return rejection_after_selection(status)
 
-    def _reserve(self, pod: Pod, state: CycleState, node_name: str) -> tuple[Status, dict[str, float]]:
+    def _run_reserve_and_permit(
+        self, pod: Pod, state: CycleState, node_name: str
+    ) -> tuple[Status, dict[str, float]]:
         status = self.framework.run_reserve(state, pod, node_name)
         return self.framework.run_permit(state, pod, node_name) if status.is_success else (status, {})
 
-    def give_back(self, pod: Pod, state: CycleState, node_name: str) -> None:
+    def unreserve(self, pod: Pod, state: CycleState, node_name: str) -> None:
         self.framework.run_unreserve(state, pod, node_name)
         self.cache.forget(pod.metadata.uid)

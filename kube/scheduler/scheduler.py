@@ -13,27 +13,41 @@ from typing import TYPE_CHECKING, Any, cast
 
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types.core_v1 import Namespace, Pod
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
 from kube.scheduler import beside_nominated
 from kube.scheduler.cache.cache import Cache
-from kube.scheduler.event_handlers import EventHandlers, hints_of
+from kube.scheduler.event_handlers import EventHandlers, collect_queueing_hints
 from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.events import ASSIGNED_POD_DELETE
-from kube.scheduler.framework.failures import PluginError, describe
+from kube.scheduler.framework.failures import PluginError, describe_plugin_error
 from kube.scheduler.framework.handle import Handle, ListerOf, PluginFactory
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import Code, Status
 from kube.scheduler.gang_cycle import GangCycle
-from kube.scheduler.instructions import Bind, Consult, Decision, Failed, Instruction, new_condition, truncated
+from kube.scheduler.instructions import (
+    BindInstruction,
+    ConsultExtendersInstruction,
+    Decision,
+    FailureInstruction,
+    Instruction,
+    build_unscheduled_condition,
+    truncate_event_message,
+)
 from kube.scheduler.nominations import Nominations
 from kube.scheduler.plugins.registry import IN_TREE
 from kube.scheduler.queue.queued_pod import QueuedPod
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF, SchedulingQueue
-from kube.scheduler.schedule_one import Placed, Rejected, SchedulingCycle, failure, late_rejection
+from kube.scheduler.schedule_one import (
+    PlacementResult,
+    RejectionResult,
+    SchedulingCycle,
+    rejection_after_selection,
+    rejection_from_error,
+)
 
 if TYPE_CHECKING:
     from kube.scheduler.extenders import Extenders
@@ -73,19 +87,19 @@ class Scheduler:
         self.queue = SchedulingQueue(
             frameworks[0].queue_sort[0].sort_key,
             self._pre_enqueue,
-            {framework.name: hints_of(framework) for framework in frameworks},
+            {framework.name: collect_queueing_hints(framework) for framework in frameworks},
             initial_backoff=backoff[0],
             max_backoff=backoff[1],
         )
-        self._decided_before: deque[Decision] = deque()
+        self._pending_decisions: deque[Decision] = deque()
         """Decisions for the remaining pods of a PodGroup, which have not been returned yet."""
         self.extenders = extenders
-        self._chance = chance
+        self._rng = chance
         handlers = EventHandlers(self.cache, self.queue, self.nominations, self.cycles, handle.gangs)
         self.node_changed = handlers.node_changed
         self.pod_changed = handlers.pod_changed
         self.object_changed = handlers.object_changed
-        self._admit = handlers.admit
+        self._admit = handlers.load_plugins_for_pod
 
     def _pre_enqueue(self, pod: Pod) -> Status:
         return self.cycles[pod.spec.scheduler_name].framework.run_pre_enqueue(pod)
@@ -94,8 +108,8 @@ class Scheduler:
 
     def schedule_one(self, now: float) -> Instruction | None:
         """Schedule the next pod and assume it on its node. Returns None if no pod is ready."""
-        if self._decided_before:
-            return self._decided_before.popleft()
+        if self._pending_decisions:
+            return self._pending_decisions.popleft()
         queued = self.queue.pop(now)
         if queued is None:
             return None
@@ -103,86 +117,95 @@ class Scheduler:
         cycle = self.cycles[pod.spec.scheduler_name]
         if binding is not None:
             queued.binding = None
-            return cast("Bind", binding)
+            return cast("BindInstruction", binding)
         try:
             if queued.error is not None:
                 raise queued.error
-            if pod.spec.scheduling_group is not None and cycle.framework.is_grouped(pod):
+            if pod.spec.scheduling_group is not None and cycle.framework.is_gang_member(pod):
                 return self._schedule_gang(queued, cycle, now)
-            if self.extenders is not None and self.extenders.interested_in(pod):
-                return Consult(queued, pod)
-            result = cycle.run(pod) if not self.nominations else self._run_beside_nominated(cycle, pod)
+            if self.extenders is not None and self.extenders.extenders_for_pod(pod):
+                return ConsultExtendersInstruction(queued, pod)
+            result = cycle.run(pod) if not self.nominations else self._run_with_nominated_pods(cycle, pod)
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
-            return self._raised(queued, cycle, error, now)
-        return self._decided(queued, pod, cycle, result, now)
+            return self._handle_plugin_error(queued, cycle, error, now)
+        return self._to_decision(queued, pod, cycle, result, now)
 
     def _schedule_gang(self, queued: QueuedPod, cycle: SchedulingCycle, now: float) -> Decision:
         """Schedules all pending pods of a group and returns the first decision. Later calls of
         ``schedule_one`` return the rest.
         """
-        if self.extenders is not None and self.extenders.interested_in(queued.pod):
+        if self.extenders is not None and self.extenders.extenders_for_pod(queued.pod):
             raise PluginError("extenders can't take part in the scheduling of a pod group")
-        run_one = partial(self._run_beside_nominated, cycle)
+        run_one = partial(self._run_with_nominated_pods, cycle)
         found = GangCycle(cycle.framework.gangs, cycle, self.queue, self.nominations, run_one).run(queued)
         waiting = tuple(each.queued.pod.metadata.uid for each in found.of_pods)
         if any(victim.metadata.deletion_timestamp is None for victim in found.victims):
             self._preempting.update(waiting)
         for each in found.of_pods:
             if isinstance(each.result, Exception):
-                decision: Decision = self._raised(each.queued, cycle, each.result, now)
+                decision: Decision = self._handle_plugin_error(each.queued, cycle, each.result, now)
             else:
-                decision = self._decided(each.queued, each.queued.pod, cycle, each.result, now)
-            self._decided_before.append(decision)
-        first = self._decided_before.popleft()
-        if found.victims and isinstance(first, Failed):
+                decision = self._to_decision(each.queued, each.queued.pod, cycle, each.result, now)
+            self._pending_decisions.append(decision)
+        first = self._pending_decisions.popleft()
+        if found.victims and isinstance(first, FailureInstruction):
             group = cycle.framework.gangs.group_of(queued.pod)
             first = replace(first, victims=found.victims, group=group.metadata.uid, waiting=waiting)
         return first
 
-    async def consult(self, asked: Consult, clock: Callable[[], float]) -> Decision | None:
+    async def schedule_with_extenders(
+        self, asked: ConsultExtendersInstruction, clock: Callable[[], float]
+    ) -> Decision | None:
         """Schedules a pod with the extenders. Returns None if the pod left the queue in the meantime."""
-        from kube.scheduler.extended_cycle import ExtendedCycle  # noqa: PLC0415  # few schedulers have extenders
+        from kube.scheduler.extended_cycle import ExtenderCycle  # noqa: PLC0415  # few schedulers have extenders
 
         assert self.extenders is not None
         queued, pod, uid = asked.queued, asked.pod, asked.pod.metadata.uid
         cycle = self.cycles[pod.spec.scheduler_name]
-        extended = ExtendedCycle(cycle, self.extenders, self._chance)
+        extended = ExtenderCycle(cycle, self.extenders, self._rng)
         try:
-            nominated = self.nominations.node_of(uid)
-            result = await extended.run(pod, nominated, lambda: self.nominations.show_to(pod))
+            nominated = self.nominations.nominated_node(uid)
+            result = await extended.run(pod, nominated, lambda: self.nominations.apply_for_pod(pod))
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
-            return self._raised(queued, cycle, error, clock())
+            return self._handle_plugin_error(queued, cycle, error, clock())
         is_gone = self.queue.get(uid) is not queued
-        if isinstance(result, Placed):
+        if isinstance(result, PlacementResult):
             self.nominations.drop(uid)
             if is_gone:
-                cycle.give_back(pod, result.state, result.node_name)
-        return None if is_gone else self._decided(queued, pod, cycle, result, clock())
+                cycle.unreserve(pod, result.state, result.node_name)
+        return None if is_gone else self._to_decision(queued, pod, cycle, result, clock())
 
-    def _decided(
-        self, queued: QueuedPod, pod: Pod, cycle: SchedulingCycle, result: Placed | Rejected, now: float
+    def _to_decision(
+        self,
+        queued: QueuedPod,
+        pod: Pod,
+        cycle: SchedulingCycle,
+        result: PlacementResult | RejectionResult,
+        now: float,
     ) -> Decision:
-        if isinstance(result, Placed):
-            return Bind(queued, pod, result.node_name, result.state, result.waits, cycle.framework)
-        return self._failed(queued, result, now)
+        if isinstance(result, PlacementResult):
+            return BindInstruction(queued, pod, result.node_name, result.state, result.waits, cycle.framework)
+        return self._handle_failure(queued, result, now)
 
-    def _raised(self, queued: QueuedPod, cycle: SchedulingCycle, error: Exception, now: float) -> Failed:
+    def _handle_plugin_error(
+        self, queued: QueuedPod, cycle: SchedulingCycle, error: Exception, now: float
+    ) -> FailureInstruction:
         self.cache.columns.structure += 1  # cached results may be incomplete
-        return self._failed(queued, failure(error, cycle.framework), now, error)
+        return self._handle_failure(queued, rejection_from_error(error, cycle.framework), now, error)
 
-    def _run_beside_nominated(self, cycle: SchedulingCycle, pod: Pod) -> Placed | Rejected:
-        result = beside_nominated.run(cycle, self.nominations, pod)
-        if isinstance(result, Placed):
+    def _run_with_nominated_pods(self, cycle: SchedulingCycle, pod: Pod) -> PlacementResult | RejectionResult:
+        result = beside_nominated.schedule_with_nominated_pods(cycle, self.nominations, pod)
+        if isinstance(result, PlacementResult):
             self.nominations.drop(pod.metadata.uid)
         return result
 
-    def bound(self, bind: Bind) -> None:
+    def on_bound(self, bind: BindInstruction) -> None:
         """Handles a successful binding. The pod stays assumed until the informer shows it on its node."""
         self.queue.delete(bind.pod.metadata.uid)
 
-    def bind_failed(
-        self, bind: Bind, status: Status, now: float, error: Exception | None = None
-    ) -> Failed | None:
+    def on_bind_failed(
+        self, bind: BindInstruction, status: Status, now: float, error: Exception | None = None
+    ) -> FailureInstruction | None:
         """Undoes the assumption and requeues the pod. Returns None if the pod was deleted or has a node.
 
         If it is unknown whether the pod was bound, its resources stay reserved and the next attempt repeats
@@ -195,22 +218,22 @@ class Scheduler:
         is_waiting = self.queue.get(uid) is queued
         if status.code is Code.UNKNOWN and is_waiting and known is not None:
             queued.binding = replace(bind, waits={}, again=True)
-            unknown = self._failed(queued, Rejected(status, status.message, frozenset()), now)
+            unknown = self._handle_failure(queued, RejectionResult(status, status.message, frozenset()), now)
             return replace(unknown, condition=None)
         bind.framework.run_unreserve(bind.state, bind.pod, bind.node_name)
-        failed: Failed | None = None
+        failed: FailureInstruction | None = None
         forgotten = self.cache.forget(uid)
         if is_waiting:
-            failed = self._failed(queued, late_rejection(status), now, error)
+            failed = self._handle_failure(queued, rejection_after_selection(status), now, error)
         if forgotten:
-            self._move_others(bind.pod, queued, now)
+            self._requeue_other_pods(bind.pod, queued, now)
         return failed
 
-    def prepare(self, pod: Pod) -> Pod:
+    def prepare_explain(self, pod: Pod) -> Pod:
         """Lets the plugins request the listers that ``explain`` needs. Returns the pod with API defaults
         applied, because it may not exist yet. Raises LookupError for a pod of another scheduler.
         """
-        pod = default(pod)
+        pod = apply_defaults(pod)
         if not pod.metadata.namespace:
             pod = replace(pod, metadata=replace(pod.metadata, namespace="default"))
         self._admit(pod)
@@ -221,45 +244,45 @@ class Scheduler:
     def explain(self, pod: Pod) -> "Explanation":
         """Explains where the pod fits and why. Raises LookupError for a pod of another scheduler."""
         cycle = self.cycles[pod.spec.scheduler_name]
-        self.nominations.show_to(pod)
+        self.nominations.apply_for_pod(pod)
         try:
             self._pre_enqueue(pod)  # a rejection keeps the pod waiting, but says nothing about nodes
             return cycle.explain(pod)
         except Exception as error:  # noqa: BLE001  # a plugin error becomes the explanation
             weights = cycle.framework.weights
-            return Explanation((), (), weights, describe(error, weights))
+            return Explanation((), (), weights, describe_plugin_error(error, weights))
 
-    def _failed(
-        self, queued: QueuedPod, rejected: Rejected, now: float, error: Exception | None = None
-    ) -> Failed:
+    def _handle_failure(
+        self, queued: QueuedPod, rejected: RejectionResult, now: float, error: Exception | None = None
+    ) -> FailureInstruction:
         pod = queued.pod
         victims = () if rejected.diagnosis is None else rejected.diagnosis.victims
         if any(victim.metadata.deletion_timestamp is None for victim in victims):
             self._preempting.add(pod.metadata.uid)
         self.queue.add_unschedulable(queued, rejected.plugins, now, pending=rejected.pending)
         is_error = not rejected.status.is_rejected
-        return Failed(
+        return FailureInstruction(
             queued,
             pod,
-            truncated(rejected.message),
-            new_condition(pod, rejected.message, is_error=is_error),
+            truncate_event_message(rejected.message),
+            build_unscheduled_condition(pod, rejected.message, is_error=is_error),
             pod.spec.scheduler_name,
             is_error,
             error,
-            self._nominate(pod, rejected.nominated),
+            self._update_nomination(pod, rejected.nominated),
             victims,
-            tuple(self._displaced(pod, rejected.nominated)) if rejected.nominated else (),
+            tuple(self._displaced_nominees(pod, rejected.nominated)) if rejected.nominated else (),
         )
 
-    def _displaced(self, pod: Pod, node: str) -> Iterator[Pod]:
-        for uid in self.nominations.below(pod.spec.priority or 0, node):
+    def _displaced_nominees(self, pod: Pod, node: str) -> Iterator[Pod]:
+        for uid in self.nominations.lower_priority_uids(pod.spec.priority or 0, node):
             queued = self.queue.get(uid)
             if queued is not None:
                 yield queued.pod
 
-    def _nominate(self, pod: Pod, node: str | None) -> str | None:
+    def _update_nomination(self, pod: Pod, node: str | None) -> str | None:
         """Nominates the node for the pod, or clears the nomination if ``node`` is empty. Returns the value
-        for ``Failed.nominated``.
+        for ``FailureInstruction.nominated``.
         """
         if node:
             self.nominations.put(pod, node)
@@ -269,13 +292,13 @@ class Scheduler:
         self.nominations.drop(pod.metadata.uid)
         return ""
 
-    def preempted(self, failed: Failed, now: float) -> None:
+    def on_victims_deleted(self, failed: FailureInstruction, now: float) -> None:
         """Ungates the preemptor once the deletion of all its victims has begun."""
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)
-            self.queue.ask_gate(uid, now)
+            self.queue.recheck_gate(uid, now)
 
-    def preemption_failed(self, failed: Failed, now: float) -> None:
+    def on_preemption_failed(self, failed: FailureInstruction, now: float) -> None:
         """Handles a failure to delete a victim. The pod is retried after its back-off, and its nomination is
         dropped so that other pods can use the space.
         """
@@ -285,9 +308,9 @@ class Scheduler:
             if (queued := self.queue.get(uid)) is not None:
                 self.queue.back_off(queued, now)
         for victim in failed.victims[:1]:
-            self._move_others(victim, failed.queued, now)
+            self._requeue_other_pods(victim, failed.queued, now)
 
-    def _move_others(self, gone: Pod, besides: QueuedPod, now: float) -> None:
+    def _requeue_other_pods(self, gone: Pod, besides: QueuedPod, now: float) -> None:
         """Requeues the pods that the removal of ``gone`` may help, except ``besides``."""
         uid = besides.pod.metadata.uid
         self.queue.move_all(ASSIGNED_POD_DELETE, gone, None, now, only=lambda pod: pod.metadata.uid != uid)

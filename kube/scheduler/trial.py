@@ -4,7 +4,7 @@ import numpy as np
 
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.cache.cache import Cache
-from kube.scheduler.cache.columns import View
+from kube.scheduler.cache.columns import RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.runtime import Framework
@@ -21,53 +21,53 @@ class Trial:
         self.cache = cache
         self._columns = cache.columns
         self.state = state
-        self._filters = framework.filters_without(state.skip_filter)
-        self._reading_pods = (*self._filters.by_row, *self._filters.by_pods)
-        self.signature = None if self._filters.extensions else framework.sign(info)
+        self._filters = framework.get_active_filters(state.skip_filter)
+        self._pod_dependent_filters = (*self._filters.by_row, *self._filters.by_pods)
+        self.signature = None if self._filters.extensions else framework.pod_signature(info)
         """Cache key: pods with equal signatures get the same filter result on a node, regardless of other
         nodes. None if results can't be shared.
         """
 
-    def has_lower_priority(self) -> bool:
+    def has_lower_priority_pods(self) -> bool:
         """Returns whether any pod in the cluster has a lower priority than the pod being scheduled."""
         return any(priority < (self.info.pod.spec.priority or 0) for priority in self.cache.priorities)
 
-    def node(self, row: int) -> str:
+    def node_name(self, row: int) -> str:
         return self._columns.names[row]
 
-    def pods(self, row: int) -> tuple[Pod, ...]:
+    def pods_on_node(self, row: int) -> tuple[Pod, ...]:
         return tuple(self._columns.pods[row].values())
 
-    def remove(self, row: int, pod: Pod) -> None:
+    def remove_pod(self, row: int, pod: Pod) -> None:
         assigned = self.cache.get(pod.metadata.uid)
         assert assigned is not None
         self._columns.remove_pod(row, pod, assigned.facts)
         for plugin in self._filters.extensions:
             plugin.remove_pod(self.state, self.info, pod, row)
 
-    def add(self, row: int, pod: Pod) -> None:
+    def add_pod(self, row: int, pod: Pod) -> None:
         assigned = self.cache.get(pod.metadata.uid)
         assert assigned is not None
         self._columns.add_pod(row, pod, assigned.facts)
         for plugin in self._filters.extensions:
             plugin.add_pod(self.state, self.info, pod, row)
 
-    def status(self, row: int) -> Status:
+    def run_filters(self, row: int) -> Status:
         """Returns the status of the first filter plugin that rejects the node, or success."""
         state, info = self.state, self.info
         for plugin in self._filters.all:
             if plugin.filter_row(state, info, self._columns, row):
-                view = View(self._columns, np.array([row]))
+                view = RowView(self._columns, np.array([row]))
                 code = plugin.codes_of(state, info, view).item(0)
                 return plugin.status_of(state, info, code).said_by(plugin.name)
         return SUCCESS
 
     def still_fits(self, row: int) -> bool:
-        """Reruns only the filters that depend on the node's pods. Valid only after ``status`` has succeeded
-        for the node.
+        """Reruns only the filters that depend on the node's pods. Valid only after ``run_filters`` has
+        succeeded for the node.
         """
         state, info, columns = self.state, self.info, self._columns
-        for plugin in self._reading_pods:  # noqa: SIM110  # any() takes twice as long
+        for plugin in self._pod_dependent_filters:  # noqa: SIM110  # any() takes twice as long
             if plugin.filter_row(state, info, columns, row):
                 return False
         return True

@@ -17,11 +17,11 @@ from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Event, Pod, PodExecOptions, PodLogOptions
 from kube.apimachinery import fields
-from kube.apimachinery.arguments import checked
-from kube.apiserver.testbench.spans import Span, seconds_of
+from kube.apimachinery.arguments import check_argument_types
+from kube.apiserver.testbench.spans import Span, parse_positive_duration
 from kube.base.callbacks import require_sync
 from kube.base.clock import Clock
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.client import mistakes
 from kube.client.custom_kinds import CustomKinds
 from kube.client.http.pod_streams import HTTPPodStreams
@@ -32,26 +32,26 @@ from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.pods import streams, targets
 from kube.client.pods.streams import PodStreams
-from kube.client.typed import Selector, options_of
-from kube.client.wait import Wait, is_deleted
+from kube.client.typed import Selector, build_options
+from kube.client.wait import ObjectWaiter, is_deleted
 from kube.client.watch import DEFAULT_BUFFER, Watch
-from kube.sdk.objects import Object, ObjectClient, Target, pod_by_default
+from kube.sdk.objects import Object, ObjectClient, Target, default_kind_to_pod
 
 if TYPE_CHECKING:
     from kube.sdk import waits
     from kube.why import answer, evidence, report, served_config
     from kube.why import text as answer_text
 else:
-    waits = OnDemand("kube.sdk.waits")
-    answer = OnDemand("kube.why.answer")
-    answer_text = OnDemand("kube.why.text")
-    evidence = OnDemand("kube.why.evidence")
-    report = OnDemand("kube.why.report")  # needed only to explain failures
-    served_config = OnDemand("kube.why.served_config")
+    waits = LazyModule("kube.sdk.waits")
+    answer = LazyModule("kube.why.answer")
+    answer_text = LazyModule("kube.why.text")
+    evidence = LazyModule("kube.why.evidence")
+    report = LazyModule("kube.why.report")  # needed only to explain failures
+    served_config = LazyModule("kube.why.served_config")
 
 Predicate = Callable[[T], object] | str
 
-_OTHER_SPELLINGS: Final = {
+_METHOD_SUGGESTIONS: Final = {
     "drain": "Cluster.drain(node)",
     "exists": "get(kind, name, missing_ok=True), which returns None for a missing object",
     "patch_status": 'patch(obj, changes, subresource="status")',
@@ -60,7 +60,7 @@ _OTHER_SPELLINGS: Final = {
 """Maps method names from other Kubernetes clients to the equivalent call in this client."""
 
 
-@checked(**mistakes.TOLERATED)
+@check_argument_types(**mistakes.ARGUMENT_CONVERSIONS)
 class Client(ObjectClient):
     """A Kubernetes API client, in process or over HTTPS. It accepts typed objects, dicts and manifests, and
     supports watches, waits, logs, exec and port forwarding.
@@ -97,7 +97,7 @@ class Client(ObjectClient):
 
         def __getattr__(self, name: str) -> Any:
             near = get_close_matches(name, [each for each in dir(type(self)) if each[0] != "_"], 1)
-            meant = _OTHER_SPELLINGS.get(name) or "".join(near)
+            meant = _METHOD_SUGGESTIONS.get(name) or "".join(near)
             raise AttributeError(f"'Client' object has no attribute {name!r}{meant and f': use {meant}'}")
 
     @classmethod
@@ -123,7 +123,7 @@ class Client(ObjectClient):
         """
         kinds = CustomKinds(self.resources)
         for definition in (await self.list(CustomResourceDefinition)).items:
-            kinds.change(None, definition)
+            kinds.apply_crd_change(None, definition)
 
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
@@ -164,7 +164,7 @@ class Client(ObjectClient):
         """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as
         ADDED events. See :class:`Watch`.
         """
-        options = options_of(
+        options = build_options(
             label_selector=label_selector,
             field_selector=field_selector,
             resource_version=resource_version,
@@ -174,11 +174,11 @@ class Client(ObjectClient):
             resource_version_match="NotOlderThan" if send_initial_events is not None else "",
         )
 
-        async def request() -> Request:
+        async def build_request() -> Request:
             resource = await self.discover(kind)
             return Request(verb="watch", resource=resource, namespace=namespace or "", options=options)
 
-        return Watch(self.transport, request, buffer, resource_version or "")
+        return Watch(self.transport, build_request, buffer, resource_version or "")
 
     @overload
     async def wait_for(
@@ -224,24 +224,28 @@ class Client(ObjectClient):
         """
         __tracebackhide__ = True
         is_many = label_selector is not None
-        if name and predicate is None and (is_many or not _lacks_name(kind)):
+        if name and predicate is None and (is_many or not _is_bare_kind(kind)):
             name, predicate = "", name
-        is_named = bool(name) or not _lacks_name(kind)
+        is_named = bool(name) or not _is_bare_kind(kind)
         if not isinstance(name, str) or is_named == is_many or (predicate and condition):
             raise TypeError(
                 'pass a kind, a name and a condition or function: wait_for("pod", "web", "Ready"), '
                 'or wait_for("pods", "Ready", label_selector="app=web")'
             )
-        goal = waits.Goal(predicate or condition)
+        goal = waits.WaitCondition(predicate or condition)
         if is_many:
             resource = await self.discover(cast("Kind[T]", kind))
-            wait = Wait(
-                self, resource, "", self._namespace(resource, namespace), label_selector=label_selector
+            wait = ObjectWaiter(
+                self,
+                resource,
+                "",
+                self._resolve_namespace(resource, namespace),
+                label_selector=label_selector,
             )
         else:
-            wait = Wait(self, *await self._target(kind, name, namespace))
-        if not await wait.until(goal.is_met, _seconds(timeout)):
-            raise await self._timeout_error(wait, goal.hint())
+            wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace))
+        if not await wait.wait_until(goal.is_met, _timeout_to_seconds(timeout)):
+            raise await self._build_timeout_error(wait, goal.timeout_hint())
         return tuple(wait.objects) if is_many else cast("T", wait.last)
 
     async def wait_for_deletion(
@@ -257,17 +261,17 @@ class Client(ObjectClient):
         Raises TimeoutError after ``timeout``.
         """
         __tracebackhide__ = True
-        wait = Wait(self, *await self._target(kind, name, namespace))
-        if not await wait.until(is_deleted(_uid_of(kind)), _seconds(timeout)):
-            raise await self._timeout_error(wait)
+        wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace))
+        if not await wait.wait_until(is_deleted(_get_uid(kind)), _timeout_to_seconds(timeout)):
+            raise await self._build_timeout_error(wait)
 
-    async def _timeout_error(self, wait: Wait, hint: str = "") -> TimeoutError:
+    async def _build_timeout_error(self, wait: ObjectWaiter, hint: str = "") -> TimeoutError:
         resource, last = wait.resource, wait.last
         name = wait.name if last is None else last.metadata.name
         if (failure := wait.retries.failure) is not None:
             why = f"The last request failed: {failure}"
         elif name:
-            why = await report.last_state(self, self.logs, resource, name, wait.namespace, last=last)
+            why = await report.describe_last_state(self, self.logs, resource, name, wait.namespace, last=last)
         else:
             where = f" in the namespace {wait.namespace}" if wait.namespace else ""
             why = f"No {resource.kind}{where} matches {wait.selectors['label_selector']}."
@@ -282,8 +286,8 @@ class Client(ObjectClient):
         def read_log(pod: Pod, container: str, is_previous: bool) -> Coroutine[Any, Any, str]:
             return self.logs(pod, container=container, previous=is_previous, tail_lines=5)
 
-        resource, name, namespace = await self._target(
-            kind if name else pod_by_default(kind), name, namespace
+        resource, name, namespace = await self._resolve_target(
+            kind if name else default_kind_to_pod(kind), name, namespace
         )
         notes: list[str] = []
         found = await answer.why(
@@ -292,20 +296,22 @@ class Client(ObjectClient):
             namespace=namespace,
             now=self.clock.now(),
             read_log=read_log,
-            configuration=await served_config.served_scheduler_config(self._read_path, notes.append),
+            configuration=await served_config.fetch_scheduler_config(self._read_path, notes.append),
         )
-        return "\n".join((*answer_text.lines(found, report.WIDTH), *notes))
+        return "\n".join((*answer_text.format_answer(found, report.WIDTH), *notes))
 
     async def events(
         self, kind: Target[Any], name: str = "", *, namespace: str | None = None
     ) -> tuple[Event, ...]:
         """Returns the Events for an object, oldest first: ``events(obj)`` or ``events("pod", "web")``."""
-        resource, name, namespace = await self._target(kind, name, namespace)
-        selector = f"involvedObject.kind={resource.kind},{fields.equals('involvedObject.name', name)}"
+        resource, name, namespace = await self._resolve_target(kind, name, namespace)
+        selector = (
+            f"involvedObject.kind={resource.kind},{fields.equality_selector('involvedObject.name', name)}"
+        )
         found = await self.list(Event, namespace=namespace, field_selector=selector)
         # Filter by UID, because an earlier object may have had the same name. Kubelets use the node name as
         # the UID.
-        uid = _uid_of(kind)
+        uid = _get_uid(kind)
         own = (each for each in found if not uid or each.involved_object.uid in ("", uid, name))
         return tuple(sorted(own, key=evidence.last_seen))
 
@@ -338,11 +344,11 @@ class Client(ObjectClient):
             previous=previous,
             timestamps=timestamps,
         )
-        return self._log_text(pod, namespace, options)
+        return self._read_log(pod, namespace, options)
 
-    async def _log_text(self, pod: str | Object, namespace: str | None, options: PodLogOptions) -> str:
-        request = await self._to_pod(pod, namespace, "log", options)
-        async with aclosing(self._streams().logs(request)) as pieces:
+    async def _read_log(self, pod: str | Object, namespace: str | None, options: PodLogOptions) -> str:
+        request = await self._build_pod_request(pod, namespace, "log", options)
+        async with aclosing(self._get_pod_streams().logs(request)) as pieces:
             return b"".join([piece async for piece in pieces]).decode(errors="replace")
 
     async def follow_logs(
@@ -357,8 +363,8 @@ class Client(ObjectClient):
         are as for ``logs``.
         """
         options = PodLogOptions(container=container, follow=True, tail_lines=tail_lines)
-        request = await self._to_pod(pod, namespace, "log", options)
-        async with aclosing(streams.lines(self._streams().logs(request))) as lines:
+        request = await self._build_pod_request(pod, namespace, "log", options)
+        async with aclosing(streams.iter_lines(self._get_pod_streams().logs(request))) as lines:
             async for line in lines:
                 yield line
 
@@ -379,8 +385,8 @@ class Client(ObjectClient):
         options = PodExecOptions(
             container=container, command=words, stdin=bool(stdin), stdout=True, stderr=True
         )
-        request = await self._to_pod(pod, namespace, "exec", options)
-        return await streams.run(self._streams(), request, stdin, check=check)
+        request = await self._build_pod_request(pod, namespace, "exec", options)
+        return await streams.run_command(self._get_pod_streams(), request, stdin, check=check)
 
     @asynccontextmanager
     async def port_forward(
@@ -389,23 +395,23 @@ class Client(ObjectClient):
         """Forwards a local port to a pod or Service port, given by number or name. Inside ``async with
         client.port_forward("service/web", 80) as local``, connect to ``127.0.0.1:local``.
         """
-        request = await self._to_pod(pod, namespace, "portforward", port)
-        async with streams.listening(self._streams(), request, local_port) as local:
+        request = await self._build_pod_request(pod, namespace, "portforward", port)
+        async with streams.forward_local_port(self._get_pod_streams(), request, local_port) as local:
             yield local
 
-    async def _to_pod(
+    async def _build_pod_request(
         self, given: str | Object, namespace: str | None, subresource: str, wish: Any
     ) -> Request:
         if not isinstance(given, str | Mapping) and not hasattr(given, "metadata"):
             raise TypeError(
                 f'pass a pod, its name or a string like "deployment/web", not {type(given).__name__}'
             )
-        resource, name, namespace = await self._target(pod_by_default(given), "", namespace)
-        return await targets.request(
+        resource, name, namespace = await self._resolve_target(default_kind_to_pod(given), "", namespace)
+        return await targets.build_pod_request(
             self, await self.get(resource, name, namespace=namespace), subresource, wish
         )
 
-    def _streams(self) -> PodStreams:
+    def _get_pod_streams(self) -> PodStreams:
         if self._local_streams is not None:
             return self._local_streams()
         if self._http is None:
@@ -415,17 +421,19 @@ class Client(ObjectClient):
         return HTTPPodStreams(self._http)
 
 
-def _seconds(timeout: Span | None) -> float | None:
+def _timeout_to_seconds(timeout: Span | None) -> float | None:
     return (
-        seconds_of(timeout, "the timeout", is_jump=True) if isinstance(timeout, str | timedelta) else timeout
+        parse_positive_duration(timeout, "the timeout", is_jump=True)
+        if isinstance(timeout, str | timedelta)
+        else timeout
     )
 
 
-def _lacks_name(target: Any) -> bool:
+def _is_bare_kind(target: Any) -> bool:
     return isinstance(target, type | tuple | Resource) or (isinstance(target, str) and "/" not in target)
 
 
-def _uid_of(target: Any) -> str:
+def _get_uid(target: Any) -> str:
     """Returns the object's UID, or an empty string if the target is only a kind or a name."""
     if isinstance(target, Mapping):
         return str((target.get("metadata") or {}).get("uid") or "")

@@ -6,7 +6,7 @@ from typing import Any
 from kube.apimachinery.time import from_seconds
 
 
-def status_patch(
+def build_status_patch(
     tree: Mapping[str, Any], condition: Mapping[str, Any], fields: Mapping[str, Any], now: float
 ) -> dict[str, Any] | None:
     """Returns a merge patch that sets the condition and the status fields, or None if they are already set."""

@@ -12,9 +12,9 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ForbiddenError
 from kube.client.http import discovery
 from kube.client.http.transport import HTTPTransport
-from kube.client.kinds import row_of_object
+from kube.client.kinds import resource_for_kind
 from kube.client.typed import TypedClient
-from kube.client.wait import Wait, has_condition
+from kube.client.wait import ObjectWaiter, has_condition
 
 _ESTABLISH_SECONDS: Final = 30
 """Timeout for a CRD to become established. The same timeout then applies to its kind appearing in discovery."""
@@ -28,14 +28,14 @@ class KindResolver:
         """If ``http`` is None, the client shares the server's resource table and needs no discovery."""
         self._client = client
         self._http = http
-        self._written: dict[str, CustomResourceDefinition] = {}
+        self._pending_crds: dict[str, CustomResourceDefinition] = {}
         """CRDs that this client has written and that may not be served yet, keyed by name."""
 
-    def expect(self, crd: CustomResourceDefinition) -> None:
+    def add_pending_crd(self, crd: CustomResourceDefinition) -> None:
         """Makes the next lookup of this CRD's kind wait until the kind is served."""
-        self._written[crd.metadata.name] = crd
+        self._pending_crds[crd.metadata.name] = crd
 
-    async def find(self, look_up: Callable[..., Resource], *names: Any) -> Resource:
+    async def resolve(self, look_up: Callable[..., Resource], *names: Any) -> Resource:
         """Returns ``look_up(*names)``. If that raises LookupError, waits for pending CRDs, runs discovery and
         retries.
         """
@@ -44,9 +44,13 @@ class KindResolver:
         except LookupError:
             pass
         else:
-            if not self._written or found.group_resource not in self._written:
+            if not self._pending_crds or found.group_resource not in self._pending_crds:
                 return found
-        problems = [problem for crd in tuple(self._written.values()) if (problem := await self._serve(crd))]
+        problems = [
+            problem
+            for crd in tuple(self._pending_crds.values())
+            if (problem := await self._wait_until_served(crd))
+        ]
         # Discover built-in groups last, because they only have unknown kinds if the server is newer than the
         # client.
         for built_in in (False, True) if self._http is not None else ():
@@ -58,58 +62,58 @@ class KindResolver:
         except LookupError as error:
             raise LookupError("; ".join([str(error), *problems])) from None
 
-    def by_type(self, api_version: str, kind: str) -> Awaitable[Resource]:
-        return self.find(row_of_object, self._client.resources, api_version, kind)
+    def resolve_gvk(self, api_version: str, kind: str) -> Awaitable[Resource]:
+        return self.resolve(resource_for_kind, self._client.resources, api_version, kind)
 
     async def _discover(self, *, built_in: bool = False) -> list[str]:
         if self._http is None:
             return []
-        return await discovery.discover(self._http, self._client.resources, built_in=built_in)
+        return await discovery.discover_resources(self._http, self._client.resources, built_in=built_in)
 
-    async def _serve(self, crd: CustomResourceDefinition) -> str:
+    async def _wait_until_served(self, crd: CustomResourceDefinition) -> str:
         """Waits until the resource table has the CRD's kinds. Returns an error message if the CRD is not
         established, or an empty string.
         """
         name = crd.metadata.name
-        wait = Wait(self._client, self._client.resource(CustomResourceDefinition), name, "")
+        wait = ObjectWaiter(self._client, self._client.resource(CustomResourceDefinition), name, "")
         try:
-            await wait.until(_is_decided, _ESTABLISH_SECONDS)
+            await wait.wait_until(_is_established_or_failed, _ESTABLISH_SECONDS)
             current = wait.last
         except ForbiddenError:  # the user is allowed to write CRDs but not to watch them
             current = crd
         else:
             if current is not None and not _is_established(current):
-                self._forget(crd)
-                return f"the CRD {name} is not established: {_conflict(current) or 'timed out'}"
+                self._remove_pending_crd(crd)
+                return f"the CRD {name} is not established: {_name_conflict_message(current) or 'timed out'}"
         for _ in range(round(_ESTABLISH_SECONDS / _POLL_SECONDS)):
-            if current is None or self._has_kinds(current):
+            if current is None or self._are_kinds_known(current):
                 break
             await self._discover()
-            if not self._has_kinds(current):
+            if not self._are_kinds_known(current):
                 await asyncio.sleep(_POLL_SECONDS)
-        self._forget(crd)
+        self._remove_pending_crd(crd)
         return ""
 
-    def _has_kinds(self, crd: CustomResourceDefinition) -> bool:
+    def _are_kinds_known(self, crd: CustomResourceDefinition) -> bool:
         spec, table = crd.spec, self._client.resources
         return all(
             (spec.group, each.name, spec.names.plural) in table for each in spec.versions if each.served
         )
 
-    def _forget(self, crd: CustomResourceDefinition) -> None:
-        if self._written.get(crd.metadata.name) is crd:
-            del self._written[crd.metadata.name]
+    def _remove_pending_crd(self, crd: CustomResourceDefinition) -> None:
+        if self._pending_crds.get(crd.metadata.name) is crd:
+            del self._pending_crds[crd.metadata.name]
 
 
 _is_established: Final = has_condition("Established")
 
 
-def _conflict(crd: CustomResourceDefinition) -> str:
+def _name_conflict_message(crd: CustomResourceDefinition) -> str:
     refusals = (
         each for each in crd.status.conditions if (each.type, each.status) == ("NamesAccepted", "False")
     )
     return next((each.message for each in refusals), "")
 
 
-def _is_decided(crd: CustomResourceDefinition | None) -> bool:
-    return crd is None or _is_established(crd) or bool(_conflict(crd))
+def _is_established_or_failed(crd: CustomResourceDefinition | None) -> bool:
+    return crd is None or _is_established(crd) or bool(_name_conflict_message(crd))

@@ -6,18 +6,18 @@ from typing import Any
 
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, ConflictError, bad_request
-from kube.client.objects.sources import FIRST, Item
+from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
 
-Decode = Callable[[Item], Awaitable[tuple[Any, ApiError | None]]]
+Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
 """Decodes a manifest item. Returns the typed object and, if it has unknown fields, the error to raise if the
 server also rejects them.
 """
-Write = Callable[[Item, Any, bool], Awaitable[Any]]
+Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""
 
 
 async def apply(
-    source: Iterable[Item],
+    source: Iterable[ManifestItem],
     decode: Decode,
     patch: Callable[..., Awaitable[Any]],
     namespace: str | None,
@@ -26,7 +26,7 @@ async def apply(
 ) -> tuple[Any, ...]:
     """Implements ``Client.apply``. ``patch`` is ``Client.patch`` with the server-side apply options already bound."""
 
-    async def write(item: Item, obj: Any, dry_run: bool) -> Any:
+    async def write(item: ManifestItem, obj: Any, dry_run: bool) -> Any:
         if not obj.metadata.name:
             raise bad_request(f"a {obj.kind} has no metadata.name: only create can generate one")
         metadata = {key: value for key, value in item.tree["metadata"].items() if key != "managedFields"}
@@ -39,12 +39,14 @@ async def apply(
             raise
 
     items = list(source)
-    order = sorted(range(len(items)), key=lambda index: items[index].type not in FIRST)
+    order = sorted(range(len(items)), key=lambda index: items[index].type not in KINDS_APPLIED_FIRST)
     written = await write_all([items[index] for index in order], decode, write, dry_run=dry_run)
     return tuple(obj for _, obj in sorted(zip(order, written, strict=True)))
 
 
-async def write_all(items: Sequence[Item], decode: Decode, write: Write, *, dry_run: bool) -> list[Any]:
+async def write_all(
+    items: Sequence[ManifestItem], decode: Decode, write: Write, *, dry_run: bool
+) -> list[Any]:
     """Validates and then writes the items. A custom resource whose CRD is also among the items is validated
     after the CRD is written.
     """
@@ -56,7 +58,7 @@ async def write_all(items: Sequence[Item], decode: Decode, write: Write, *, dry_
         if unknown is not None:
             # Ignore other errors in this dry run: the object's namespace may be created earlier in the same
             # manifest.
-            with blaming(unknown, suppress_others=True):
+            with translate_unknown_field_error(unknown, suppress_others=True):
                 await write(item, obj, True)
         if isinstance(obj, CustomResourceDefinition) and not dry_run:
             versions = (each.name for each in obj.spec.versions if each.served)
@@ -68,7 +70,7 @@ async def write_all(items: Sequence[Item], decode: Decode, write: Write, *, dry_
 
 
 @contextmanager
-def blaming(unknown: ApiError, *, suppress_others: bool = False) -> Iterator[None]:
+def translate_unknown_field_error(unknown: ApiError, *, suppress_others: bool = False) -> Iterator[None]:
     """Replaces the server's unknown-field error with ``unknown``, which includes the line number and a
     suggested field name.
     """

@@ -16,7 +16,7 @@ from kube.api.types.core_v1 import Pod, Secret
 from kube.apimachinery.errors import ApiError, NotFoundError, bad_request
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status
 from kube.base.clock import Clock, SystemClock
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import ObjectList, Options, Transport, Verb
@@ -30,11 +30,11 @@ if TYPE_CHECKING:
     from kube.sdk import conditions, manifests, owners
 else:
     # Import lazily: programs that only pass typed objects need neither these modules nor the YAML parser.
-    convert = OnDemand("kube.client.objects.convert")
-    sources = OnDemand("kube.client.objects.sources")
-    conditions = OnDemand("kube.sdk.conditions")
-    manifests = OnDemand("kube.sdk.manifests")
-    owners = OnDemand("kube.sdk.owners")
+    convert = LazyModule("kube.client.objects.convert")
+    sources = LazyModule("kube.client.objects.sources")
+    conditions = LazyModule("kube.sdk.conditions")
+    manifests = LazyModule("kube.sdk.manifests")
+    owners = LazyModule("kube.sdk.owners")
 
 Object = HasMetadata | Mapping[str, Any]
 """A typed object, or a dict with Kubernetes JSON field names."""
@@ -57,11 +57,11 @@ class ObjectClient(TypedClient):
     ) -> None:
         super().__init__(transport, resources=resources, namespace=namespace, service_account=service_account)
         self.clock = SystemClock() if clock is None else clock
-        self._http: Any = transport if hasattr(transport, "websocket") else None
+        self._http: Any = transport if hasattr(transport, "open_websocket") else None
         self._kinds = KindResolver(self, cast("HTTPTransport | None", self._http))
         self._field_manager = "kube-actors"
 
-    def _for_controller(self, name: str, transport: Transport) -> Self:
+    def _copy_for_controller(self, name: str, transport: Transport) -> Self:
         """Returns a copy of this client that uses ``name`` as its field manager. ``transport`` must wrap this
         client's transport.
         """
@@ -104,7 +104,7 @@ class ObjectClient(TypedClient):
         """
         known: Any = kind
         if not name:
-            known, name, namespace = await self._target(kind, name, namespace)
+            known, name, namespace = await self._resolve_target(kind, name, namespace)
         try:
             found: T = await super().get(known, name, namespace=namespace, resource_version=resource_version)
         except NotFoundError:
@@ -115,7 +115,7 @@ class ObjectClient(TypedClient):
 
     async def get_scale(self, kind: Target[Any], name: str = "", *, namespace: str | None = None) -> Scale:
         """Returns the scale subresource of a workload or custom resource."""
-        resource, name, namespace = await self._scalable(kind, name, namespace)
+        resource, name, namespace = await self._resolve_scalable_target(kind, name, namespace)
         return cast("Scale", await self.get_subresource(resource, name, "scale", namespace=namespace))
 
     # Writing
@@ -134,8 +134,8 @@ class ObjectClient(TypedClient):
         generates the name. For ``owner``, see ``apply``.
         """
         if owner is not None:
-            (item,) = sources.read([obj])
-            obj = (await self._owned(item, owner, namespace)).tree
+            (item,) = sources.read_objects([obj])
+            obj = (await self._add_owner_reference(item, owner, namespace)).tree
         return await super().create(
             obj,
             namespace=namespace,
@@ -175,14 +175,16 @@ class ObjectClient(TypedClient):
             force=force,
             subresource=subresource,
         )
-        items = list(sources.read(source))
+        items = list(sources.read_objects(source))
         if owner is not None:
-            items = [await self._owned(item, owner, namespace) for item in items]
+            items = [await self._add_owner_reference(item, owner, namespace) for item in items]
         return await manifests.apply(items, self._decode, patch, namespace, dry_run=dry_run)
 
-    async def _owned(self, item: "sources.Item", owner: HasMetadata, namespace: str | None) -> "sources.Item":
-        resource = await self._kinds.by_type(*item.type)
-        return item._replace(tree=owners.owned(item.tree, resource, owner, namespace))
+    async def _add_owner_reference(
+        self, item: "sources.ManifestItem", owner: HasMetadata, namespace: str | None
+    ) -> "sources.ManifestItem":
+        resource = await self._kinds.resolve_gvk(*item.type)
+        return item._replace(tree=owners.with_controller_reference(item.tree, resource, owner, namespace))
 
     async def create_from_manifest(
         self,
@@ -196,13 +198,13 @@ class ObjectClient(TypedClient):
         manifest content, never as a path. ``source`` names the manifest in error messages.
         """
 
-        async def write(item: "sources.Item", obj: Any, dry_run: bool) -> Any:
+        async def write(item: "sources.ManifestItem", obj: Any, dry_run: bool) -> Any:
             return await self.create(
                 item.tree, namespace=obj.metadata.namespace or namespace, dry_run=dry_run
             )
 
         items = list(
-            sources.read(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
+            sources.read_objects(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
         )
         return tuple(await manifests.write_all(items, self._decode, write, dry_run=dry_run))
 
@@ -230,10 +232,10 @@ class ObjectClient(TypedClient):
             name, patch = "", name
         if not isinstance(name, str) or (isinstance(patch, str) and not name):
             raise TypeError('pass a kind, a name and a patch: patch("pod", "web", {"metadata": ...})')
-        resource, name, namespace = await self._target(kind, name, namespace)
+        resource, name, namespace = await self._resolve_target(kind, name, namespace)
         if models.is_model(patch):
-            patch = models.manifest(patch)
-        with mistakes.noting_wrong_types(patch, resource, subresource):
+            patch = models.to_manifest(patch)
+        with mistakes.annotate_patch_errors(patch, resource, subresource):
             return await super().patch(
                 resource,
                 name,
@@ -263,7 +265,7 @@ class ObjectClient(TypedClient):
         (graceful deletion, finalizers), otherwise the deleted object or a Status. With ``missing_ok``,
         returns a NotFound Status if the object does not exist.
         """
-        resource, name, namespace = await self._target(kind, name, namespace)
+        resource, name, namespace = await self._resolve_target(kind, name, namespace)
         try:
             return await super().delete(
                 resource,
@@ -293,7 +295,7 @@ class ObjectClient(TypedClient):
         """
         from kube.api.types.policy_v1 import Eviction  # noqa: PLC0415  # rarely needed
 
-        resource, name, namespace = await self._target(pod_by_default(name), "", namespace)
+        resource, name, namespace = await self._resolve_target(default_kind_to_pod(name), "", namespace)
         if resource.type is not Pod:
             raise TypeError(f"only pods can be evicted, not {resource.plural}")
         options = DeleteOptions(grace_period_seconds=grace_period_seconds, preconditions=preconditions)
@@ -330,7 +332,7 @@ class ObjectClient(TypedClient):
         if obj.metadata.generation:
             condition["observedGeneration"] = obj.metadata.generation
         tree = convert.to_dict(cast("Any", obj))
-        patch = conditions.status_patch(tree, condition, fields or {}, self.clock.now())
+        patch = conditions.build_status_patch(tree, condition, fields or {}, self.clock.now())
         return obj if patch is None else await self.patch(obj, patch, type="merge", subresource="status")
 
     async def scale(
@@ -351,7 +353,7 @@ class ObjectClient(TypedClient):
             raise TypeError(
                 'pass the replicas as a number, as in scale("deployment", "web", 3) or scale(obj, 3)'
             )
-        resource, name, namespace = await self._scalable(kind, name, namespace)
+        resource, name, namespace = await self._resolve_scalable_target(kind, name, namespace)
         patch = {"spec": {"replicas": replicas}}
         await self.patch(resource, name, patch, type="merge", namespace=namespace, subresource="scale")
 
@@ -361,14 +363,18 @@ class ObjectClient(TypedClient):
         """Writes back a Scale returned by ``get_scale``. Unlike ``scale``, raises ConflictError if the object
         has changed since it was read.
         """
-        resource, name, namespace = await self._scalable(kind, name, namespace or scale.metadata.namespace)
+        resource, name, namespace = await self._resolve_scalable_target(
+            kind, name, namespace or scale.metadata.namespace
+        )
         written = await self.update_subresource(
             resource, name, "scale", scale, namespace=namespace, dry_run=dry_run
         )
         return cast("Scale", written)
 
-    async def _scalable(self, given: Any, name: str, namespace: str | None) -> tuple[Resource, str, str]:
-        resource, name, namespace = await self._target(given, name, namespace)
+    async def _resolve_scalable_target(
+        self, given: Any, name: str, namespace: str | None
+    ) -> tuple[Resource, str, str]:
+        resource, name, namespace = await self._resolve_target(given, name, namespace)
         if resource.subresource("scale") is None:
             raise bad_request(f"{resource.group_resource} can't be scaled: they have no subresource scale")
         return resource, name, namespace
@@ -377,15 +383,17 @@ class ObjectClient(TypedClient):
 
     async def discover(self, kind: Kind[Any]) -> Resource:
         """Returns the resource for a kind. An HTTP client runs API discovery if it does not know the kind yet."""
-        return await self._kinds.find(self.resource, kind)
+        return await self._kinds.resolve(self.resource, kind)
 
-    async def _target(self, given: Any, name: str, namespace: str | None) -> tuple[Resource, str, str]:
+    async def _resolve_target(
+        self, given: Any, name: str, namespace: str | None
+    ) -> tuple[Resource, str, str]:
         """Returns the resource, name and namespace that a ``Target`` refers to."""
         if models.is_model(given):
-            given = models.manifest(given)
+            given = models.to_manifest(given)
         if isinstance(given, Mapping):
             resource, metadata = (
-                await self._kinds.by_type(*convert.type_of(given)),
+                await self._kinds.resolve_gvk(*convert.get_type_meta(given)),
                 given.get("metadata") or {},
             )
             name, namespace = metadata.get("name", ""), namespace or metadata.get("namespace")
@@ -395,18 +403,20 @@ class ObjectClient(TypedClient):
         elif isinstance(given, type) or not hasattr(given, "metadata"):
             resource = await self.discover(given)
         else:
-            resource = await self._kinds.by_type(given.api_version, given.kind)
+            resource = await self._kinds.resolve_gvk(given.api_version, given.kind)
             name, namespace = given.metadata.name, namespace or given.metadata.namespace
         if not name:
             raise ValueError("resource name may not be empty")
-        return resource, name, self._namespace(resource, namespace)
+        return resource, name, self._resolve_namespace(resource, namespace)
 
-    async def _decode(self, item: "sources.Item", *, lenient: bool = False) -> tuple[Any, ApiError | None]:
+    async def _decode(
+        self, item: "sources.ManifestItem", *, lenient: bool = False
+    ) -> tuple[Any, ApiError | None]:
         """Returns the typed object and any unknown-field error. Over HTTP, the server decides about unknown
         fields, since it may be newer than the client.
         """
         try:
-            await self._kinds.by_type(*item.type)
+            await self._kinds.resolve_gvk(*item.type)
         except LookupError as unknown_kind:
             try:
                 item.decode(self.resources)
@@ -418,54 +428,58 @@ class ObjectClient(TypedClient):
             return item.decode(self.resources), None
         return item.decode_leniently(self.resources)
 
-    async def _write(
+    async def _send_write(
         self, verb: Verb, obj: Any, namespace: str | None, options: Options, subresource: str = "", **_: Any
     ) -> Any:
         warnings: list[str] = []
         body, unknown = None, None
         if models.is_model(obj):
-            obj = models.manifest(obj)
+            obj = models.to_manifest(obj)
         if type(obj) is Secret:
             mistakes.warn_of_base64(obj)
         elif isinstance(obj, Mapping):
             tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
-            obj, unknown = await self._decode(sources.Item(tree), lenient=lenient)
+            obj, unknown = await self._decode(sources.ManifestItem(tree), lenient=lenient)
             if unknown is not None and self._http is not None:
                 body, options = tree, replace(options, field_validation=options.field_validation or "Strict")
             elif unknown is not None and options.field_validation == "Warn":
                 warnings += unknown.message.split("; ")
-        elif type(obj) not in self._rows:
-            await self._learn_kind_of(obj)
+        elif type(obj) not in self._resources_by_type:
+            await self._discover_object_kind(obj)
         try:
-            with nullcontext() if unknown is None else manifests.blaming(unknown):
-                written = await super()._write(
+            with nullcontext() if unknown is None else manifests.translate_unknown_field_error(unknown):
+                written = await super()._send_write(
                     verb, obj, namespace, options, subresource, warnings=warnings, body=body
                 )
         except NotFoundError as error:
-            mistakes.note_missing_status(error, self._resource_of(obj), subresource)
+            mistakes.add_status_subresource_hint(error, self._lookup_resource(obj), subresource)
             raise
         except (ApiError, AttributeError, TypeError) as error:
-            if getattr(error, "code", 400) == 400 and (better := mistakes.refusal(obj, type(obj))):
+            if getattr(error, "code", 400) == 400 and (
+                better := mistakes.explain_invalid_object(obj, type(obj))
+            ):
                 raise better from None
             raise
         return self._after_write(written, options, warnings)
 
-    async def _learn_kind_of(self, obj: Any) -> None:
+    async def _discover_object_kind(self, obj: Any) -> None:
         if isinstance(obj, type) or not hasattr(obj, "api_version"):
             raise TypeError(
                 f"pass a dict or an object, not {type(obj).__name__}: apply takes strings, paths and lists"
             )
-        await self._kinds.by_type(obj.api_version, obj.kind)
+        await self._kinds.resolve_gvk(obj.api_version, obj.kind)
 
-    async def _named(
+    async def _send_named_request(
         self, verb: Verb, kind: Kind[Any], name: str, namespace: str | None, options: Options, **more: Any
     ) -> Any:
         known = kind if isinstance(kind, type | Resource) else await self.discover(kind)
         warnings: list[str] = []
         try:
-            result = await super()._named(verb, known, name, namespace, options, warnings=warnings, **more)
+            result = await super()._send_named_request(
+                verb, known, name, namespace, options, warnings=warnings, **more
+            )
         except NotFoundError as error:
-            mistakes.note_missing_status(error, self.resource(known), more.get("subresource", ""))
+            mistakes.add_status_subresource_hint(error, self.resource(known), more.get("subresource", ""))
             raise
         return result if verb in ("get", "delete") else self._after_write(result, options, warnings)
 
@@ -473,14 +487,14 @@ class ObjectClient(TypedClient):
         if warnings:
             mistakes.warn_of_dropped_fields(warnings, written)
         if type(written) is CustomResourceDefinition and not options.dry_run:
-            self._kinds.expect(written)
+            self._kinds.add_pending_crd(written)
         return written
 
-    async def _collection(
+    async def _send_collection_request(
         self, verb: Verb, kind: Kind[Any], namespace: str | None, options: Options
     ) -> ObjectList[Any]:
-        return await super()._collection(verb, await self.discover(kind), namespace, options)
+        return await super()._send_collection_request(verb, await self.discover(kind), namespace, options)
 
 
-def pod_by_default(target: Any) -> Any:
+def default_kind_to_pod(target: Any) -> Any:
     return f"pod/{target}" if isinstance(target, str) and "/" not in target else target

@@ -7,7 +7,7 @@ from kube.api.resources import Resource
 from kube.apimachinery.errors import bad_request
 
 
-def owned(
+def with_controller_reference(
     tree: Mapping[str, Any], resource: Resource, owner: Any, namespace: str | None
 ) -> Mapping[str, Any]:
     """Returns a copy of the object with a controller reference to ``owner``. The namespace defaults to the

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any, Final
 
 from kube.api.resources import Resource
-from kube.apiserver.testbench.spans import Span, seconds_of
+from kube.apiserver.testbench.spans import Span, parse_positive_duration
 from kube.base.logging import USER, get_logger
 from kube.client.keys import meta_namespace_key
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
@@ -13,7 +13,7 @@ from kube.sdk.client import Client
 
 Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
-Concerns = Callable[[Any, Any], object]
+WatchPredicate = Callable[[Any, Any], object]
 """Takes an object of the controller's kind and a changed object of a watched kind. Returns whether to
 reconcile the first object.
 """
@@ -34,7 +34,7 @@ class FunctionReconciler:
         reconcile: Reconcile,
         *,
         owns: Sequence[Resource],
-        watches: Sequence[tuple[Resource, Concerns]],
+        watches: Sequence[tuple[Resource, WatchPredicate]],
         finalizers: Mapping[str, Reconcile],
         name: str,
         workers: int,
@@ -48,13 +48,16 @@ class FunctionReconciler:
         self._owns = owns
         self._watches = watches
         self._finalizers = finalizers
-        self._has_begun = False
+        self._has_started = False
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(self._resource.gvr, own_key),
             *(Watch(each.gvr, self._owner_keys) for each in self._owns),
-            *(Watch(each.gvr, partial(self._concerned_keys, concerns)) for each, concerns in self._watches),
+            *(
+                Watch(each.gvr, partial(self._find_affected_keys, concerns))
+                for each, concerns in self._watches
+            ),
         )
 
     def _owner_keys(self, old: Any, new: Any) -> Iterator[str]:
@@ -68,9 +71,9 @@ class FunctionReconciler:
                 elif meta.namespace:
                     yield f"{meta.namespace}/{owner.name}"
 
-    def _concerned_keys(self, concerns: Concerns, old: Any, new: Any) -> list[str]:
+    def _find_affected_keys(self, concerns: WatchPredicate, old: Any, new: Any) -> list[str]:
         # At startup every object is queued anyway, so skip matching for the initial lists.
-        if not self._has_begun:
+        if not self._has_started:
             return []
         states = [each for each in (old, new) if each is not None]
         try:
@@ -81,7 +84,7 @@ class FunctionReconciler:
         return [meta_namespace_key(obj) for obj in found]
 
     async def reconcile(self, key: str) -> Result:
-        self._has_begun = True
+        self._has_started = True
         namespace, _, name = key.rpartition("/")
         obj: Any = await self._client.get(self._resource, name, namespace=namespace, missing_ok=True)
         if obj is None:
@@ -90,13 +93,13 @@ class FunctionReconciler:
             return await self._finalize(obj)
         if missing := [each for each in self._finalizers if each not in obj.metadata.finalizers]:
             obj = await self._set_finalizers(obj, [*obj.metadata.finalizers, *missing])
-        return await self._call(self._reconcile, obj)
+        return await self._call_user_function(self._reconcile, obj)
 
     async def _finalize(self, obj: Any) -> Result:
         """Runs one finalizer. Removing it updates the object, which requeues it for the next finalizer."""
         for name, clean_up in self._finalizers.items():
             if name in obj.metadata.finalizers:
-                result = await self._call(clean_up, obj)
+                result = await self._call_user_function(clean_up, obj)
                 if result.requeue_after is None:
                     await self._set_finalizers(
                         obj, [each for each in obj.metadata.finalizers if each != name]
@@ -104,12 +107,14 @@ class FunctionReconciler:
                 return result
         return Result()
 
-    async def _call(self, function: Reconcile, obj: Any) -> Result:
+    async def _call_user_function(self, function: Reconcile, obj: Any) -> Result:
         delay = await function(obj, self._client)
         if delay is None:
             return Result()
         return Result(
-            seconds_of(delay, f"the result of {getattr(function, '__name__', function)}, if not None,")
+            parse_positive_duration(
+                delay, f"the result of {getattr(function, '__name__', function)}, if not None,"
+            )
         )
 
     async def _set_finalizers(self, obj: Any, finalizers: list[str]) -> Any:

@@ -7,18 +7,18 @@ from typing import Any, Final
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.client.wait import condition_names, has_condition
 
-_OTHER_WAYS: Final = {
+_UNSUPPORTED_SYNTAX_HINTS: Final = {
     "delete": "use wait_for_deletion",
     "jsonpath": "pass a function, as in lambda found: found.status.ready_replicas == 3",
 }
-_WORKLOADS: Final = {
+_UPDATED_REPLICAS_FIELDS: Final = {
     "Deployment": "updated_replicas",
     "StatefulSet": "updated_replicas",
     "ReplicaSet": "replicas",
     "ReplicationController": "replicas",
 }
 """Maps each workload kind to the status field that counts pods with the current template."""
-_READY: Final[Mapping[str, str]] = {
+_READY_CONDITIONS: Final[Mapping[str, str]] = {
     "APIService": "Available",
     "CustomResourceDefinition": "Established",
     "Job": "Complete",
@@ -29,7 +29,7 @@ _READY: Final[Mapping[str, str]] = {
 }
 
 
-class Goal:
+class WaitCondition:
     """The condition to wait for: a predicate, a string in ``kubectl wait --for`` syntax, or None for the
     kind's default readiness check.
     """
@@ -37,10 +37,10 @@ class Goal:
     def __init__(self, wanted: Callable[[Any], object] | str | None) -> None:
         self._name = ""
         self._seen: set[str] = set()
-        self._holds = self._parse(wanted) if isinstance(wanted, str) else wanted or _is_ready
+        self._predicate = self._parse(wanted) if isinstance(wanted, str) else wanted or _is_ready
 
     def _parse(self, text: str) -> Callable[[Any], object]:
-        if remedy := _OTHER_WAYS.get(text.partition("=")[0]):
+        if remedy := _UNSUPPORTED_SYNTAX_HINTS.get(text.partition("=")[0]):
             raise ValueError(f"{text!r} is not a condition: {remedy}")
         if text == "create":
             return lambda _: True
@@ -54,9 +54,9 @@ class Goal:
         __tracebackhide__ = True
         if self._name:
             self._seen.update(condition_names(obj))
-        return obj is not None and self._holds(obj)
+        return obj is not None and self._predicate(obj)
 
-    def hint(self) -> str:
+    def timeout_hint(self) -> str:
         """Returns a line suggesting a similar condition name if the requested condition never appeared, or an
         empty string.
         """
@@ -73,14 +73,18 @@ def _is_ready(obj: Any) -> bool:
     """
     if isinstance(obj, CustomObject):
         return has_condition("Ready")(obj)
-    if obj.kind in _READY:
-        return has_condition(_READY[obj.kind])(obj)
+    if obj.kind in _READY_CONDITIONS:
+        return has_condition(_READY_CONDITIONS[obj.kind])(obj)
     if obj.kind == "DaemonSet":
         status, wanted = obj.status, obj.status.desired_number_scheduled
         counts = [status.updated_number_scheduled, status.number_available]
-    elif obj.kind in _WORKLOADS:
+    elif obj.kind in _UPDATED_REPLICAS_FIELDS:
         status, wanted = obj.status, obj.spec.replicas
-        counts = [status.replicas, getattr(status, _WORKLOADS[obj.kind]), status.available_replicas]
+        counts = [
+            status.replicas,
+            getattr(status, _UPDATED_REPLICAS_FIELDS[obj.kind]),
+            status.available_replicas,
+        ]
     elif hasattr(obj, "status"):
         raise ValueError(
             f'there is no rule for when a {obj.kind} is ready: pass a condition or a function, or "create" to wait until it exists'

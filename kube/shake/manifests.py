@@ -13,14 +13,14 @@ from typing import Any, Final, cast
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.objects import sources
-from kube.cri.programs.rules import image_names
-from kube.cri.wildcard import fits
+from kube.cri.programs.rules import image_name_variants
+from kube.cri.wildcard import matches_wildcard
 from kube.shake.core import installation
-from kube.shake.core.installation import Deployed, Json
+from kube.shake.core.installation import Json, OperatorDeployment
 from kube.shake.settings import Settings, ShakeSetupError
 
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -30,25 +30,29 @@ _HELM: Final = (
 )
 
 
-def read(source: Any) -> list[sources.Item]:
+def read_manifests(source: Any) -> list[sources.ManifestItem]:
     """Reads any source that ``Client.apply`` accepts, a kustomize directory or a Helm chart. Raises
     ShakeSetupError on failure.
     """
-    if isinstance(source, list | tuple) and not isinstance(source, sources.Item):
-        return [item for each in source for item in read(each)]
+    if isinstance(source, list | tuple) and not isinstance(source, sources.ManifestItem):
+        return [item for each in source for item in read_manifests(each)]
     try:
-        if command := _renderer(source):
-            return list(sources.read(_output(command), f"the output of {' '.join(command[:2])} for {source}"))
-        return [each._replace(tree=deepcopy(dict(each.tree))) for each in sources.read(source)]
+        if command := _get_render_command(source):
+            return list(
+                sources.read_objects(
+                    _run_command(command), f"the output of {' '.join(command[:2])} for {source}"
+                )
+            )
+        return [each._replace(tree=deepcopy(dict(each.tree))) for each in sources.read_objects(source)]
     except (ApiError, OSError) as error:
         raise ShakeSetupError(f"the set-up has failed: {error}") from None
 
 
-def trees(items: Sequence[sources.Item]) -> list[Json]:
+def to_dicts(items: Sequence[sources.ManifestItem]) -> list[Json]:
     return [cast("Json", each.tree) for each in items]
 
 
-def _renderer(source: Any) -> Sequence[str]:
+def _get_render_command(source: Any) -> Sequence[str]:
     # Unlike Path.exists, os.path.exists does not raise if the string is a long inline manifest.
     if not isinstance(source, str | os.PathLike) or not os.path.exists(source):  # noqa: PTH110
         return ()
@@ -58,7 +62,7 @@ def _renderer(source: Any) -> Sequence[str]:
     return (*_HELM, str(path)) if (path / "Chart.yaml").is_file() or path.suffix == ".tgz" else ()
 
 
-def _output(command: Sequence[str]) -> bytes:
+def _run_command(command: Sequence[str]) -> bytes:
     try:
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)  # noqa: S603  # runs the user's kubectl or helm
     except FileNotFoundError:
@@ -72,20 +76,24 @@ def _output(command: Sequence[str]) -> bytes:
     return done.stdout
 
 
-async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Deployed | None:
+async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> OperatorDeployment | None:
     """Applies the setup manifests. Returns the container that the operator process stands in for, if any.
     Raises ShakeSetupError on failure.
     """
-    items = read(settings.setup or ())
-    objects, image = trees(items), settings.image
+    items = read_manifests(settings.setup or ())
+    objects, image = to_dicts(items), settings.image
     missing = installation.missing_add_ons(objects)
-    left_out = {each["kind"] for each in objects if installation.group_of(each) in missing}
+    left_out = {each["kind"] for each in objects if installation.api_group(each) in missing}
     if left_out := left_out - {"Certificate", "Issuer", "ClusterIssuer"}:
         notes.append(f"Not installed, because the set-up has no CRD for them: {', '.join(sorted(left_out))}.")
-    items = [each for each in items if installation.group_of(cast("Json", each.tree)) not in missing]
+    items = [each for each in items if installation.api_group(cast("Json", each.tree)) not in missing]
     try:
-        secrets, problems = installation.issue_certificates(objects, _issue)
-        deployed = installation.deploy(objects, image, partial(_fits, image)) if image else None
+        secrets, problems = installation.issue_certificates(objects, _issue_certificate)
+        deployed = (
+            installation.prepare_operator_deployment(objects, image, partial(_image_matches, image))
+            if image
+            else None
+        )
         # Without an operator pod, no webhook is served, so a missing CA doesn't matter.
         if problems and deployed:
             raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
@@ -108,12 +116,12 @@ async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Dep
     return deployed
 
 
-def _fits(pattern: str, image: str) -> bool:
-    return any(fits(pattern, name) for name in image_names(image))
+def _image_matches(pattern: str, image: str) -> bool:
+    return any(matches_wildcard(pattern, name) for name in image_name_variants(image))
 
 
-def _issue(hosts: Sequence[str]) -> dict[str, bytes]:
+def _issue_certificate(hosts: Sequence[str]) -> dict[str, bytes]:
     now = SystemClock().now()
-    authority = CertificateAuthority.create(now, Chance.system(), "kube shake")
-    pair = authority.server(now, hosts)
+    authority = CertificateAuthority.create(now, SeededRandom.system(), "kube shake")
+    pair = authority.issue_server_cert(now, hosts)
     return {"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": authority.certificate}

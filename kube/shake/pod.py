@@ -19,9 +19,9 @@ from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams, probe_port
 from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
-from kube.kubelet.containers.prober import resolved
-from kube.shake.core.installation import Deployed
-from kube.shake.core.report import section
+from kube.kubelet.containers.prober import resolve_probe
+from kube.shake.core.installation import OperatorDeployment
+from kube.shake.core.report import format_section
 from kube.shake.programs import CommandProgram
 from kube.shake.settings import Command, ShakeSetupError
 
@@ -33,13 +33,13 @@ class OperatorPod:
     ``rule``.
     """
 
-    def __init__(self, deployed: Deployed, cluster: Callable[[], Cluster]) -> None:
-        self.rule = ImageRule(image=deployed.container["image"], run=self._hold)
+    def __init__(self, deployed: OperatorDeployment, cluster: Callable[[], Cluster]) -> None:
+        self.rule = ImageRule(image=deployed.container["image"], run=self._run_placeholder_container)
         self._deployed = deployed
         self._cluster = cluster
         self._pod: asyncio.Future[PodProgram] = asyncio.get_running_loop().create_future()
 
-    async def _hold(self, pod: PodProgram) -> None:
+    async def _run_placeholder_container(self, pod: PodProgram) -> None:
         deployed = self._deployed
         is_own = (pod.namespace, pod.container) == (deployed.namespace, deployed.container["name"])
         if is_own and not self._pod.done():
@@ -50,20 +50,22 @@ class OperatorPod:
                 return
         await asyncio.Event().wait()
 
-    async def program(self, command: Command, folder: Path, seconds: float) -> CommandProgram:
+    async def create_program(self, command: Command, folder: Path, seconds: float) -> CommandProgram:
         """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on failure."""
         deployed, client = self._deployed, self._cluster().client
         try:
             async with asyncio.timeout(seconds):  # asyncio.wait_for can swallow Ctrl-C on Python 3.11
                 pod = await self._pod
-            await client.wait_for(Pod, pod.name, _runs_again, namespace=pod.namespace, timeout=seconds)
+            await client.wait_for(
+                Pod, pod.name, _is_ready_after_restart, namespace=pod.namespace, timeout=seconds
+            )
             return _PodProcess(command, folder, pod, msgspec.convert(deployed.container, Container), seconds)
         except (TimeoutError, RuntimeServiceError) as error:
             why = str(error) or f"the pod of {deployed.workload} does not run"
             raise ShakeSetupError(f"cannot start the operator: {why}") from None
 
 
-def _runs_again(pod: Pod) -> bool:
+def _is_ready_after_restart(pod: Pod) -> bool:
     """Returns whether all containers have restarted and are ready. Restoring a cluster snapshot restarts the
     containers of pods that run a program.
     """
@@ -84,7 +86,7 @@ class _PodProcess(CommandProgram):
             pod.environment,
         )
         probe = container.readiness_probe
-        self._probe = probe and resolved(probe, container)
+        self._probe = probe and resolve_probe(probe, container)
         self._seconds = seconds
         # By default, controller-runtime looks for its serving certificate under the temporary directory, so
         # link those mounts there.
@@ -104,12 +106,12 @@ class _PodProcess(CommandProgram):
         probe, self._probe = self._probe, None
         now = asyncio.get_running_loop().time
         deadline = now() + self._seconds
-        while probe is not None and self.ending() is None:
+        while probe is not None and self.exit_reason() is None:
             is_ready, output = await probe_port(probe, "127.0.0.1", self._dial)
             if is_ready:
                 return
             if now() > deadline:
-                log = section("The operator's log", self.log().splitlines()[-8:])
+                log = format_section("The operator's log", self.read_log().splitlines()[-8:])
                 raise ShakeSetupError(
                     f"the operator's readiness probe fails for {self._seconds:g} s: {output}{log}"
                 )

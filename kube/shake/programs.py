@@ -17,13 +17,13 @@ from kube.apiserver.loopback import Loopback
 from kube.apiserver.request_log import WRITES
 from kube.base.child_process import Process, start_process
 from kube.base.processes import descendants, is_running, kill_all, kill_group
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, WatchHandle, WatchSink
 from kube.client.isolation import IsolatedTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.sdk.client import Client
-from kube.shake.core.report import without_stack_traces
+from kube.shake.core.report import shorten_go_stack_traces
 from kube.shake.settings import Command, ShakeSetupError
 
 RESTARTED: Final = "-- started again --"
@@ -35,7 +35,7 @@ _WRITE_SECONDS: Final = 0.005
 """Simulated network latency for writes by async functions. Without it, an endless write loop would stop
 virtual time from advancing.
 """
-_OTHER_CLUSTERS: Final = ("KUBERNETES_SERVICE_", "KUBERNETES_MASTER", "HELM_KUBE", "KUBE_CONFIG_PATH")
+_CLUSTER_ENV_PREFIXES: Final = ("KUBERNETES_SERVICE_", "KUBERNETES_MASTER", "HELM_KUBE", "KUBE_CONFIG_PATH")
 """Prefixes of the environment variables that clients prefer to $KUBECONFIG."""
 
 
@@ -51,13 +51,13 @@ class Program(Protocol):
     async def stop(self) -> None:
         """Kills the program and waits for it to exit."""
 
-    def ending(self) -> str | None:
+    def exit_reason(self) -> str | None:
         """Returns None while the program runs, "" if it succeeded, and otherwise a description of its failure."""
 
     def is_busy(self) -> bool:
         """Returns whether the program is known to be running on or waiting for a CPU."""
 
-    def log(self) -> str:
+    def read_log(self) -> str:
         """Returns the tail of the program's output."""
 
 
@@ -75,7 +75,7 @@ class CommandProgram:
     ) -> None:
         shell = ("cmd", "/c") if sys.platform == "win32" else ("/bin/sh", "-c")
         self._words = (*shell, command) if isinstance(command, str) else tuple(map(str, command))
-        self._environment = _environment(folder, config) | dict(variables)
+        self._environment = _build_environment(folder, config) | dict(variables)
         self._output = folder / "output"
         self._output.touch()
         self._process: Process | None = None
@@ -113,7 +113,7 @@ class CommandProgram:
         if process is not None:
             await process.wait()
 
-    def ending(self) -> str | None:
+    def exit_reason(self) -> str | None:
         code = None if self._process is None else self._process.returncode
         if code is None:
             return None
@@ -131,13 +131,13 @@ class CommandProgram:
             else [process.pid, *descendants(process.pid)]
         )
 
-    def log(self) -> str:
+    def read_log(self) -> str:
         with self._output.open("rb") as output:
             output.seek(max(output.seek(0, os.SEEK_END) - _TRACE_BYTES, 0))
-            return without_stack_traces(output.read(_TRACE_BYTES).decode(errors="replace"))[-_TAIL_BYTES:]
+            return shorten_go_stack_traces(output.read(_TRACE_BYTES).decode(errors="replace"))[-_TAIL_BYTES:]
 
 
-def _environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
+def _build_environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
     """Builds the subprocess environment. Some programs read ~/.kube/config regardless of $KUBECONFIG, so each
     gets a new home directory with its own .kube. Everything else in the real home directory is symlinked,
     because interpreters and compilers keep packages there.
@@ -150,7 +150,7 @@ def _environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
         for entry in Path.home().iterdir():
             if entry.name != ".kube":
                 (home / entry.name).symlink_to(entry)
-    kept = {name: value for name, value in os.environ.items() if not name.startswith(_OTHER_CLUSTERS)}
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(_CLUSTER_ENV_PREFIXES)}
     direct = ",".join(filter(None, ("127.0.0.1", kept.get("NO_PROXY") or kept.get("no_proxy"))))
     return kept | {
         "KUBECONFIG": str(home / ".kube/config"),
@@ -163,7 +163,7 @@ def _environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
     }
 
 
-class _Connection(LocalTransport):
+class _KillableTransport(LocalTransport):
     """A transport that fails all requests once ``is_cut`` is set, so that a killed function can't clean up
     from a ``finally`` block or another task.
     """
@@ -173,14 +173,14 @@ class _Connection(LocalTransport):
     async def call(self, request: Request) -> Any:
         if request.verb in WRITES:
             await asyncio.sleep(_WRITE_SECONDS)
-        await self._check()
+        await self._raise_if_killed()
         return await super().call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
-        await self._check()
+        await self._raise_if_killed()
         return await super().watch(request, sink)
 
-    async def _check(self) -> None:
+    async def _raise_if_killed(self) -> None:
         if self.is_cut:
             await asyncio.sleep(0)  # yield, so that a retry loop can be cancelled
             raise ConnectionFailedError("the program has been killed", refused=True)
@@ -195,14 +195,14 @@ class FunctionProgram:
         self._function = function
         self._loopback = loopback
         self._user = user
-        self._running: tuple[asyncio.Task[str], _Connection] | None = None
+        self._running: tuple[asyncio.Task[str], _KillableTransport] | None = None
         self._log = ""
 
     async def start(self) -> None:
-        connection = _Connection(self._loopback.outside(), self._user)
+        connection = _KillableTransport(self._loopback.external_backend(), self._user)
         self._running = TaskOwner("shake").start(self._run(connection), name=self._user.username), connection
 
-    async def _run(self, connection: _Connection) -> str:
+    async def _run(self, connection: _KillableTransport) -> str:
         try:
             await self._function(Client(IsolatedTransport(connection), resources=self._loopback.resources))
         except (asyncio.CancelledError, KeyboardInterrupt):
@@ -226,10 +226,10 @@ class FunctionProgram:
         self.kill()
         running, self._running = self._running, None
         if running is not None:
-            await ended(running[0], _CANCEL_SECONDS)
+            await wait_for_task(running[0], _CANCEL_SECONDS)
             await running[1].aclose()
 
-    def ending(self) -> str | None:
+    def exit_reason(self) -> str | None:
         if self._running is None or not (task := self._running[0]).done():
             return None
         return "CancelledError" if task.cancelled() else task.result()
@@ -237,5 +237,5 @@ class FunctionProgram:
     def is_busy(self) -> bool:
         return False  # the function runs on the caller's thread, so it can't be running now
 
-    def log(self) -> str:
+    def read_log(self) -> str:
         return self._log

@@ -16,25 +16,27 @@ from kube.apimachinery.errors import ApiError, NotFoundError
 from kube.apimachinery.patch.merge import diff
 from kube.sdk.client import Client
 from kube.shake import manifests
-from kube.shake.core.changes import Change, Sample, changes_of, content, samples_of
+from kube.shake.core.changes import Change, Sample, content_fields, generate_changes, split_samples
 from kube.shake.core.installation import Json
 from kube.shake.core.oracles import Experiment
-from kube.shake.core.records import Run
+from kube.shake.core.records import RecordedRun
 from kube.shake.settings import Code, Settings, ShakeSetupError
 from kube.shake.tap import CHECKPOINT
 
-_REFUSALS: Final = (400, 403, 422)
+_REJECTION_STATUS_CODES: Final = (400, 403, 422)
 
 
-async def prepared_samples(cluster: Cluster, settings: Settings, notes: list[str]) -> "Samples":
+async def prepare_samples(cluster: Cluster, settings: Settings, notes: list[str]) -> "SampleTests":
     """Loads the samples and applies their prerequisites: namespaces and any objects that are not custom
     resources. Raises ShakeSetupError on failure.
     """
     client = cluster.client
     namespace = (settings.deployed and settings.deployed.watched_namespace) or "default"
-    crds = [_tree(each) for each in (await client.list(CustomResourceDefinition)).items]
+    crds = [_to_dict(each) for each in (await client.list(CustomResourceDefinition)).items]
     try:
-        found, others = samples_of(manifests.trees(manifests.read(settings.samples)), crds, namespace)
+        found, others = split_samples(
+            manifests.to_dicts(manifests.read_manifests(settings.samples)), crds, namespace
+        )
         spaces = sorted({namespace, *(each.ref.namespace for each in found)} - {""})
         empty = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": each}} for each in spaces]
         await client.apply(empty, field_manager="kube-shake")
@@ -45,40 +47,40 @@ async def prepared_samples(cluster: Cluster, settings: Settings, notes: list[str
     samples = {each.ref: each for each in reversed(found)}
     if repeated := sorted({str(each.ref) for each in found if each is not samples[each.ref]}):
         notes.append(f"Only the first sample with each of these names was used: {', '.join(repeated)}.")
-    return Samples([each for each in found if each is samples[each.ref]], settings.timeout)
+    return SampleTests([each for each in found if each is samples[each.ref]], settings.timeout)
 
 
-class Samples:
+class SampleTests:
     """Generates tests from sample custom resources. All samples are created together, because they may depend
     on each other.
     """
 
     def __init__(self, samples: Sequence[Sample], timeout: float) -> None:
-        self.changes = {str(each): each for sample in samples for each in changes_of(sample)}
+        self.changes = {str(each): each for sample in samples for each in generate_changes(sample)}
         self._samples = samples
         self._timeout = timeout
 
-    async def test(self, client: Client) -> None:
+    async def run_lifecycle_test(self, client: Client) -> None:
         """The generated test for fault trials. It creates the samples, applies and reverts the first accepted
         change to each, deletes them and creates them again.
         """
-        await self.create(client)
-        await _settle(client)
+        await self.create_samples(client)
+        await _wait_for_checkpoint(client)
         edits = []
         for sample in self._samples:
             for change in self.changes.values():
                 if (
                     change.sample is sample
                     and not change.is_immutable
-                    and await (edit := Edit(change)).make(client)
+                    and await (edit := SampleEdit(change)).apply(client)
                 ):
                     edits.append(edit)
                     break
         if edits:
-            await _settle(client)
+            await _wait_for_checkpoint(client)
             for edit in edits:
-                await edit.take_back(client)
-            await _settle(client)
+                await edit.revert(client)
+            await _wait_for_checkpoint(client)
         for sample in reversed(self._samples):
             await client.delete(sample.manifest)
         for sample in self._samples:
@@ -86,29 +88,29 @@ class Samples:
                 await client.wait_for_deletion(sample.manifest, timeout=self._timeout / 2)
             except TimeoutError as error:
                 raise ShakeSetupError(f"the sample {sample.ref} is not deleted: {error}") from None
-        await _settle(client)
-        await self.create(client)
+        await _wait_for_checkpoint(client)
+        await self.create_samples(client)
 
-    async def create(self, client: Client) -> None:
+    async def create_samples(self, client: Client) -> None:
         for sample in self._samples:
             try:
                 await client.create(sample.manifest)
             except ApiError as error:
                 raise ShakeSetupError(f"the sample {sample.ref} was rejected: {error}") from None
 
-    async def change(self, edit: "Edit", client: Client, *, takes_back: bool = True) -> None:
-        await self.create(client)
-        await _settle(client)
-        if await edit.make(client) and takes_back:
-            await _settle(client)
-            await edit.take_back(client)
+    async def run_change_test(self, edit: "SampleEdit", client: Client, *, takes_back: bool = True) -> None:
+        await self.create_samples(client)
+        await _wait_for_checkpoint(client)
+        if await edit.apply(client) and takes_back:
+            await _wait_for_checkpoint(client)
+            await edit.revert(client)
 
-    async def experiment(self, name: str, run: Callable[[Code], Awaitable[Run]]) -> Experiment:
+    async def run_experiment(self, name: str, run: Callable[[Code], Awaitable[RecordedRun]]) -> Experiment:
         """Tests the named change. ``run`` executes a test on a new cluster."""
-        edit, fresh = Edit(self.changes[name]), None
-        changed = await run(partial(self.change, edit))
+        edit, fresh = SampleEdit(self.changes[name]), None
+        changed = await run(partial(self.run_change_test, edit))
         if edit.after is not None and not changed.failure:
-            fresh = await run(partial(self._create_changed, edit))
+            fresh = await run(partial(self._create_with_change, edit))
         return Experiment(
             sample=edit.change.sample.ref,
             changed=changed,
@@ -117,16 +119,16 @@ class Samples:
             is_taken_back=edit.is_taken_back,
         )
 
-    async def _create_changed(self, edit: "Edit", client: Client) -> None:
+    async def _create_with_change(self, edit: "SampleEdit", client: Client) -> None:
         for sample in self._samples:
             if sample is not edit.change.sample:
                 await client.create(sample.manifest)
             else:
                 head = {key: sample.manifest[key] for key in ("apiVersion", "kind", "metadata")}
-                edit.is_created = await _accepted(client.create({**head, **(edit.after or {})})) is not None
+                edit.is_created = await _try_write(client.create({**head, **(edit.after or {})})) is not None
 
 
-class Edit:
+class SampleEdit:
     """Applies and reverts one change in one run. Once the server accepts the change, ``after`` holds the
     object's content, including defaults.
     """
@@ -137,36 +139,36 @@ class Edit:
         self.is_taken_back = self.is_created = False
         self._before: Json = {}
 
-    async def make(self, client: Client) -> bool:
-        self._before = await self._read(client)
-        self.after = await _accepted(client.patch(self.change.sample.manifest, self.change.patch))
+    async def apply(self, client: Client) -> bool:
+        self._before = await self._read_content(client)
+        self.after = await _try_write(client.patch(self.change.sample.manifest, self.change.patch))
         return self.after is not None
 
-    async def take_back(self, client: Client) -> None:
+    async def revert(self, client: Client) -> None:
         """Reverts the change, including any defaults that it caused to be set."""
-        patch = diff(await self._read(client), self._before)
-        self.is_taken_back = await _accepted(client.patch(self.change.sample.manifest, patch)) is not None
+        patch = diff(await self._read_content(client), self._before)
+        self.is_taken_back = await _try_write(client.patch(self.change.sample.manifest, patch)) is not None
 
-    async def _read(self, client: Client) -> Json:
+    async def _read_content(self, client: Client) -> Json:
         manifest: Any = self.change.sample.manifest
-        return content(_tree(await client.get(manifest)))
+        return content_fields(_to_dict(await client.get(manifest)))
 
 
-async def _accepted(write: Awaitable[Any]) -> Json | None:
+async def _try_write(write: Awaitable[Any]) -> Json | None:
     """Returns the content of the written object, or None if validation or a webhook rejected the write."""
     try:
-        return content(_tree(await write))
+        return content_fields(_to_dict(await write))
     except ApiError as error:
-        if error.code not in _REFUSALS and "denied the request" not in error.message:
+        if error.code not in _REJECTION_STATUS_CODES and "denied the request" not in error.message:
             raise
     return None
 
 
-async def _settle(client: Client) -> None:
+async def _wait_for_checkpoint(client: Client) -> None:
     with suppress(NotFoundError):
         await client.get("namespace", CHECKPOINT)
 
 
-def _tree(obj: Any) -> Json:
+def _to_dict(obj: Any) -> Json:
     tree: Json = msgspec.json.decode(serializer.encode(obj))
     return tree

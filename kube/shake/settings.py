@@ -7,16 +7,25 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.apiserver.testbench.spans import seconds_of
+from kube.apiserver.testbench.spans import parse_positive_duration
 from kube.sdk.client import Client
-from kube.shake.core.installation import Deployed
-from kube.shake.core.plan import check_action
+from kube.shake.core.installation import OperatorDeployment
+from kube.shake.core.plan import validate_fault_pattern
 
 Command = str | Sequence[str | os.PathLike[str]]
 """A shell command line, or an argument list."""
 Code = Command | Callable[[Client], Awaitable[object]]
 
-_OWN: Final = ("listen", "tokens", "clock", "test_bench", "data_dir", "store", "etcd_listen", "seed")
+_RESERVED_CLUSTER_ARGS: Final = (
+    "listen",
+    "tokens",
+    "clock",
+    "test_bench",
+    "data_dir",
+    "store",
+    "etcd_listen",
+    "seed",
+)
 """``Cluster`` arguments that users may not pass, because ``kube shake`` sets them or because they would make
 runs depend on each other.
 """
@@ -51,7 +60,7 @@ class Settings(Struct, frozen=True, kw_only=True):
     samples: Any = None
     image: str = ""
     """The image of the container in the setup manifests that the operator process stands in for."""
-    deployed: Deployed | None = None
+    deployed: OperatorDeployment | None = None
     """The container with ``image``, set once the setup manifests have been read."""
 
     def __post_init__(self) -> None:
@@ -73,12 +82,12 @@ class Settings(Struct, frozen=True, kw_only=True):
         if self.image and "programs" in self.cluster:
             raise ValueError("the operator is the only program of a pod: leave out programs or image")
         for pattern in self.only:
-            check_action(pattern)
+            validate_fault_pattern(pattern)
         if self.runs < 2:
             raise ValueError("runs is 2 or more, because one run does not show what differs from run to run")
         if self.jobs < 1:
             raise ValueError(f"jobs is 1 or more, not {self.jobs}")
-        if self.timeout <= self.learning_quiet:
+        if self.timeout <= self.baseline_quiet_seconds:
             raise ValueError(
                 f"the timeout of {self.timeout:g} s must be more than four times quiet ({self.quiet:g} s)"
             )
@@ -86,7 +95,7 @@ class Settings(Struct, frozen=True, kw_only=True):
             raise ValueError(
                 "a command can't run in virtual time: give async functions, or leave out virtual_time"
             )
-        for name in sorted(self.cluster.keys() & _OWN):
+        for name in sorted(self.cluster.keys() & _RESERVED_CLUSTER_ARGS):
             raise ValueError(f"each trial has a cluster of its own: leave out {name}")
 
     @property
@@ -94,7 +103,7 @@ class Settings(Struct, frozen=True, kw_only=True):
         return not (callable(self.operator) and (self.test is None or callable(self.test)))
 
     @property
-    def learning_quiet(self) -> float:
+    def baseline_quiet_seconds(self) -> float:
         """The quiet period that ends a baseline run when there is no expected state yet or the state differs
         from it.
         """
@@ -109,13 +118,13 @@ def _takes_one_argument(function: Callable[..., object]) -> bool:
     return True
 
 
-def settings_of(**given: Any) -> Settings:
+def build_settings(**given: Any) -> Settings:
     """Builds Settings from user input. Accepts numbers or durations for times, a single pattern instead of a
     list, and None for the default ``jobs``.
     """
     for name in ("budget", "quiet", "patience", "timeout"):
         if given[name] is not None:
-            given[name] = seconds_of(given[name], name)
+            given[name] = parse_positive_duration(given[name], name)
     for name in ("ignore", "only"):
         if isinstance(given[name], str):
             given[name] = [given[name]]

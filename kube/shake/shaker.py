@@ -13,25 +13,32 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
-from kube.apimachinery.config_files import hint
+from kube.apimachinery.config_files import suggest_name
 from kube.base.tasks import TaskOwner
 from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.judge import (
     Difference,
-    differences,
     differences_after_fault,
     differences_before_fault,
-    refusals,
+    find_differences,
+    find_new_rbac_denials,
 )
 from kube.shake.core.machine import GAVE_UP
-from kube.shake.core.masks import Masks
-from kube.shake.core.names import Names
-from kube.shake.core.noise import Noise
-from kube.shake.core.oracles import HISTORY, TAKEN_BACK, Experiment, Oracles, is_refused, is_taken_back
-from kube.shake.core.pace import is_slower, learned_pace, without_hasty
-from kube.shake.core.plan import NO_OLD_STATES, Fault, Plan, plan, select
-from kube.shake.core.records import Run
+from kube.shake.core.masks import FieldMasks
+from kube.shake.core.names import NameNormalizer
+from kube.shake.core.noise import NoiseDetector
+from kube.shake.core.oracles import (
+    AFTER_REVERT_PREFIX,
+    HISTORY_PATTERNS,
+    Experiment,
+    Oracles,
+    is_change_rejected,
+    is_change_reverted,
+)
+from kube.shake.core.pace import drop_premature_runs, is_slower, slowest_pace
+from kube.shake.core.plan import NO_OLD_STATES, Fault, Plan, plan_faults, select_trials
+from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
     OUT_OF_BUDGET,
     Finding,
@@ -39,14 +46,14 @@ from kube.shake.core.report import (
     ShakeResult,
     Verdict,
     add_outcome,
-    writes_around,
+    format_writes_around_fault,
 )
-from kube.shake.samples import Edit, Samples, prepared_samples
+from kube.shake.samples import SampleEdit, SampleTests, prepare_samples
 from kube.shake.settings import Code, Settings, ShakeSetupError
-from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, prepared_trial, running
+from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, open_trial, run_cluster
 
 _ATTEMPTS: Final = 5
-_NO_STALE: Final = (
+_NO_STALE_TRIAL_NOTE: Final = (
     "There was no stale trial, because the operator never lists with resourceVersion=0. Informers of client-go 0.35 and later "
     "do so only if the API server has no streaming lists. To test that case, set KUBE_FEATURE_WatchListClient=false."
 )
@@ -54,11 +61,11 @@ _LOST_LEASE: Final = re.compile(r"leader ?election lost")
 """The message that controller-runtime and the Kubernetes controllers log when they exit after losing leadership."""
 
 
-class _LearnedTooEarlyError(Exception):
+class _IncompleteBaselineError(Exception):
     """The extended baseline run observed late operator activity that the shorter baseline runs missed."""
 
 
-class Shaker:
+class ShakeRunner:
     """Runs the baseline runs and the trials. ``result`` is updated as trials finish, so it is usable after an
     interruption, and ``on_progress`` is called after each update. The constructor raises ValueError for an
     invalid ``ignore`` pattern; the methods raise ShakeSetupError.
@@ -70,16 +77,16 @@ class Shaker:
         self.result = ShakeResult()
         self._settings = settings
         self._on_progress = on_progress
-        self._masks = Masks(settings.ignore)
+        self._masks = FieldMasks(settings.ignore)
         self._jobs = settings.jobs
         self._snapshot: object = None
-        self._learned: list[Run] = []
+        self._baseline_runs: list[RecordedRun] = []
         self._numbers = count(1)
-        self._noise = Noise()
-        self._samples = Samples((), settings.timeout)
+        self._noise = NoiseDetector()
+        self._samples = SampleTests((), settings.timeout)
         self._masks_of_changes = self._masks
         self._run_seconds = 0.0
-        self._refused: Run | None = None
+        self._refused: RecordedRun | None = None
         """The latest baseline run in which RBAC denied a request."""
 
     @property
@@ -87,106 +94,110 @@ class Shaker:
         """The estimated duration of the planned trials, assuming each takes as long as the latest baseline run."""
         return self.result.planned * self._run_seconds / self._jobs
 
-    async def plan(self) -> Sequence[Fault]:
+    async def plan_trials(self) -> Sequence[Fault]:
         """Records the baseline runs and returns the faults that would be tried."""
-        await self._prepare()
-        await self._learn()
-        return self._chosen_faults()
+        await self._prepare_snapshot()
+        await self._record_baseline()
+        return self._choose_faults()
 
-    async def shake(self) -> None:
+    async def run(self) -> None:
         now = asyncio.get_running_loop().time
         begin = now()
         deadline = begin + (self._settings.budget or inf)
         try:
-            await self._prepare()
-            if self._jobs == 1 or not await self._shake_early(deadline):
-                await self._learn()
+            await self._prepare_snapshot()
+            if self._jobs == 1 or not await self._run_trials_optimistically(deadline):
+                await self._record_baseline()
                 if self._jobs < self._settings.jobs:
                     self.result.notes.append(
                         "The trials run one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
                     )
-                await self._run_trials(self._chosen_faults(), deadline)
-            pace, quiet = learned_pace(self._learned), self._settings.quiet
+                await self._run_trials(self._choose_faults(), deadline)
+            pace, quiet = slowest_pace(self._baseline_runs), self._settings.quiet
             if max(pace.start, pace.period) > 2 * quiet:
                 self.result.notes.append(
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
                 )
             if NO_OLD_STATES in self.result.left_out and not self._settings.only:
-                self.result.notes.append(_NO_STALE)
+                self.result.notes.append(_NO_STALE_TRIAL_NOTE)
         except ShakeSetupError as error:
             if self._refused is None or self.result.planned:
                 raise
-            self._report_refusals(self._refused, error)
+            self._report_rbac_denials(self._refused, error)
         finally:
-            self.result.notes += self._noise.notes()
+            self.result.notes += self._noise.suggest_ignores()
             self.result.seconds = round(now() - begin, 1)
 
-    def _report_refusals(self, run: Run, error: ShakeSetupError) -> None:
+    def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
         """Reports RBAC denials as findings even though they prevented the trials from starting. Also adds a
         "not reached" outcome, so that accepting these findings does not produce exit status 0.
         """
         for fault in (Fault("rbac", each) for each in sorted(run.refusals)):
-            add_outcome(self.result, Outcome(str(fault), *self._judge_refusal(fault, run)))
+            add_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
         add_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
         self.result.planned = self.result.trials
 
-    async def _shake_early(self, deadline: float) -> bool:
+    async def _run_trials_optimistically(self, deadline: float) -> bool:
         """Starts the trials optimistically, while the extended baseline run (which mostly waits for late
         operator activity) is still running. Their verdicts are held until that run matches the other baseline
         runs. If it does not match, discards the trials and returns False.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
-            patient = tasks.start(self._attempt(None, is_patient=True), name="patient run")
-            if await self._learn_in_parallel():
-                self._learned[:] = without_hasty(self._learned, self._settings.learning_quiet)
-            if not await self._learn_in_parallel():
-                self._learned.clear()
+            patient = tasks.start(self._run_with_lease_retries(None, is_patient=True), name="patient run")
+            if await self._record_baseline_in_parallel():
+                self._baseline_runs[:] = drop_premature_runs(
+                    self._baseline_runs, self._settings.baseline_quiet_seconds
+                )
+            if not await self._record_baseline_in_parallel():
+                self._baseline_runs.clear()
                 return False
             try:
-                faults = self._chosen_faults()
+                faults = self._choose_faults()
             except ShakeSetupError:  # the extended baseline run may still observe the missing writes
-                self._start_over((await asyncio.shield(patient))[1])
+                self._reset_baseline((await asyncio.shield(patient))[1])
                 return False
             try:
                 await self._run_trials(faults, deadline, patient)
-            except _LearnedTooEarlyError:
-                self._start_over(patient.result()[1])
+            except _IncompleteBaselineError:
+                self._reset_baseline(patient.result()[1])
                 return False
         return True
 
-    def _start_over(self, patient: Run) -> None:
+    def _reset_baseline(self, patient: RecordedRun) -> None:
         """Discards the baseline runs except the extended run. If that run failed, it is discarded too and
         later repeated on its own.
         """
-        self._learned[:] = [] if patient.failure else [patient]
+        self._baseline_runs[:] = [] if patient.failure else [patient]
 
     async def _run_trials(
         self,
         faults: Sequence[Fault],
         deadline: float,
-        patient: Awaitable[tuple[ShakeSetupError, Run]] | None = None,
+        patient: Awaitable[tuple[ShakeSetupError, RecordedRun]] | None = None,
     ) -> None:
         """Runs and evaluates the trials. Raises _LearnedTooEarlyError, before any verdict, if the extended
         run contradicts the baseline.
         """
         now = asyncio.get_running_loop().time
-        waiting, unjudged = deque(faults), deque[tuple[Fault, Run | Experiment, float]]()
+        waiting, unjudged = deque(faults), deque[tuple[Fault, RecordedRun | Experiment, float]]()
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
         self.result.planned, skipped = len(faults), set[str]()
         self._on_progress(self.result)
 
-        async def check() -> None:
+        async def verify_baseline() -> None:
             if patient is not None:
                 _, run = await asyncio.shield(patient)
-                is_slow = is_slower(run.pace, learned_pace(self._learned), self._settings.learning_quiet)
-                if is_slow or differences(self._learned, run, self._masks):
-                    raise _LearnedTooEarlyError
+                is_slow = is_slower(
+                    run.pace, slowest_pace(self._baseline_runs), self._settings.baseline_quiet_seconds
+                )
+                if is_slow or find_differences(self._baseline_runs, run, self._masks):
+                    raise _IncompleteBaselineError
             is_learned.set()
 
-        async def judge() -> None:
+        async def evaluate_finished_trials() -> None:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
-                verdict, why = await self._judge(fault, first)
+                verdict, why = await self._evaluate_trial(fault, first)
                 if verdict == "not run":  # a rejected change is only detected by trying it
                     skipped.add(str(fault))
                     self.result.planned -= 1
@@ -195,21 +206,23 @@ class Shaker:
                 add_outcome(self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1)))
                 self._on_progress(self.result)
 
-        async def work() -> None:
+        async def run_worker() -> None:
             while waiting and now() < deadline:
                 fault, begin = waiting.popleft(), now()
-                first = await (self._experiment(fault) if fault.action == "change" else self._run(fault))
+                first = await (
+                    self._run_experiment(fault) if fault.action == "change" else self._run_trial(fault)
+                )
                 unjudged.append((fault, first, now() - begin))
-                await judge()
+                await evaluate_finished_trials()
             await is_learned.wait()
-            await judge()
+            await evaluate_finished_trials()
 
         try:
-            await _together([check(), *(work() for _ in range(self._jobs))])
+            await _run_concurrently([verify_baseline(), *(run_worker() for _ in range(self._jobs))])
             reason = OUT_OF_BUDGET
             if waiting:
                 self.result.notes.append("The time budget ended before the last trials.")
-        except _LearnedTooEarlyError:
+        except _IncompleteBaselineError:
             faults, self.result.planned = (), 0
             raise
         except ShakeSetupError:
@@ -225,48 +238,57 @@ class Shaker:
         """Runs one trial and keeps its cluster and operator running until ``then`` returns."""
         now = asyncio.get_running_loop().time
         begin = now()
-        fault, test = await self._named_fault(name), None
+        fault, test = await self._find_fault_by_name(name), None
         if fault.action == "change":
-            verdict = await self._judge(fault, await self._experiment(fault))
-            edit, is_back = Edit(self._samples.changes[fault.target]), verdict[1].startswith(TAKEN_BACK)
-            test = partial(self._samples.change, edit, takes_back=is_back)
+            verdict = await self._evaluate_trial(fault, await self._run_experiment(fault))
+            edit, is_back = (
+                SampleEdit(self._samples.changes[fault.target]),
+                verdict[1].startswith(AFTER_REVERT_PREFIX),
+            )
+            test = partial(self._samples.run_change_test, edit, takes_back=is_back)
         elif fault.action == "hide":
-            async with self._trial(fault) as trial:
+            async with self._open_trial(fault) as trial:
                 fault = replace(fault, is_brief=(await trial.run()).failure == GAVE_UP)
-        async with self._trial(fault, test) as trial:
+        async with self._open_trial(fault, test) as trial:
             run = await trial.run()
             if fault.action == "change":
                 pass  # the verdict is already known; this run only recreates the state
             elif fault.action == "rbac":
-                verdict = self._judge_refusal(fault, run)
+                verdict = self._evaluate_rbac_denial(fault, run)
             elif run.fault_at is None:
-                verdict = _not_reached(fault, run)
-            elif found := self._caused(run):
-                verdict = self._report(fault, run, found)
+                verdict = _not_reached_verdict(fault, run)
+            elif found := self._differences_after_fault(run):
+                verdict = self._record_finding(fault, run, found)
             else:
-                verdict = self._without_finding(run)
+                verdict = self._verdict_without_finding(run)
             add_outcome(self.result, Outcome(name, *verdict))
             self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
             await then(trial.cluster)
 
-    async def _named_fault(self, name: str) -> Fault:
+    async def _find_fault_by_name(self, name: str) -> Fault:
         if name.startswith("rbac:"):  # skip the baseline runs, which may fail without this permission
-            await self._prepare()
+            await self._prepare_snapshot()
             return Fault("rbac", name.removeprefix("rbac:"))
-        await self.plan()
-        names = Names(self._learned)
-        faults = {str(each): each for run in self._learned for each in plan([run], names, self._masks).faults}
-        faults |= {str(each): each for each in self._without_faults()[0]}
+        await self.plan_trials()
+        names = NameNormalizer(self._baseline_runs)
+        faults = {
+            str(each): each
+            for run in self._baseline_runs
+            for each in plan_faults([run], names, self._masks).faults
+        }
+        faults |= {str(each): each for each in self._plan_fault_free_trials()[0]}
         if name not in faults:
-            raise ShakeSetupError(f"there is no trial {name!r}: {hint(name, [*faults], 'trials')}")
+            raise ShakeSetupError(f"there is no trial {name!r}: {suggest_name(name, [*faults], 'trials')}")
         return faults[name]
 
-    async def _prepare(self) -> None:
+    async def _prepare_snapshot(self) -> None:
         settings = self._settings
-        async with running(new_cluster(settings)) as cluster:
-            self._masks = Masks(settings.ignore, address_ranges(cluster.config))
-            self._masks_of_changes = Masks([*settings.ignore, *HISTORY], address_ranges(cluster.config))
+        async with run_cluster(new_cluster(settings)) as cluster:
+            self._masks = FieldMasks(settings.ignore, address_ranges(cluster.config))
+            self._masks_of_changes = FieldMasks(
+                [*settings.ignore, *HISTORY_PATTERNS], address_ranges(cluster.config)
+            )
             if settings.has_commands:
                 # The first HTTP request makes the server write FlowSchema statuses. Trigger that now, so that
                 # it does not happen in each trial.
@@ -276,50 +298,56 @@ class Shaker:
                 settings, deployed=await manifests.install(cluster, settings, self.result.notes)
             )
             if settings.samples:
-                self._samples = await prepared_samples(cluster, settings, self.result.notes)
-            self._settings = replace(settings, test=settings.test or self._samples.test)
+                self._samples = await prepare_samples(cluster, settings, self.result.notes)
+            self._settings = replace(settings, test=settings.test or self._samples.run_lifecycle_test)
             self._snapshot = await cluster.snapshot()
 
-    async def _learn(self) -> None:
+    async def _record_baseline(self) -> None:
         """Records the remaining baseline runs. The first run is extended to catch late operator activity."""
-        if not self._learned:
-            await self._learn_once(is_patient=True)
-        await self._learn_in_parallel()
-        while len(self._learned) < self._settings.runs:
-            await self._learn_once()
+        if not self._baseline_runs:
+            await self._record_baseline_run(is_patient=True)
+        await self._record_baseline_in_parallel()
+        while len(self._baseline_runs) < self._settings.runs:
+            await self._record_baseline_run()
 
-    async def _learn_in_parallel(self) -> bool:
+    async def _record_baseline_in_parallel(self) -> bool:
         """Records the remaining baseline runs concurrently. Returns False if runs can't execute concurrently
         on this host.
         """
         try:
-            while self._jobs > 1 and (missing := self._settings.runs - len(self._learned)) > 0:
-                await _together([self._learn_once() for _ in range(min(missing, self._jobs))])
+            while self._jobs > 1 and (missing := self._settings.runs - len(self._baseline_runs)) > 0:
+                await _run_concurrently(
+                    [self._record_baseline_run() for _ in range(min(missing, self._jobs))]
+                )
         except ShakeSetupError:
             self._jobs = 1
         return self._jobs > 1
 
-    async def _learn_once(self, *, is_patient: bool = False) -> None:
+    async def _record_baseline_run(self, *, is_patient: bool = False) -> None:
         """Runs the test once without faults and adds the run to the baseline."""
         now = asyncio.get_running_loop().time
         begin = now()
-        error, run = await self._attempt(None, is_patient=is_patient, number=next(self._numbers))
+        error, run = await self._run_with_lease_retries(
+            None, is_patient=is_patient, number=next(self._numbers)
+        )
         self._run_seconds = now() - begin
         if run.refusals:
             self._refused = run
         if run.failure:
             raise error
-        self._learned.append(run)
+        self._baseline_runs.append(run)
 
-    def _chosen_faults(self) -> Sequence[Fault]:
-        if not any(write.by == "operator" and write.changed for run in self._learned for write in run.writes):
+    def _choose_faults(self) -> Sequence[Fault]:
+        if not any(
+            write.by == "operator" and write.changed for run in self._baseline_runs for write in run.writes
+        ):
             raise ShakeSetupError(
                 "the operator has changed nothing, so there is nothing to disturb: let the test create what the operator "
                 "acts on, and wait for the result"
             )
         faults, (others, immutable) = (
-            plan(self._learned, Names(self._learned), self._masks),
-            self._without_faults(),
+            plan_faults(self._baseline_runs, NameNormalizer(self._baseline_runs), self._masks),
+            self._plan_fault_free_trials(),
         )
         # Changes that add a field missing from the sample are tried last.
         late = [
@@ -330,131 +358,143 @@ class Shaker:
             faults.left_out | {"with changes of immutable fields": immutable},
         )
         try:
-            chosen = select(whole, self._settings.only, self._settings.shard)
+            chosen = select_trials(whole, self._settings.only, self._settings.shard)
         except ValueError as error:
             raise ShakeSetupError(str(error)) from None
         self.result.left_out = chosen.left_out
         return chosen.faults
 
-    def _without_faults(self) -> tuple[list[Fault], int]:
+    def _plan_fault_free_trials(self) -> tuple[list[Fault], int]:
         """Returns the trials that inject no fault (RBAC denials and sample changes), and the number of
         changes skipped as immutable.
         """
-        refused = sorted({each for run in self._learned for each in run.refusals})
+        refused = sorted({each for run in self._baseline_runs for each in run.refusals})
         changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
         allowed = [Fault("change", str(each)) for each in changes if not each.is_immutable]
         return [*(Fault("rbac", each) for each in refused), *allowed], len(changes) - len(allowed)
 
-    def _trial(
+    def _open_trial(
         self, fault: Fault | None = None, test: Code | None = None, *, is_patient: bool = False
     ) -> AbstractAsyncContextManager[Trial]:
         settings = self._settings if test is None else replace(self._settings, test=test)
         injected = None if fault is None or fault.action in ("rbac", "change") else fault
-        return prepared_trial(
-            settings, self._snapshot, self._learned, self._masks, injected, is_patient=is_patient
+        return open_trial(
+            settings, self._snapshot, self._baseline_runs, self._masks, injected, is_patient=is_patient
         )
 
-    async def _run(self, fault: Fault | None, test: Code | None = None, *, is_patient: bool = False) -> Run:
-        _, run = await self._attempt(fault, test, is_patient=is_patient)
-        return await self._run(replace(fault, is_brief=True)) if fault and run.failure == GAVE_UP else run
+    async def _run_trial(
+        self, fault: Fault | None, test: Code | None = None, *, is_patient: bool = False
+    ) -> RecordedRun:
+        _, run = await self._run_with_lease_retries(fault, test, is_patient=is_patient)
+        return (
+            await self._run_trial(replace(fault, is_brief=True)) if fault and run.failure == GAVE_UP else run
+        )
 
-    async def _attempt(
+    async def _run_with_lease_retries(
         self, fault: Fault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
-    ) -> tuple[ShakeSetupError, Run]:
+    ) -> tuple[ShakeSetupError, RecordedRun]:
         """Returns the error to raise if a failure is unacceptable, and the run. Retries a run in which the
         operator lost its Lease, which can happen when the host stalls because Leases are renewed in real
         time.
         """
         for _ in range(_ATTEMPTS):
-            async with self._trial(fault, test, is_patient=is_patient) as trial:
+            async with self._open_trial(fault, test, is_patient=is_patient) as trial:
                 run = await trial.run(number)
                 is_refused_lease = any(" leases." in each for each in run.refusals)
                 if not (run.failure and _LOST_LEASE.search(run.log)) or is_refused_lease:
-                    return trial.setup_error(run), run
+                    return trial.build_setup_error(run), run
         raise ShakeSetupError(
             f"the operator has lost its Lease in {_ATTEMPTS} runs in a row: if the machine is overloaded, give fewer --jobs"
         )
 
-    async def _experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
-        return await self._samples.experiment(fault.target, partial(self._run, None, is_patient=is_patient))
+    async def _run_experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
+        return await self._samples.run_experiment(
+            fault.target, partial(self._run_trial, None, is_patient=is_patient)
+        )
 
-    async def _judge_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
+    async def _evaluate_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
         """Evaluates a sample change. Differences are confirmed by a second experiment, which waits for late
         operator activity and also reveals what varies between two fresh objects.
         """
-        oracles = Oracles(self._learned, self._masks_of_changes)
-        if found := oracles.differences([first]):
-            if self._finding_with(found) is not None:
-                return self._report(fault, first.changed, found)
-            second = await self._experiment(fault, is_patient=True)
-            if repeated := oracles.differences([first, second]):
-                return self._report(fault, second.changed, repeated)
-            if unexplained := oracles.differences([first], [second]) + oracles.differences([second], [first]):
+        oracles = Oracles(self._baseline_runs, self._masks_of_changes)
+        if found := oracles.find_differences([first]):
+            if self._get_matching_finding(found) is not None:
+                return self._record_finding(fault, first.changed, found)
+            second = await self._run_experiment(fault, is_patient=True)
+            if repeated := oracles.find_differences([first, second]):
+                return self._record_finding(fault, second.changed, repeated)
+            if unexplained := oracles.find_differences([first], [second]) + oracles.find_differences(
+                [second], [first]
+            ):
                 return "not confirmed", f"only in one of two trials: {unexplained[0].what}"
-        if is_refused(first) or not is_taken_back(first):
+        if is_change_rejected(first) or not is_change_reverted(first):
             return "not run", "with changes that are refused"
         return "clean", ""
 
-    def _judge_refusal(self, fault: Fault, run: Run) -> tuple[Verdict, str]:
+    def _evaluate_rbac_denial(self, fault: Fault, run: RecordedRun) -> tuple[Verdict, str]:
         if fault.target not in run.refusals:
             return "not confirmed", "RBAC did not deny this request again"
-        return self._report(fault, run, refusals((), replace(run, refusals=frozenset([fault.target]))))
+        return self._record_finding(
+            fault, run, find_new_rbac_denials((), replace(run, refusals=frozenset([fault.target])))
+        )
 
-    async def _judge(self, fault: Fault, first: Run | Experiment) -> tuple[Verdict, str]:
+    async def _evaluate_trial(self, fault: Fault, first: RecordedRun | Experiment) -> tuple[Verdict, str]:
         """Returns the trial's verdict. A new difference is a finding only if it recurs in a second trial and
         is absent from an additional baseline run.
         """
         if isinstance(first, Experiment):
-            return await self._judge_change(fault, first)
+            return await self._evaluate_change(fault, first)
         if fault.action == "rbac":
-            return self._judge_refusal(fault, first)
+            return self._evaluate_rbac_denial(fault, first)
         if first.fault_at is None:  # retry, because the operator's writes may depend on a race
-            first = await self._run(fault)
+            first = await self._run_trial(fault)
         if first.fault_at is None:
-            return _not_reached(fault, first)
-        found = self._caused(first)
-        is_new = self._noise.add_early(differences_before_fault(self._learned, first, self._masks))
+            return _not_reached_verdict(fault, first)
+        found = self._differences_after_fault(first)
+        is_new = self._noise.add_before_fault(
+            differences_before_fault(self._baseline_runs, first, self._masks)
+        )
         self._noise.add(fault, found)
         if not found:
             if is_new:
-                await self._learn_once()
-            return self._without_finding(first)
-        if self._finding_with(found) is not None:
-            return self._report(fault, first, found)
-        second = await self._run(fault)
-        if second.fault_at is None or not self._repeated(first, second):
+                await self._record_baseline_run()
+            return self._verdict_without_finding(first)
+        if self._get_matching_finding(found) is not None:
+            return self._record_finding(fault, first, found)
+        second = await self._run_trial(fault)
+        if second.fault_at is None or not self._reproduced_differences(first, second):
             return "not confirmed", f"only in one of two trials: {found[0].what}"
-        await self._learn_once()
-        if repeated := self._repeated(first, second):
-            return self._report(fault, second, repeated)
+        await self._record_baseline_run()
+        if repeated := self._reproduced_differences(first, second):
+            return self._record_finding(fault, second, repeated)
         return "not confirmed", f"in a run without faults too: {found[0].what}"
 
-    def _caused(self, run: Run) -> list[Difference]:
-        return differences_after_fault(self._learned, run, self._masks)
+    def _differences_after_fault(self, run: RecordedRun) -> list[Difference]:
+        return differences_after_fault(self._baseline_runs, run, self._masks)
 
-    def _without_finding(self, run: Run) -> tuple[Verdict, str]:
+    def _verdict_without_finding(self, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns "clean", or "not confirmed" if differences before the fault could have masked its effect."""
-        early = differences_before_fault(self._learned, run, self._masks)
+        early = differences_before_fault(self._baseline_runs, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 
-    def _repeated(self, first: Run, second: Run) -> list[Difference]:
-        earlier = {each.what for each in self._caused(first)}
-        return [each for each in self._caused(second) if each.what in earlier]
+    def _reproduced_differences(self, first: RecordedRun, second: RecordedRun) -> list[Difference]:
+        earlier = {each.what for each in self._differences_after_fault(first)}
+        return [each for each in self._differences_after_fault(second) if each.what in earlier]
 
-    def _finding_with(self, found: Sequence[Difference]) -> Finding | None:
+    def _get_matching_finding(self, found: Sequence[Difference]) -> Finding | None:
         whats = {each.what for each in found}
         same = (each for each in self.result.findings if {one.what for one in each.differences} == whats)
         return next(same, None)
 
-    def _report(self, fault: Fault, run: Run, found: list[Difference]) -> tuple[Verdict, str]:
-        if (finding := self._finding_with(found)) is not None:
+    def _record_finding(self, fault: Fault, run: RecordedRun, found: list[Difference]) -> tuple[Verdict, str]:
+        if (finding := self._get_matching_finding(found)) is not None:
             finding.also.append(str(fault))
         else:
             finding = Finding(
                 trial=str(fault),
-                fault=fault.story,
+                fault=fault.description,
                 differences=found,
-                writes=writes_around(run),
+                writes=format_writes_around_fault(run),
                 log=run.log.splitlines()[-LOG_LINES:],
                 replay=self._settings.replay(str(fault)),
             )
@@ -462,13 +502,13 @@ class Shaker:
         return "finding", found[0].what
 
 
-def _not_reached(fault: Fault, run: Run) -> tuple[Verdict, str]:
+def _not_reached_verdict(fault: Fault, run: RecordedRun) -> tuple[Verdict, str]:
     if run.failure:
         return "not reached", f"before the fault, {run.failure}: {run.failure_detail}"
-    return "not reached", fault.absence
+    return "not reached", fault.not_reached_reason
 
 
-async def _together(works: Sequence[Coroutine[Any, Any, None]]) -> None:
+async def _run_concurrently(works: Sequence[Coroutine[Any, Any, None]]) -> None:
     """Runs the coroutines concurrently. The first error cancels the rest and is raised after they have cleaned up."""
     async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
         started = [tasks.start(work, name="trials") for work in works]

@@ -18,20 +18,20 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import ApiError, NotFoundError, timeout
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
-from kube.apiserver.endpoints.resources import status_of
+from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.http.messages import ConnectionDroppedError
-from kube.apiserver.interception import Call, OpenWatch
+from kube.apiserver.interception import InterceptedCall, OpenWatch
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.storage.interface import ListResult
-from kube.apiserver.testbench.injection import LateWatch
+from kube.apiserver.testbench.injection import DelayedWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
-from kube.shake.core.injection import Injection
-from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, Fields, Masks, spelled
+from kube.shake.core.injection import FaultInjection
+from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, FieldMasks, Fields, format_path
 from kube.shake.core.pace import PaceMeter
-from kube.shake.core.records import Read, Ref, Write, Writer
-from kube.why.secrets import spellings
+from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite, Writer
+from kube.why.secrets import printed_secret_forms
 
 T = TypeVar("T")
 
@@ -39,11 +39,11 @@ OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHE
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
 CHECKPOINT: Final = "kube-shake-checkpoint"
 """A test request for an object with this name blocks until a checkpoint is taken, as the test's deletions do."""
-_NAMES_VERSION: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
+_RESOURCE_VERSION_PATTERN: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
 
-class Tap:
+class RequestInterceptor:
     """Records requests and injects faults; implements ``Disturber``. ``kill`` kills the operator immediately,
     and ``user`` is the operator's username.
     """
@@ -51,9 +51,9 @@ class Tap:
     def __init__(
         self,
         cluster: Cluster,
-        injection: Injection,
+        injection: FaultInjection,
         meter: PaceMeter,
-        masks: Masks,
+        masks: FieldMasks,
         kill: Callable[[], None],
         *,
         user: str = OPERATOR.username,
@@ -87,33 +87,39 @@ class Tap:
         self._fields: dict[tuple[str, str, str], Fields] = {}
         self._deleted: set[str] = set()
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
-        self._late: list[LateWatch] = []
+        self._late: list[DelayedWatch] = []
 
     def open_watches(self) -> list[OpenWatch]:
         """Returns the operator's open watches."""
         return [each for each in self._cluster.loopback.interceptor.watches if each.call.user == self._user]
 
-    def note_response(self, request: LoggedRequest) -> None:
+    def record_response(self, request: LoggedRequest) -> None:
         """Records the operator's requests that authorization denied, which never reach ``disturb``."""
         if request.status == 403 and request.user == self._user:
-            self._forbidden.add(_permission(request))
+            self._forbidden.add(_format_permission(request))
 
     @property
-    def refusals(self) -> frozenset[str]:
+    def rbac_denials(self) -> frozenset[str]:
         return frozenset(self._forbidden - self._authorized)
 
-    def ref(self, kind: str, namespace: str, name: str) -> Ref:
-        return Ref(kind, self._masks.plain(namespace, self.suffixes), self._masks.plain(name, self.suffixes))
+    def build_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
+        return ObjectRef(
+            kind, self._masks.normalize(namespace, self.suffixes), self._masks.normalize(name, self.suffixes)
+        )
 
-    def note_secret(self, obj: object) -> None:
+    def record_secret(self, obj: object) -> None:
         if isinstance(obj, Secret):
-            self.secrets.update(spellings([obj]))
+            self.secrets.update(printed_secret_forms([obj]))
 
-    async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
+    async def disturb(
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+    ) -> T:
         request, by = call.request, self._writers.get(call.user, "cluster")
         if by == "operator":
             # Watches, Events and Lease renewals are background traffic, so they don't count as operator work.
-            is_work = watch is None and request.resource.kind != "Event" and not self._is_lock(call)
+            is_work = (
+                watch is None and request.resource.kind != "Event" and not self._is_leader_election_lock(call)
+            )
             if is_work or not self.has_called:
                 self._meter.record_request()
             self.has_called = True
@@ -121,27 +127,27 @@ class Tap:
             if by == "operator":
                 self.watches.add(request.resource.kind)
                 if request.resource.kind in self._injection.lagging:
-                    self._hold(watch)
+                    self._delay_watch(watch)
             return await send()
         if by == "operator" and request.verb == "list" and request.options.resource_version == "0":
             self.accepts_stale_lists = True
             if self._injection.serves_old_lists:
-                return cast("T", await self._stale_list(request))
+                return cast("T", await self._serve_stale_list(request))
         if by == "test" and (request.verb.startswith("delete") or request.name == CHECKPOINT):
             self._needs_checkpoint |= request.name == CHECKPOINT
-            await self._checkpoint()
-        is_write = call.logged(0).is_write
+            await self._wait_for_checkpoint()
+        is_write = call.to_log_entry(0).is_write
         self.unanswered += 1
         self._test_writes += is_write and by == "test"
         try:
             if is_write:
-                return await self._write(call, by, send)
-            return await (self._read(call, send) if by == "operator" else send())
+                return await self._intercept_write(call, by, send)
+            return await (self._intercept_read(call, send) if by == "operator" else send())
         finally:
             self.unanswered -= 1
             self._test_writes -= is_write and by == "test"
 
-    def _is_lock(self, call: Call) -> bool:
+    def _is_leader_election_lock(self, call: InterceptedCall) -> bool:
         resource, metadata = call.request.resource, getattr(call.request.body, "metadata", None)
         return (
             resource.kind == "Lease"
@@ -151,7 +157,7 @@ class Tap:
 
     # -- reads
 
-    async def _read(self, call: Call, send: Callable[[], Awaitable[T]]) -> T:
+    async def _intercept_read(self, call: InterceptedCall, send: Callable[[], Awaitable[T]]) -> T:
         """Sends the read before injecting any fault, because the result determines whether this read is the
         fault's target.
         """
@@ -164,26 +170,26 @@ class Tap:
             self._record_read(call, has_found=not isinstance(result, ListResult) or bool(result.entries))
         return answer
 
-    def _record_read(self, call: Call, *, has_found: bool) -> None:
+    def _record_read(self, call: InterceptedCall, *, has_found: bool) -> None:
         """Records the read, and raises the injected error if the read is the fault's target."""
         request = call.request
-        if self._masks.hides(request.resource.kind) or self._is_lock(call):
+        if self._masks.is_ignored(request.resource.kind) or self._is_leader_election_lock(call):
             return
-        ref = self.ref(
+        ref = self.build_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
         # Count an in-flight write too: the operator may see its watch event before the test receives the
         # response.
         step = self._injection.test_steps + (self._test_writes > 0)
-        match self._injection.record_read(Read(request.verb, ref, has_found, step)):
+        match self._injection.record_read(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
-                raise RuleSpec(action="fail", status=500).error(call)
+                raise RuleSpec(action="fail", status=500).build_error(call)
             case "timeout-read":
                 raise timeout("request did not complete within the allotted timeout")
 
     # -- writes
 
-    async def _checkpoint(self) -> None:
+    async def _wait_for_checkpoint(self) -> None:
         if self._needs_checkpoint:
             self._needs_checkpoint, self.gate = False, asyncio.Event()
         if self.gate is not None:
@@ -191,75 +197,77 @@ class Tap:
             with deadline.suspended() if deadline else nullcontext():  # settling may take minutes
                 await self.gate.wait()
 
-    def open_gate(self) -> None:
+    def release_checkpoint(self) -> None:
         gate, self.gate = self.gate, None
         if gate is not None:
             gate.set()
 
-    async def _write(self, call: Call, by: Writer, send: Callable[[], Awaitable[T]]) -> T:
+    async def _intercept_write(
+        self, call: InterceptedCall, by: Writer, send: Callable[[], Awaitable[T]]
+    ) -> T:
         request = call.request
         is_generated = request.verb == "create" and not (request.name or request.body.metadata.name)
         namespace = request.namespace if request.resource.namespaced else ""
-        write = Write(
+        write = RecordedWrite(
             by=by,
             verb=request.verb,
-            ref=self.ref(request.resource.kind, namespace, call.name + "*" * is_generated),
+            ref=self.build_ref(request.resource.kind, namespace, call.name + "*" * is_generated),
             subresource=request.subresource,
             is_conditional=_is_conditional(request),
         )
-        if by == "operator" and self._is_lock(call):
+        if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
-        self.note_secret(request.body)  # the client may log the Secret even if the write fails
-        first_action = self._injection.action_at(write)
+        self.record_secret(request.body)  # the client may log the Secret even if the write fails
+        first_action = self._injection.action_for_write(write)
         try:
-            await self._before(first_action, call, by)
-            answer = await (self._past_webhooks(send) if by == "test" else send())
+            await self._inject_before_write(first_action, call, by)
+            answer = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
             # Admission also responds with 403. The only RBAC denial that gets this far is for privilege
             # escalation.
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
-                self._authorized.add(_permission(call.logged(403)))
-            self._record(refused := replace(write, status=error.code, changed=False))
-            if self._injection.catches_up_after(refused):
+                self._authorized.add(_format_permission(call.to_log_entry(403)))
+            self._record_write(refused := replace(write, status=error.code, changed=False))
+            if self._injection.catch_up_on_conflict(refused):
                 self.changes += 1  # resets the quiet timer, giving the operator time to retry
-                self.catch_up(write.ref.kind)
+                self.flush_held_events(write.ref.kind)
             raise
-        write = self._carried_out(write, call, is_generated=is_generated)
-        action = self._injection.action_at(write) if write.changed else None
+        write = self._add_write_result(write, call, is_generated=is_generated)
+        action = self._injection.action_for_write(write) if write.changed else None
         if action not in ("kill", "lose-answer"):
-            self._record(write)
+            self._record_write(write)
             if first_action == "hide":
                 self._injection.hidden = write.ref
             return answer
-        self._record(replace(write, status=0))
+        self._record_write(replace(write, status=0))
         self._injection.begin()
         if action == "kill":
             self._kill_operator()
         raise ConnectionDroppedError("the connection was closed before the response")
 
     def _kill_operator(self) -> None:
-        self._injection.kill()
+        self._injection.mark_killed()
         self._kill()
 
-    async def _before(self, action: str | None, call: Call, by: Writer) -> None:
+    async def _inject_before_write(self, action: str | None, call: InterceptedCall, by: Writer) -> None:
         request = call.request
         if action == "fail":
             self._injection.begin()
-            raise RuleSpec(action="fail", status=500).error(call)
+            raise RuleSpec(action="fail", status=500).build_error(call)
         if action == "conflict" and _is_conditional(request):
             # Really modify the object, because after a conflict the operator may rely on receiving a watch
             # event.
             self._injection.begin()
-            await touch(self._cluster, request.resource, request.namespace, request.name)
+            await bump_resource_version(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":
             self._injection.begin()
-            self.lag(request.resource.kind)
+            self.delay_watches(request.resource.kind)
         elif action == "kill" and by == "test":
             self._kill_operator()
         elif action == "stale":
             self._injection.old_revision = await self._cluster.store.current_revision()
 
-    async def _past_webhooks(self, send: Callable[[], Awaitable[T]]) -> T:
+    async def _send_with_webhook_retries(self, send: Callable[[], Awaitable[T]]) -> T:
         """Retries a write by the test while a killed operator's webhooks are unavailable, since that outage
         is not an operator bug.
         """
@@ -275,33 +283,37 @@ class Tap:
             finally:
                 self.unanswered += 1
 
-    def _carried_out(self, write: Write, call: Call, *, is_generated: bool) -> Write:
+    def _add_write_result(
+        self, write: RecordedWrite, call: InterceptedCall, *, is_generated: bool
+    ) -> RecordedWrite:
         """Returns the write with its status code and changed fields filled in."""
         result, kind = call.result, write.ref.kind
-        status = 200 if result is None else status_of(result)  # exec and proxy requests have no result
-        logged = call.logged(status)
+        status = (
+            200 if result is None else success_status_code(result)
+        )  # exec and proxy requests have no result
+        logged = call.to_log_entry(status)
         if isinstance(result, ObjectResult):
-            self.note_secret(result.object)
-        if not logged.changed or self._masks.hides(kind) or self._is_lock(call):
+            self.record_secret(result.object)
+        if not logged.changed or self._masks.is_ignored(kind) or self._is_leader_election_lock(call):
             return replace(write, status=status, changed=False)
         if is_generated:
             self.suffixes.add(logged.name[-SUFFIX_LENGTH:])
         write = replace(write, status=status, created=status == 201 and not write.subresource)
-        write = self._with_orphan_mark(write, result)
+        write = self._mark_if_orphan(write, result)
         key = (kind, logged.namespace, logged.name)
         if write.is_deletion or not isinstance(result, ObjectResult) or result.object.kind != kind:
             self._fields.pop(key, None)
             return write
         old = self._fields.get(key)
-        new = self._fields[key] = self._masks.fields(kind, result.encoded, self.suffixes)
+        new = self._fields[key] = self._masks.comparable_fields(kind, result.encoded, self.suffixes)
         if old is None or write.created:
             return write
-        fields = tuple(spelled(path) for path in sorted({*old, *new}) if old.get(path) != new.get(path))
+        fields = tuple(format_path(path) for path in sorted({*old, *new}) if old.get(path) != new.get(path))
         # The response to a write that removes the last finalizer may show the object unchanged.
         is_last = result.object.metadata.deletion_timestamp is not None and write.by != "cluster"
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
-    def _with_orphan_mark(self, write: Write, result: Result | None) -> Write:
+    def _mark_if_orphan(self, write: RecordedWrite, result: Result | None) -> RecordedWrite:
         if isinstance(result, StatusResult) and write.is_deletion and result.status.details:
             self._deleted.add(result.status.details.uid)
         elif isinstance(result, ObjectResult) and (write.created or write.is_deletion):
@@ -312,8 +324,8 @@ class Tap:
                 self._deleted.add(metadata.uid)
         return write
 
-    def _record(self, write: Write) -> None:
-        self._injection.record(write, self._meter.elapsed)
+    def _record_write(self, write: RecordedWrite) -> None:
+        self._injection.record_write(write, self._meter.elapsed)
         if write.changed:
             self._meter.record_change(by_operator=write.by == "operator")
         self.changes += write.changed
@@ -321,35 +333,35 @@ class Tap:
 
     # -- watches and lists
 
-    def lag(self, kind: str) -> None:
+    def delay_watches(self, kind: str) -> None:
         """Withholds watch events of this kind from the operator."""
         self._injection.lagging.add(kind)
         for watch in self.open_watches():
             if watch.call.request.resource.kind == kind:
-                self._hold(watch)
+                self._delay_watch(watch)
 
-    def _hold(self, watch: OpenWatch) -> None:
-        late = LateWatch(
-            cast("WatchSink", watch.sink), partial(self._delay, watch.call.request.resource.kind)
+    def _delay_watch(self, watch: OpenWatch) -> None:
+        late = DelayedWatch(
+            cast("WatchSink", watch.sink), partial(self._get_event_delay, watch.call.request.resource.kind)
         )
         late.handle, watch.sink = watch, late
         self._late.append(late)
 
-    def _delay(self, kind: str) -> float:
+    def _get_event_delay(self, kind: str) -> float:
         if kind not in self._injection.lagging:
             return 0.0
-        self._injection.hold(kind)
+        self._injection.hold_events(kind)
         return inf
 
-    async def _stale_list(self, request: Request) -> Any:
+    async def _serve_stale_list(self, request: Request) -> Any:
         revision = str(self._injection.old_revision)
         options = replace(request.options, resource_version=revision, resource_version_match="Exact", limit=0)
-        self._injection.hold(request.resource.kind)
+        self._injection.hold_events(request.resource.kind)
         instance = self._cluster.loopback.instance
         assert instance is not None
         return await instance.local.call(replace(request, options=options), OPERATOR, [])
 
-    def catch_up(self, kind: str = "") -> None:
+    def flush_held_events(self, kind: str = "") -> None:
         """Delivers the withheld events of one kind, or of all kinds. For the ``hide`` fault, drops the events
         and expires the watches instead.
         """
@@ -361,12 +373,12 @@ class Tap:
             if kind not in ("", call.request.resource.kind):
                 continue
             if self._injection.action == "hide":
-                late.fail(RuleSpec(action="expire-watches").error(call))
+                late.fail(RuleSpec(action="expire-watches").build_error(call))
             else:
                 late.flush(everything=True)
 
 
-def _permission(request: LoggedRequest) -> str:
+def _format_permission(request: LoggedRequest) -> str:
     plural, slash, part = request.resource.partition("/")
     resource = ".".join(filter(None, (plural, request.group))) + slash + part
     return f"{request.verb} {resource}" + f" in {request.namespace}" * bool(request.namespace)
@@ -374,11 +386,11 @@ def _permission(request: LoggedRequest) -> str:
 
 def _is_conditional(request: Request) -> bool:
     if isinstance(request.body, Patch):
-        return _NAMES_VERSION.search(request.body.data) is not None
+        return _RESOURCE_VERSION_PATTERN.search(request.body.data) is not None
     return request.verb == "update" and bool(request.body.metadata.resource_version)
 
 
-async def touch(cluster: Cluster, resource: Resource, namespace: str, name: str) -> None:
+async def bump_resource_version(cluster: Cluster, resource: Resource, namespace: str, name: str) -> None:
     """Bumps an object's resourceVersion without changing its content. Does nothing if the object does not exist."""
     patch = partial(cluster.reader.patch, resource, name, namespace=namespace, type="merge")
     with suppress(NotFoundError):

@@ -1,4 +1,6 @@
-"""Runs the operator and the test once on a dedicated cluster, by executing the commands of ``TrialMachine``."""
+"""Runs the operator and the test once on a dedicated cluster, by executing the commands of
+``TrialStateMachine``.
+"""
 
 import asyncio
 import secrets
@@ -19,9 +21,9 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.errors import NotFoundError
 from kube.base.clock import LoopClock, SystemClock
-from kube.client.kubeconfig.kubeconfig import for_cluster
-from kube.controllers.nodeipam import default_range
-from kube.shake.core.injection import Injection
+from kube.client.kubeconfig.kubeconfig import build_kubeconfig
+from kube.controllers.nodeipam import default_cluster_cidr
+from kube.shake.core.injection import FaultInjection
 from kube.shake.core.judge import differences_after_fault, state_differences
 from kube.shake.core.machine import (
     TEST_FAILS,
@@ -30,36 +32,36 @@ from kube.shake.core.machine import (
     Limits,
     Observation,
     RunFailedError,
-    TrialMachine,
+    TrialStateMachine,
 )
-from kube.shake.core.masks import Masks
-from kube.shake.core.names import Names
-from kube.shake.core.pace import PaceMeter, learned_pace, timer_seconds
-from kube.shake.core.plan import Fault, lifetime
-from kube.shake.core.records import Ref, Run
-from kube.shake.core.report import section
+from kube.shake.core.masks import FieldMasks
+from kube.shake.core.names import NameNormalizer
+from kube.shake.core.pace import PaceMeter, pending_timer_seconds, slowest_pace
+from kube.shake.core.plan import Fault, max_state_lifetime
+from kube.shake.core.records import ObjectRef, RecordedRun
+from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
 from kube.shake.programs import CommandProgram, FunctionProgram, Program
 from kube.shake.settings import Code, Settings, ShakeSetupError
-from kube.shake.tap import OPERATOR, TEST, Tap, touch
+from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_version
 from kube.store.kv import prefix_end
-from kube.why.secrets import redact, spellings
+from kube.why.secrets import printed_secret_forms, redact
 
 LOG_LINES: Final = 8
 _REGISTRY: Final = b"/registry/"
 
 
-class _Name(msgspec.Struct):
+class _PartialMetadata(msgspec.Struct):
     name: str = ""
     namespace: str = ""
 
 
-class _Head(msgspec.Struct):
+class _PartialObject(msgspec.Struct):
     kind: str
-    metadata: _Name
+    metadata: _PartialMetadata
 
 
-_HEAD: Final = msgspec.json.Decoder(_Head)
+_PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_PartialObject)
 
 
 def new_cluster(settings: Settings, **more: Any) -> Cluster:
@@ -75,7 +77,7 @@ def new_cluster(settings: Settings, **more: Any) -> Cluster:
 
 
 @asynccontextmanager
-async def running(cluster: Cluster) -> AsyncIterator[Cluster]:
+async def run_cluster(cluster: Cluster) -> AsyncIterator[Cluster]:
     """Starts the cluster and stops it on exit. Ignores a stop timeout, because on a busy host cancelled tasks
     may be slow to finish, and that must not abort the trials.
     """
@@ -90,7 +92,7 @@ async def running(cluster: Cluster) -> AsyncIterator[Cluster]:
 def address_ranges(config: ClusterConfig) -> list[str]:
     """Returns the IP ranges of the nodes, pods, Services and load balancers."""
     nodes = config.node_configs()
-    pods = config.cluster_cidr or default_range(len(nodes), config.node_mask)
+    pods = config.cluster_cidr or default_cluster_cidr(len(nodes), config.node_mask)
     ranges = [*pods.split(","), config.service_cluster_ip_range, *(each.pod_cidr for each in nodes)]
     ranges += [each.node_ip for each in nodes if not ip_address(each.node_ip).is_loopback]
     if config.load_balancers:
@@ -99,11 +101,11 @@ def address_ranges(config: ClusterConfig) -> list[str]:
 
 
 @asynccontextmanager
-async def prepared_trial(
+async def open_trial(
     settings: Settings,
     snapshot: object,
-    learned: Sequence[Run],
-    masks: Masks,
+    learned: Sequence[RecordedRun],
+    masks: FieldMasks,
     fault: Fault | None,
     *,
     is_patient: bool = False,
@@ -119,9 +121,11 @@ async def prepared_trial(
     if pod is not None:
         access["programs"] = [pod.rule]
     async with AsyncExitStack() as parts:
-        cluster = await parts.enter_async_context(running(new_cluster(settings, snapshot=snapshot, **access)))
+        cluster = await parts.enter_async_context(
+            run_cluster(new_cluster(settings, snapshot=snapshot, **access))
+        )
 
-        async def program(code: Code, user: UserInfo) -> Program:
+        async def create_program(code: Code, user: UserInfo) -> Program:
             made: Program
             if callable(code):
                 made = FunctionProgram(code, cluster.loopback, user)
@@ -130,18 +134,21 @@ async def prepared_trial(
                     TemporaryDirectory(prefix="kube-shake-", ignore_cleanup_errors=True)
                 )
                 authority = cluster.kubeconfig().connection().ca
-                config = for_cluster(
+                config = build_kubeconfig(
                     "shake", cluster.url, ca=authority, token=tokens[user.username], user=user.username
                 )
                 if pod is not None and user is OPERATOR:
-                    made = await pod.program(code, Path(folder), settings.timeout)
+                    made = await pod.create_program(code, Path(folder), settings.timeout)
                 else:
                     made = CommandProgram(code, Path(folder), config)
             parts.push_async_callback(made.stop)
             return made
 
         assert settings.test is not None
-        operator, test = await program(settings.operator, OPERATOR), await program(settings.test, TEST)
+        operator, test = (
+            await create_program(settings.operator, OPERATOR),
+            await create_program(settings.test, TEST),
+        )
         yield Trial(
             settings,
             cluster,
@@ -162,8 +169,8 @@ class Trial:
         *,
         operator: Program,
         test: Program,
-        learned: Sequence[Run],
-        masks: Masks,
+        learned: Sequence[RecordedRun],
+        masks: FieldMasks,
         fault: Fault | None,
         is_patient: bool,
     ) -> None:
@@ -171,17 +178,17 @@ class Trial:
         self.test = test
         self._settings = settings
         self._operator = operator
-        self._learned = learned
+        self._baseline_runs = learned
         self._masks = masks
         self._is_patient = is_patient
-        names, pace = Names(learned), learned_pace(learned)
-        self._injection = Injection(fault, names)
+        names, pace = NameNormalizer(learned), slowest_pace(learned)
+        self._injection = FaultInjection(fault, names)
         self._meter = PaceMeter(settings.quiet, pace if learned else None)
         user = settings.deployed.user if settings.deployed else OPERATOR.username
-        self._tap = Tap(cluster, self._injection, self._meter, masks, operator.kill, user=user)
+        self._tap = RequestInterceptor(cluster, self._injection, self._meter, masks, operator.kill, user=user)
         if settings.deployed:
-            cluster.loopback.interceptor.listeners.append(self._tap.note_response)
-        patience = settings.learning_quiet if fault is None else settings.patience
+            cluster.loopback.interceptor.listeners.append(self._tap.record_response)
+        patience = settings.baseline_quiet_seconds if fault is None else settings.patience
         limits = Limits(
             quiet=settings.quiet,
             # Adding the quiet time catches an operator whose polling period is exactly --patience.
@@ -190,34 +197,38 @@ class Trial:
             else patience,
             timeout=settings.timeout,
             pace=pace,
-            lifetime=lifetime(learned, names, fault.target) if fault and fault.action == "hide" else 0.0,
+            lifetime=max_state_lifetime(learned, names, fault.target)
+            if fault and fault.action == "hide"
+            else 0.0,
         )
-        self._machine = TrialMachine(limits, self._injection)
+        self._machine = TrialStateMachine(limits, self._injection)
         self._first_watches = frozenset[str]()
         self._expected_watches = frozenset.intersection(
             *[run.first_watches for run in learned] or [frozenset()]
         )
-        self._checkpoints: list[Run] = []
+        self._checkpoints: list[RecordedRun] = []
 
-    async def run(self, number: int = 0) -> Run:
+    async def run(self, number: int = 0) -> RecordedRun:
         """Runs the trial. ``number`` offsets the resourceVersions, so that values derived from them vary
         between baseline runs and are ignored. Raises ShakeSetupError if a program can't be started.
         """
         for _ in range(number):
-            await touch(self.cluster, self.cluster.reader.resource("namespaces"), "", "default")
-        self._tap.secrets |= spellings(await self.cluster.reader.list(Secret))
+            await bump_resource_version(
+                self.cluster, self.cluster.reader.resource("namespaces"), "", "default"
+            )
+        self._tap.secrets |= printed_secret_forms(await self.cluster.reader.list(Secret))
         self.cluster.loopback.interceptor.faults = self._tap
         try:
             await self._operator.start()
-            while (run := await self._carry_out(self._machine.advance(self._observe()))) is None:
+            while (run := await self._execute_command(self._machine.advance(self._observe()))) is None:
                 pass
         except RunFailedError as error:
-            return await self._record(error.failure, self._detail_of(error))
+            return await self._snapshot_run(error.failure, self._describe_failure(error))
         else:
             return run
         finally:
-            self._injection.release()
-            self._tap.catch_up()
+            self._injection.end_fault()
+            self._tap.flush_held_events()
             self.cluster.loopback.interceptor.faults = None
             # A deletion blocked at a checkpoint stays blocked, so a replay shows the state at that
             # checkpoint.
@@ -226,34 +237,34 @@ class Trial:
     def _observe(self) -> Observation:
         return Observation(
             has_called=self._tap.has_called,
-            has_watches=self._expected_watches <= self._open_watches(),
-            operator_ending=self._operator.ending(),
-            test_ending=self.test.ending(),
+            has_watches=self._expected_watches <= self._watched_kinds(),
+            operator_ending=self._operator.exit_reason(),
+            test_ending=self.test.exit_reason(),
             is_at_checkpoint=self._tap.gate is not None,
         )
 
-    async def _carry_out(self, command: Command) -> Run | None:
+    async def _execute_command(self, command: Command) -> RecordedRun | None:
         """Executes the command. Returns the recorded run if it has finished, otherwise None."""
         match command:
             case Command.WAIT:
-                await self._wait()
+                await self._wait_one_tick()
             case Command.START_TEST:
                 await self._start_test()
             case Command.STOP_TEST:
                 await self.test.stop()
             case Command.RESTART:
-                await self._restart()
+                await self._restart_operator()
             case Command.CATCH_UP:
-                self._tap.catch_up()
+                self._tap.flush_held_events()
             case Command.COMPARE:
-                await self._compare()
+                await self._compare_with_baseline()
             case Command.CHECKPOINT:
-                return await self._pass_checkpoint()
+                return await self._handle_checkpoint()
             case Command.FINISH:
-                return await self._record()
+                return await self._snapshot_run()
         return None
 
-    async def _wait(self) -> None:
+    async def _wait_one_tick(self) -> None:
         now, seconds = asyncio.get_running_loop().time, self._machine.tick_seconds
         begin = now()
         await asyncio.sleep(seconds)
@@ -263,38 +274,41 @@ class Trial:
         self._machine.tick(self._tap.changes, is_busy=is_busy)
 
     async def _start_test(self) -> None:
-        self._first_watches = self._open_watches()
+        self._first_watches = self._watched_kinds()
         if (fault := self._injection.fault) is not None and fault.action == "hold":
-            self._tap.lag(fault.target)
+            self._tap.delay_watches(fault.target)
         await self.test.start()
 
-    async def _compare(self) -> None:
-        run = await self._record()
+    async def _compare_with_baseline(self) -> None:
+        run = await self._snapshot_run()
         can_compare = self._can_compare() and not self._is_patient
-        if can_compare and not state_differences(self._learned, run, self._masks):
-            self._machine.compared(is_usual=True)
+        if can_compare and not state_differences(self._baseline_runs, run, self._masks):
+            self._machine.record_comparison(is_usual=True)
         else:
-            timers, period = timer_seconds(run.objects), learned_pace([*self._learned, run]).period
+            timers, period = (
+                pending_timer_seconds(run.objects),
+                slowest_pace([*self._baseline_runs, run]).period,
+            )
             # Allow for exponential back-off, whose next pause is twice as long.
             if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
-            self._machine.compared(is_usual=False, timers=timers, period=period)
+            self._machine.record_comparison(is_usual=False, timers=timers, period=period)
 
-    async def _pass_checkpoint(self) -> Run | None:
-        run = await self._record()
+    async def _handle_checkpoint(self) -> RecordedRun | None:
+        run = await self._snapshot_run()
         is_judged = run.fault_at is not None and self._can_compare()
-        if is_judged and differences_after_fault(self._learned, run, self._masks):
+        if is_judged and differences_after_fault(self._baseline_runs, run, self._masks):
             return run
         self._checkpoints.append(run)
-        self._tap.open_gate()
+        self._tap.release_checkpoint()
         return None
 
     def _can_compare(self) -> bool:
         """Returns whether the baseline runs have a recorded state for this point in the test."""
-        has_checkpoint = all(len(run.checkpoints) > len(self._checkpoints) for run in self._learned)
-        return bool(self._learned) and (self._machine.has_passed or has_checkpoint)
+        has_checkpoint = all(len(run.checkpoints) > len(self._checkpoints) for run in self._baseline_runs)
+        return bool(self._baseline_runs) and (self._machine.has_passed or has_checkpoint)
 
-    def _detail_of(self, error: RunFailedError) -> str:
+    def _describe_failure(self, error: RunFailedError) -> str:
         if error.failure == UNSETTLED:
             latest = [write for write in self._injection.writes if write.changed][-20:]
             counts = Counter(
@@ -302,13 +316,13 @@ class Trial:
             )
             return "; ".join(each for each, _ in counts.most_common(2))
         if error.failure == TEST_FAILS and not callable(self._settings.test):
-            return "; ".join([error.detail, *self.test.log().strip().splitlines()[-1:]])
+            return "; ".join([error.detail, *self.test.read_log().strip().splitlines()[-1:]])
         return error.detail
 
-    def _open_watches(self) -> frozenset[str]:
+    def _watched_kinds(self) -> frozenset[str]:
         return frozenset(watch.call.request.resource.kind for watch in self._tap.open_watches())
 
-    async def _restart(self) -> None:
+    async def _restart_operator(self) -> None:
         """Restarts the operator. Deletes the old process's Leases, so that the new process need not wait for
         them to expire.
         """
@@ -322,14 +336,14 @@ class Trial:
         self._tap.has_called = False
         await self._operator.start()
 
-    async def _record(self, failure: str = "", detail: str = "") -> Run:
-        tap, objects = self._tap, set[tuple[Ref, bytes]]()
+    async def _snapshot_run(self, failure: str = "", detail: str = "") -> RecordedRun:
+        tap, objects = self._tap, set[tuple[ObjectRef, bytes]]()
         for stored in (await self.cluster.store.range(_REGISTRY, prefix_end(_REGISTRY))).kvs:
             value = stored.value
             with suppress(msgspec.DecodeError):  # the store also holds values that are not API objects
-                head = _HEAD.decode(value)
-                objects.add((tap.ref(head.kind, head.metadata.namespace, head.metadata.name), value))
-        return Run(
+                head = _PARTIAL_OBJECT_DECODER.decode(value)
+                objects.add((tap.build_ref(head.kind, head.metadata.namespace, head.metadata.name), value))
+        return RecordedRun(
             writes=tuple(self._injection.writes),
             times=tuple(self._injection.times),
             reads=tuple(self._injection.reads),
@@ -341,22 +355,24 @@ class Trial:
             secrets=frozenset(tap.secrets),
             first_watches=self._first_watches,
             watches=frozenset(tap.watches),
-            refusals=tap.refusals,
+            refusals=tap.rbac_denials,
             accepts_stale_lists=tap.accepts_stale_lists,
             fault_at=self._injection.began_at,
             failure=failure,
-            failure_detail=self._redacted(detail),
-            log=self._redacted(self._operator.log()),
+            failure_detail=self._redact_secrets(detail),
+            log=self._redact_secrets(self._operator.read_log()),
         )
 
-    def _redacted(self, text: str) -> str:
-        return redact(text, self._tap.secrets.union(*(run.secrets for run in self._learned)))
+    def _redact_secrets(self, text: str) -> str:
+        return redact(text, self._tap.secrets.union(*(run.secrets for run in self._baseline_runs)))
 
-    def setup_error(self, run: Run) -> ShakeSetupError:
+    def build_setup_error(self, run: RecordedRun) -> ShakeSetupError:
         """Builds the error for a failed baseline run."""
         remedy = "; use --ignore for fields that always change, or a longer --timeout"
         return ShakeSetupError(
             f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == UNSETTLED)}"
-            + section("The test's output", self._redacted(self.test.log()).splitlines()[-LOG_LINES:])
-            + section("The operator's log", run.log.splitlines()[-LOG_LINES:])
+            + format_section(
+                "The test's output", self._redact_secrets(self.test.read_log()).splitlines()[-LOG_LINES:]
+            )
+            + format_section("The operator's log", run.log.splitlines()[-LOG_LINES:])
         )

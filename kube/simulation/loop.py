@@ -35,7 +35,7 @@ class LivelockError(RuntimeError):
     """The loop has run so many iterations in so little virtual time that it is probably stuck."""
 
 
-class _Callback(asyncio.TimerHandle):
+class _CallbackHandle(asyncio.TimerHandle):
     """A handle for ``call_soon`` callbacks and timers. It omits the standard handle's debugging support,
     because simulations create millions of handles.
     """
@@ -66,7 +66,7 @@ class _Callback(asyncio.TimerHandle):
         return f"<{type(self).__name__} {self._callback} {self._args}>"
 
 
-def _missing_internals(loop: asyncio.BaseEventLoop) -> list[str]:
+def _missing_asyncio_internals(loop: asyncio.BaseEventLoop) -> list[str]:
     """Returns the private asyncio attributes that this module relies on but this Python version lacks."""
     needed = (
         (asyncio.TimerHandle, ("_args", "_callback", "_cancelled", "_context", "_loop", "_when")),
@@ -85,7 +85,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
 
     def __init__(self) -> None:
         super().__init__()
-        if missing := _missing_internals(self):
+        if missing := _missing_asyncio_internals(self):
             self.close()
             raise RuntimeError(
                 f"virtual time needs private parts of asyncio that Python {sys.version.split()[0]} lacks: "
@@ -99,8 +99,8 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         """
         self._minute = (0, 0.0)
         """The iteration count and the time at the start of the current one-minute window."""
-        self._due: deque[_Callback] = deque()
-        self._timers: list[tuple[float, int, _Callback]] = []
+        self._due: deque[_CallbackHandle] = deque()
+        self._timers: list[tuple[float, int, _CallbackHandle]] = []
         """A heap of (deadline, sequence number, handle) tuples."""
         self._numbers = itertools.count()
         self._cancellations = 0
@@ -112,7 +112,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
     def call_soon(
         self, callback: Callable[[Unpack[_Ts]], object], *args: *_Ts, context: Context | None = None
     ) -> asyncio.Handle:
-        handle = _Callback(self._now, callback, args, self, context)
+        handle = _CallbackHandle(self._now, callback, args, self, context)
         self._due.append(handle)
         return handle
 
@@ -123,7 +123,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         *args: *_Ts,
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
-        timer = _Callback(when, callback, args, self, context)
+        timer = _CallbackHandle(when, callback, args, self, context)
         heappush(self._timers, (when, next(self._numbers), timer))
         return timer
 
@@ -135,11 +135,11 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
         when = self._now + delay
-        timer = _Callback(when, callback, args, self, context)
+        timer = _CallbackHandle(when, callback, args, self, context)
         heappush(self._timers, (when, next(self._numbers), timer))
         return timer
 
-    def _next_minute(self) -> None:
+    def _check_for_livelock(self) -> None:
         turns, seconds = self.turns - self._minute[0], self._now - self._minute[1]
         if seconds < MINUTE:
             raise LivelockError(f"{turns} event loop iterations took only {seconds:.3f} s of virtual time")
@@ -149,7 +149,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         timers, due = self._timers, self._due
         self.turns += 1
         if self.turns - self._minute[0] > self.max_turns:
-            self._next_minute()
+            self._check_for_livelock()
         if not due and not self._stopping:  # type: ignore[attr-defined]  # set by stop()
             while timers and timers[0][2].cancelled():
                 heappop(timers)
@@ -194,15 +194,15 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
         return self.call_soon(callback, *args, context=context)
 
 
-def _refuse(name: str) -> Callable[..., NoReturn]:
-    def refused(self: VirtualTimeLoop, *_: object, **__: object) -> NoReturn:
+def _build_unsupported_method(name: str) -> Callable[..., NoReturn]:
+    def raise_unsupported(self: VirtualTimeLoop, *_: object, **__: object) -> NoReturn:
         raise OutsideWorldError(f"{type(self).__name__}.{name}: there is no outside world under simulation")
 
-    refused.__name__ = name
-    return refused
+    raise_unsupported.__name__ = name
+    return raise_unsupported
 
 
-OUTSIDE = (
+UNSUPPORTED_METHODS = (
     *(
         "add_reader",
         "remove_reader",
@@ -221,8 +221,8 @@ OUTSIDE = (
 being awaited.
 """
 
-for _name in OUTSIDE:
-    setattr(VirtualTimeLoop, _name, _refuse(_name))
+for _name in UNSUPPORTED_METHODS:
+    setattr(VirtualTimeLoop, _name, _build_unsupported_method(_name))
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:

@@ -36,7 +36,7 @@ from kube.store.kv import (
 from kube.store.lease import LeaseSnapshot, Lessor
 from kube.store.membership import MemberTable
 from kube.store.mvcc.hashing import hash_kv
-from kube.store.mvcc.kvstore import KVSnapshot, KVStore, finished, portions
+from kube.store.mvcc.kvstore import KVSnapshot, KVStore, iter_batches, run_to_completion
 from kube.store.mvcc.query import execute_range
 from kube.store.mvcc.watchable import WatchableStore
 from kube.store.raft.messages import ConfChange
@@ -50,7 +50,7 @@ from kube.store.requests import (
     OptimisticDelete,
     OptimisticPut,
     Request,
-    growth,
+    estimate_growth,
 )
 
 Result: TypeAlias = OpResult | OptimisticResult | LeaseGrant | tuple[Alarm, ...] | None
@@ -84,11 +84,11 @@ _TARGET: dict[CompareTarget, Callable[[KeyValue], int | bytes]] = {
 _ABSENT = KeyValue(b"", b"", 0, 0, 0, 0)
 
 
-class _Plan(msgspec.Struct, frozen=True):
+class _TxnPlan(msgspec.Struct, frozen=True):
     """The branch that a txn's compares selected. Nested txns in ``ops`` are replaced by their own plans."""
 
     succeeded: bool
-    ops: tuple["Put | DeleteRange | Range | _Plan", ...]
+    ops: tuple["Put | DeleteRange | Range | _TxnPlan", ...]
 
 
 class StateMachine:
@@ -105,19 +105,19 @@ class StateMachine:
         self.alarms: tuple[Alarm, ...] = ()
         """The active alarms, sorted."""
         self.members = MemberTable()
-        self._unarmed: dict[type, Callable[[Any], Result]] = {
+        self._default_appliers: dict[type, Callable[[Any], Result]] = {
             Put: self._apply_put,
-            OptimisticPut: self._optimistic_put,
-            OptimisticDelete: self._optimistic_delete,
+            OptimisticPut: self._apply_optimistic_put,
+            OptimisticDelete: self._apply_optimistic_delete,
             DeleteRange: self._apply_delete_range,
-            Txn: self._txn,
+            Txn: self._apply_txn,
             Compact: self._compact,
-            LeaseGrantRequest: self._lease_grant,
-            LeaseRevokeRequest: self._lease_revoke,
-            AlarmRequest: self._alarm,
-            MemberAttributes: self._member_attributes,
+            LeaseGrantRequest: self._apply_lease_grant,
+            LeaseRevokeRequest: self._apply_lease_revoke,
+            AlarmRequest: self._apply_alarm,
+            MemberAttributes: self._apply_member_attributes,
         }
-        self._appliers = self._unarmed
+        self._appliers = self._default_appliers
 
     def apply(self, request: object) -> Result | StoreError:
         try:
@@ -145,7 +145,7 @@ class StateMachine:
             self.kv.revision += 1
         return self._delete(keys, prev_kv=op.prev_kv)
 
-    def _optimistic_put(self, op: OptimisticPut) -> OptimisticResult:
+    def _apply_optimistic_put(self, op: OptimisticPut) -> OptimisticResult:
         kv = self.kv
         current = kv.live.get(op.key)
         if (0 if current is None else current.mod_revision) != op.mod_revision:
@@ -156,10 +156,10 @@ class StateMachine:
         revision = kv.revision = kv.revision + 1
         prev = kv.put(op.key, op.value, lease)
         if lease or (prev is not None and prev.lease):
-            self._attach(op.key, prev, lease)
+            self._update_key_lease(op.key, prev, lease)
         return OptimisticResult(True, revision)
 
-    def _optimistic_delete(self, op: OptimisticDelete) -> OptimisticResult:
+    def _apply_optimistic_delete(self, op: OptimisticDelete) -> OptimisticResult:
         kv = self.kv
         current = kv.live.get(op.key)
         if current is None or current.mod_revision != op.mod_revision:
@@ -179,10 +179,10 @@ class StateMachine:
             lease = kv.live[op.key].lease
         prev = kv.put(op.key, value, lease)
         if lease or (prev is not None and prev.lease):
-            self._attach(op.key, prev, lease)
+            self._update_key_lease(op.key, prev, lease)
         return PutResult(kv.revision, prev if op.prev_kv else None)
 
-    def _attach(self, key: bytes, prev: KeyValue | None, lease: int) -> None:
+    def _update_key_lease(self, key: bytes, prev: KeyValue | None, lease: int) -> None:
         if prev is not None and prev.lease and prev.lease != lease:
             self.lessor.detach(prev.lease, key)
         if lease:
@@ -204,33 +204,33 @@ class StateMachine:
         or lease of a missing key.
         """
         self._check_lease(op.lease)
-        self._check_kept(op)
+        self._check_reused_key_exists(op)
 
     def _check_lease(self, lease: int) -> None:
         if lease and lease not in self.lessor:
             raise LeaseNotFoundError(lease)
 
-    def _check_kept(self, op: Put) -> None:
+    def _check_reused_key_exists(self, op: Put) -> None:
         if (op.ignore_value or op.ignore_lease) and op.key not in self.kv.live:
             raise KeyNotFoundError(op.key)
 
     # ---- txns: pick the branch, validate, then write, so that a failing txn changes nothing
 
-    def _txn(self, txn: Txn) -> TxnResult:
-        plan = self._plan(txn)
+    def _apply_txn(self, txn: Txn) -> TxnResult:
+        plan = self._plan_txn(txn)
         self._check_plan(plan)
-        return self._execute(plan, self.kv.revision)
+        return self._execute_plan(plan, self.kv.revision)
 
     def read_txn(self, txn: Txn) -> TxnResult:
         """Executes a read-only txn, which needs no log entry. Errors from its range operations propagate."""
-        return self._txn(txn)
+        return self._apply_txn(txn)
 
-    def _plan(self, txn: Txn) -> _Plan:
-        succeeded = all(map(self._holds, txn.compares))
+    def _plan_txn(self, txn: Txn) -> _TxnPlan:
+        succeeded = all(map(self._evaluate_compare, txn.compares))
         ops = txn.success if succeeded else txn.failure
-        return _Plan(succeeded, tuple(self._plan(op) if isinstance(op, Txn) else op for op in ops))
+        return _TxnPlan(succeeded, tuple(self._plan_txn(op) if isinstance(op, Txn) else op for op in ops))
 
-    def _holds(self, compare: Compare) -> bool:
+    def _evaluate_compare(self, compare: Compare) -> bool:
         kvs = self.kv.range(compare.key, compare.range_end)
         if not kvs:
             if compare.target is CompareTarget.VALUE:
@@ -239,35 +239,35 @@ class StateMachine:
         target, holds = _TARGET[compare.target], _COMPARE[compare.result]
         return all(map(holds, map(target, kvs), repeat(compare.operand)))
 
-    def _check_plan(self, plan: _Plan) -> None:
+    def _check_plan(self, plan: _TxnPlan) -> None:
         """Validates all puts and then all ranges, so that the first error is the one that etcd would report."""
         self._check_puts(plan, KeyRanges())
         self._check_ranges(plan)
 
-    def _check_puts(self, plan: _Plan, deleted: KeyRanges) -> None:
+    def _check_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
         """``deleted`` holds the keys deleted earlier in the txn. A put can't reuse the value or lease of such
         a key. (etcd detects this too late and crashes.)
         """
         for op in plan.ops:
             if isinstance(op, Put):
                 if op.lease or op.ignore_value or op.ignore_lease:
-                    self._check_kept(op)
+                    self._check_reused_key_exists(op)
                     self._check_lease(op.lease)
                     if (op.ignore_value or op.ignore_lease) and op.key in deleted:
                         raise KeyNotFoundError(op.key)
             elif isinstance(op, DeleteRange):
                 deleted.add(op.key, op.range_end)
-            elif isinstance(op, _Plan):
+            elif isinstance(op, _TxnPlan):
                 self._check_puts(op, deleted)
 
-    def _check_ranges(self, plan: _Plan) -> None:
+    def _check_ranges(self, plan: _TxnPlan) -> None:
         for op in plan.ops:
             if isinstance(op, Range):
                 self.kv.check_revision(op.revision)
-            elif isinstance(op, _Plan):
+            elif isinstance(op, _TxnPlan):
                 self._check_ranges(op)
 
-    def _execute(self, plan: _Plan, before: int) -> TxnResult:
+    def _execute_plan(self, plan: _TxnPlan, before: int) -> TxnResult:
         """``before`` is the store revision before the txn. The txn's first write starts the next revision."""
         kv = self.kv
         responses: list[OpResult] = []
@@ -283,7 +283,7 @@ class StateMachine:
             elif isinstance(op, Range):
                 responses.append(execute_range(kv, op))
             else:
-                responses.append(self._execute(op, before))
+                responses.append(self._execute_plan(op, before))
         return TxnResult(plan.succeeded, kv.revision, tuple(responses))
 
     # ---- other requests
@@ -291,11 +291,11 @@ class StateMachine:
     def _compact(self, request: Compact) -> None:
         self.kv.compact(request.revision)
 
-    def _lease_grant(self, request: LeaseGrantRequest) -> LeaseGrant:
+    def _apply_lease_grant(self, request: LeaseGrantRequest) -> LeaseGrant:
         lease = self.lessor.grant(request.id, request.ttl)
         return LeaseGrant(lease.id, lease.ttl)
 
-    def _lease_revoke(self, request: LeaseRevokeRequest) -> None:
+    def _apply_lease_revoke(self, request: LeaseRevokeRequest) -> None:
         keys = self.lessor.revoke(request.id)
         if keys:
             self.kv.revision += 1
@@ -305,57 +305,60 @@ class StateMachine:
 
     def change_members(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
         """Applies a membership change and returns the new members, or the error if it is rejected. The Raft
-        layer must also skip a rejected change (see ``membership.refused``).
+        layer must also skip a rejected change (see ``membership.to_noop_change``).
         """
         try:
-            self.members = self.members.changed(change)
+            self.members = self.members.with_change(change)
         except StoreError as error:
             return error
         return self.members.members
 
-    def _member_attributes(self, request: MemberAttributes) -> None:
-        self.members = self.members.published(request.id, request.name, request.client_urls)
+    def _apply_member_attributes(self, request: MemberAttributes) -> None:
+        self.members = self.members.with_published_attributes(request.id, request.name, request.client_urls)
 
     # ---- alarms
 
-    def _alarm(self, request: AlarmRequest) -> tuple[Alarm, ...]:
+    def _apply_alarm(self, request: AlarmRequest) -> tuple[Alarm, ...]:
         """Returns the alarms that were raised or disarmed."""
         wanted = request.alarm
         if request.action is AlarmAction.ACTIVATE:
             if wanted not in self.alarms:
-                self._arm((*self.alarms, wanted))
+                self._set_alarms((*self.alarms, wanted))
             return (wanted,)
         disarmed = tuple(
             alarm
             for alarm in self.alarms
             if wanted.member in {0, alarm.member} and wanted.type in {AlarmType.NONE, alarm.type}
         )
-        self._arm(tuple(alarm for alarm in self.alarms if alarm not in disarmed))
+        self._set_alarms(tuple(alarm for alarm in self.alarms if alarm not in disarmed))
         return disarmed
 
-    def _arm(self, alarms: tuple[Alarm, ...]) -> None:
+    def _set_alarms(self, alarms: tuple[Alarm, ...]) -> None:
         """Sets the active alarms and selects the request handlers that enforce them (like etcd's applierV3Capped)."""
         self.alarms = tuple(sorted(alarms))
         raised = {alarm.type for alarm in alarms}
-        self._appliers = self._unarmed
+        self._appliers = self._default_appliers
         if AlarmType.CORRUPT in raised:
-            self._appliers = dict.fromkeys(self._unarmed, self._refuse_corrupt)
-            self._appliers |= {AlarmRequest: self._alarm, MemberAttributes: self._member_attributes}
+            self._appliers = dict.fromkeys(self._default_appliers, self._raise_corrupt_error)
+            self._appliers |= {
+                AlarmRequest: self._apply_alarm,
+                MemberAttributes: self._apply_member_attributes,
+            }
         elif AlarmType.NOSPACE in raised:
-            self._appliers = dict(self._unarmed)
+            self._appliers = dict(self._default_appliers)
             for growing in (Put, OptimisticPut, Txn, LeaseGrantRequest):
-                self._appliers[growing] = self._capped
+                self._appliers[growing] = self._apply_under_nospace_alarm
 
-    def _refuse_corrupt(self, _: object) -> Result:
-        raise CorruptError(self.corruption)
+    def _raise_corrupt_error(self, _: object) -> Result:
+        raise CorruptError(self.corruption_message)
 
-    def _capped(self, request: Put | OptimisticPut | Txn | LeaseGrantRequest) -> Result:
-        if growth(request):
+    def _apply_under_nospace_alarm(self, request: Put | OptimisticPut | Txn | LeaseGrantRequest) -> Result:
+        if estimate_growth(request):
             raise NoSpaceError
-        return self._unarmed[type(request)](request)
+        return self._default_appliers[type(request)](request)
 
     @property
-    def corruption(self) -> str:
+    def corruption_message(self) -> str:
         """A message that names the members with an active CORRUPT alarm."""
         return ", ".join(
             f"member {alarm.member:x} differs from the others" if alarm.member else "members differ"
@@ -363,9 +366,9 @@ class StateMachine:
             if alarm.type is AlarmType.CORRUPT
         )
 
-    def over_quota(self, request: Request, quota_bytes: float) -> bool:
+    def would_exceed_quota(self, request: Request, quota_bytes: float) -> bool:
         """Returns whether the request could grow the keyspace to ``quota_bytes`` or more."""
-        added = growth(request)
+        added = estimate_growth(request)
         return bool(added) and self.kv.size + added >= quota_bytes
 
     # ---- reads
@@ -397,20 +400,20 @@ class StateMachine:
         cls, snapshot: StateSnapshot, now: Callable[[], float], min_lease_ttl: int = 1
     ) -> "StateMachine":
         whole = len(snapshot.kv.bases) + len(snapshot.kv.changes) + 1
-        return finished(cls.restoring(snapshot, now, min_lease_ttl, portion=whole))
+        return run_to_completion(cls.restore_incrementally(snapshot, now, min_lease_ttl, portion=whole))
 
     @classmethod
-    def restoring(
+    def restore_incrementally(
         cls, snapshot: StateSnapshot, now: Callable[[], float], min_lease_ttl: int, *, portion: int
     ) -> Generator[None, None, "StateMachine"]:
         """An incremental version of ``restore`` that yields after every ``portion`` key-value pairs."""
         machine = cls(now, min_lease_ttl)
-        machine.kv = yield from KVStore.restoring(snapshot.kv, portion)
+        machine.kv = yield from KVStore.restore_incrementally(snapshot.kv, portion)
         machine.watches = WatchableStore(machine.kv)
         machine.lessor.restore(snapshot.leases)
         machine.members = MemberTable(snapshot.members, snapshot.removed_members)
-        machine._arm(snapshot.alarms)
-        for kvs in portions(machine.kv.live.values(), portion):
+        machine._set_alarms(snapshot.alarms)
+        for kvs in iter_batches(machine.kv.live.values(), portion):
             for kv in kvs:
                 if kv.lease:
                     machine.lessor.attach(kv.lease, kv.key)

@@ -48,7 +48,7 @@ _Data: TypeAlias = Request | _ConfChange | None
 
 
 class StoredEntry(msgspec.Struct, frozen=True, array_like=True):
-    """The decoded form of a log entry. ``own_entries`` converts it to an ``Entry``."""
+    """The decoded form of a log entry. ``to_raft_entries`` converts it to an ``Entry``."""
 
     term: int
     index: int
@@ -78,7 +78,7 @@ def encode_data(data: object) -> bytes:
 
 def decode_data(data: bytes | memoryview) -> object:
     """Raises CodecError if the data is malformed."""
-    return _own(_decoded(_decode_data, data))
+    return _to_raft_payload(_decode_or_raise(_decode_data, data))
 
 
 def encode_entries(entries: Sequence[Entry]) -> bytes:
@@ -91,20 +91,20 @@ def encode_entries(entries: Sequence[Entry]) -> bytes:
 
 def decode_entries(data: bytes | memoryview) -> list[Entry]:
     """Raises CodecError if the data is malformed."""
-    return own_entries(_decoded(_decode_entries, data))
+    return to_raft_entries(_decode_or_raise(_decode_entries, data))
 
 
-def own_entries(stored: list[StoredEntry]) -> list[Entry]:
-    return [Entry(each.term, each.index, _own(each.data), each.size) for each in stored]
+def to_raft_entries(stored: list[StoredEntry]) -> list[Entry]:
+    return [Entry(each.term, each.index, _to_raft_payload(each.data), each.size) for each in stored]
 
 
-def _own(data: Any) -> object:
+def _to_raft_payload(data: Any) -> object:
     if type(data) is _ConfChange:
         return ConfChange(data.changes, data.transition, data.context)
     return data
 
 
-def _decoded(decode: Any, data: bytes | memoryview) -> Any:
+def _decode_or_raise(decode: Any, data: bytes | memoryview) -> Any:
     try:
         return decode(data)
     except (msgspec.DecodeError, RecursionError) as error:
@@ -146,11 +146,11 @@ def encode_snapshot(snapshot: Snapshot, piece_bytes: int = PIECE_BYTES) -> Itera
     empty = msgspec.structs.replace(state, kv=msgspec.structs.replace(kv, bases=(), changes=()))
     counts = (len(kv.changes), len(kv.bases))
     yield _encode(SnapshotHead(snapshot.index, snapshot.term, snapshot.conf, empty, counts))
-    yield from _pieces(kv.changes, piece_bytes)
-    yield from _pieces(kv.bases, piece_bytes)
+    yield from _encode_chunks(kv.changes, piece_bytes)
+    yield from _encode_chunks(kv.bases, piece_bytes)
 
 
-def _pieces(key_values: Iterable[KeyValue], piece_bytes: int) -> Iterator[bytes]:
+def _encode_chunks(key_values: Iterable[KeyValue], piece_bytes: int) -> Iterator[bytes]:
     portion: list[KeyValue] = []
     size = 0
     for kv in key_values:
@@ -181,17 +181,19 @@ class SnapshotDecoder:
     def feed(self, piece: bytes | memoryview) -> None:
         """Decodes the next chunk. Raises CodecError if it is malformed or has a newer format."""
         if self.head is None:
-            self.head = head = _decoded(_decode_head, piece)
+            self.head = head = _decode_or_raise(_decode_head, piece)
             if head.format > FORMAT:
                 raise CodecError(
                     f"it has format {head.format}, but this version reads only formats up to {FORMAT}"
                 )
             self._expected = sum(head.counts)
             return
-        key_values = _decoded(_decode_piece, piece)
+        key_values = _decode_or_raise(_decode_piece, piece)
         known = self._known
         if known is not None:
-            key_values = [_interned(known, each) if type(each) is KeyValue else each for each in key_values]
+            key_values = [
+                _intern_key_value(known, each) if type(each) is KeyValue else each for each in key_values
+            ]
         self._key_values.append(key_values)
 
     def finish(self) -> Snapshot:
@@ -213,6 +215,6 @@ class SnapshotDecoder:
         return Snapshot(head.index, head.term, head.conf, data)
 
 
-def _interned(known: dict[tuple[bytes, int], KeyValue], kv: KeyValue) -> KeyValue:
+def _intern_key_value(known: dict[tuple[bytes, int], KeyValue], kv: KeyValue) -> KeyValue:
     same = known.setdefault((kv.key, kv.mod_revision), kv)
     return same if same is kv or same == kv else kv

@@ -8,11 +8,11 @@ from kube.store.errors import CompactedError
 from kube.store.mvcc.hashing import KeySpaceHash
 from kube.store.mvcc.kvstore import KVStore
 
-SEVERAL = 0
+UNKNOWN_MEMBER = 0
 """The member ID used in a CORRUPT alarm when no hash has a majority, so the corrupt members can't be identified."""
 
 
-async def find_corrupt(
+async def find_corrupt_members(
     replicas: Mapping[int, KVStore], pause: Callable[[], Awaitable[None]]
 ) -> tuple[int, ...]:
     """Returns the sorted IDs of the members whose hash differs from the majority's, or ``(SEVERAL,)`` if
@@ -32,10 +32,10 @@ async def find_corrupt(
         except CompactedError:
             continue
         hashes[member] = made
-    return differing(hashes)
+    return find_divergent_members(hashes)
 
 
-def differing(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
+def find_divergent_members(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
     """Returns the members whose hash differs from the majority's, or ``(SEVERAL,)`` if there is no majority.
 
     Only hashes with the most common compact revision are compared. Ties go to the newest revision.
@@ -49,5 +49,5 @@ def differing(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
     if not others:
         return ()
     if count * 2 <= len(comparable):
-        return (SEVERAL,)
+        return (UNKNOWN_MEMBER,)
     return tuple(sorted(member for member, value in comparable.items() if value != most))

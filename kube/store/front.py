@@ -31,8 +31,8 @@ from kube.store.errors import (
     StoreError,
     TooManyRequestsError,
 )
-from kube.store.member import Input, Member, MemberConfig, Observer, TransferLeadership
-from kube.store.proposals import Proposal, Proposals
+from kube.store.member import Input, Member, MemberConfig, MemberObserver, TransferLeadership
+from kube.store.proposals import PendingProposals, Proposal
 from kube.store.raft.config import Config
 from kube.store.raft.messages import ConfChange
 from kube.store.raft.raft import Role
@@ -44,9 +44,9 @@ from kube.store.transport import Transport
 if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
-SWEEP = 0.5
+SWEEP_INTERVAL_SECONDS = 0.5
 """Seconds between sweeps for timed-out requests. No sweeps run while the store is idle."""
-PUMPED = 256
+WATCHES_PER_ITERATION = 256
 """The number of watches in a large watch group (see ``mvcc.watchable``) that are served per loop iteration."""
 MAX_BYTES_IN_FLIGHT = 128 << 20
 """New requests block while the uncommitted requests total this many bytes. This also bounds the leader's mailbox."""
@@ -54,7 +54,7 @@ HASH_PAUSE = 0.02
 """Seconds to pause between the steps of a hash comparison, which limits it to about 10% of the event loop's time."""
 
 
-def refuse(_: Input) -> bool:
+def reject_input(_: Input) -> bool:
     """The ``submit`` function of a stopped member. It rejects every input."""
     return False
 
@@ -66,7 +66,7 @@ class Replica:
         self.id = id_
         self.storage = storage
         self.member: Member | None = None
-        self.submit: Callable[[Input], bool] = refuse
+        self.submit: Callable[[Input], bool] = reject_input
 
     @property
     def term(self) -> int:
@@ -74,7 +74,7 @@ class Replica:
         return self.member.raft.term if self.member is not None else self.storage.hard_state.term
 
 
-class Front(Observer, ABC):
+class StoreFrontend(MemberObserver, ABC):
     """Routes client requests to Raft members. ``start_member`` and ``member_stopped`` add and remove running
     members; their storage is kept across restarts.
     """
@@ -109,21 +109,21 @@ class Front(Observer, ABC):
         self._replicas = {replica.id: replica for replica in replicas}
         self._leader: Replica | None = None
         """The leader, if it runs in this process."""
-        self._proposals = Proposals(self._submit)
+        self._proposals = PendingProposals(self._submit)
         self._unsent: deque[Proposal] = deque()
         """Proposals that are waiting for a leader."""
         self._in_flight: dict[Proposal, None] = {}
         self._bytes_in_flight = 0
-        self._room: deque[asyncio.Future[None]] = deque()
+        self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
         """Callers that are waiting for a leader change or the next sweep."""
         self._sweeps = 0
-        self._timeout_sweeps = int(config.request_timeout / SWEEP) + 1
+        self._timeout_sweeps = int(config.request_timeout / SWEEP_INTERVAL_SECONDS) + 1
         self._closed = False
         self._pumping: asyncio.Handle | None = None
         self._alarming = False
-        self._tasks.start(self._sweep(), name="sweep")
+        self._tasks.start(self._run_timeout_sweeps(), name="sweep")
         self._tasks.start(self.subscriptions.send_bookmarks(clock), name="bookmarks")
 
     # ---- members
@@ -147,7 +147,7 @@ class Front(Observer, ABC):
             storage = await syncer.run(partial(storage.reopen, random.Random(self._rng.getrandbits(64))))
             directory.storages[id_] = replica.storage = storage
         elif storage.unsynced:
-            await storage.settle(syncer)
+            await storage.sync_to_disk(syncer)
 
     @abstractmethod
     def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
@@ -157,7 +157,7 @@ class Front(Observer, ABC):
         is full.
         """
 
-    def _built(
+    def _create_member(
         self,
         replica: Replica,
         raft: Config,
@@ -189,15 +189,15 @@ class Front(Observer, ABC):
             return
         self._transport.detach(member.id)
         replica.member = None
-        replica.submit = refuse
+        replica.submit = reject_input
         if self.subscriptions.home is member.machine.watches:
-            self.subscriptions.move(None)
-        self._find_leader()
+            self.subscriptions.move_to_member(None)
+        self._update_leader()
         for proposal in [each for each in self._in_flight if each.owner is member and not each.term]:
             # resubmit, because the proposal may have been lost with the member's mailbox.
             self._submit(proposal)
 
-    def all(self) -> tuple[Replica, ...]:
+    def all_replicas(self) -> tuple[Replica, ...]:
         """Returns all replicas, sorted by ID."""
         return tuple(self._replicas.values())
 
@@ -218,17 +218,17 @@ class Front(Observer, ABC):
         """All members of the store, sorted by id."""
 
     @abstractmethod
-    async def publish(self, name: str, client_urls: tuple[str, ...]) -> None:
+    async def publish_attributes(self, name: str, client_urls: tuple[str, ...]) -> None:
         """Publishes the name and client URLs of this process's members in the member list."""
 
-    async def ticks_wanted(self) -> None:
+    async def wait_until_ticks_needed(self) -> None:
         """Waits until the members need Raft ticks, which they do whenever a request is pending."""
 
-    def tick_counts(self, id_: int) -> bool:  # noqa: ARG002  # used by the override in Replicas
+    def should_count_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by the override in Replicas
         """Returns whether a tick should advance this member's election timer."""
         return True
 
-    def _stir(self) -> None:
+    def _notify_activity(self) -> None:
         """A hook that is called when new activity may require Raft ticks."""
 
     # ---- callbacks from members (member.Observer)
@@ -236,7 +236,7 @@ class Front(Observer, ABC):
     def leadership_changed(self, member: Member) -> None:
         if member.serving_term:
             self._log.info("serving", member=member.id, term=member.serving_term)
-        self._find_leader()
+        self._update_leader()
 
     def proposals_dropped(self, proposals: Sequence[Proposal]) -> None:
         leader = self._leader.member if self._leader is not None else None
@@ -249,22 +249,22 @@ class Front(Observer, ABC):
             else:
                 self._submit(proposal)
 
-    def crowds_waiting(self, member: Member) -> None:
+    def watch_fanout_pending(self, member: Member) -> None:
         if self._pumping is None:
-            self._pumping = self._loop.call_soon(self._pump, member)
+            self._pumping = self._loop.call_soon(self._serve_watch_batch, member)
 
-    def _pump(self, member: Member) -> None:
+    def _serve_watch_batch(self, member: Member) -> None:
         """Serves one batch of a large watch group, and schedules the next batch for the next loop iteration."""
         self._pumping = None
-        if member.machine.watches.pump(PUMPED):
-            self.crowds_waiting(member)
-        member.report_failures()
+        if member.machine.watches.serve_deferred_watches(WATCHES_PER_ITERATION):
+            self.watch_fanout_pending(member)
+        member.report_watch_failures()
 
     def watch_failed(self, error: Exception) -> None:
         self._log.error("a watch sink failed, so the watch was closed", exc_info=error)
 
     @abstractmethod
-    def _find_leader(self) -> None:
+    def _update_leader(self) -> None:
         """Updates ``_leader`` and ``serving`` after a change, and wakes the callers that are waiting for a leader."""
 
     # ---- proposals
@@ -282,21 +282,21 @@ class Front(Observer, ABC):
             await self._check_quota(measured, request)
         in_flight = self._in_flight
         if len(in_flight) >= self.config.max_in_flight or self._bytes_in_flight >= MAX_BYTES_IN_FLIGHT:
-            await self._wait_for_room()
+            await self._wait_for_capacity()
         future: asyncio.Future[object] = self._loop.create_future()
         proposal = Proposal(request, size, notes, future, self._sweeps + self._timeout_sweeps)
         in_flight[proposal] = None
         self._bytes_in_flight += size
         try:
-            self._begin(proposal)
+            self._start_proposal(proposal)
             result = await future
         finally:
             del in_flight[proposal]
             self._bytes_in_flight -= size
             if not proposal.term:
-                proposal.release()
-            if self._room:
-                self._make_room()
+                proposal.release_payload()
+            if self._capacity_waiters:
+                self._wake_capacity_waiter()
         if isinstance(result, StoreError):
             try:
                 raise result
@@ -304,7 +304,7 @@ class Front(Observer, ABC):
                 del result  # break the reference cycle between the exception's traceback and this frame
         return result
 
-    def _begin(self, proposal: Proposal) -> None:
+    def _start_proposal(self, proposal: Proposal) -> None:
         self._submit(proposal)
 
     @abstractmethod
@@ -324,14 +324,14 @@ class Front(Observer, ABC):
         for id_, storage in directory.storages.items():
             if storage.full and id_ in voters:
                 full += 1
-        if full > (len(voters) - 1) // 2 or directory.starves_followers(self._bytes_in_flight + size):
+        if full > (len(voters) - 1) // 2 or directory.would_starve_followers(self._bytes_in_flight + size):
             raise DiskFullError(directory.path)
 
     async def _check_quota(self, member: Member, request: Request | ConfChange) -> None:
         """Raises NoSpaceError if the request would exceed the quota. Also activates the NOSPACE alarm, which
         stays active until a user disarms it.
         """
-        if isinstance(request, ConfChange) or not member.machine.over_quota(request, self._quota):
+        if isinstance(request, ConfChange) or not member.machine.would_exceed_quota(request, self._quota):
             return
         alarm = Alarm(member.id, AlarmType.NOSPACE)
         if alarm not in member.machine.alarms and not self._alarming:
@@ -349,12 +349,12 @@ class Front(Observer, ABC):
         self._log.error("alarm", member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
 
-    async def _wait_for_room(self) -> None:
+    async def _wait_for_capacity(self) -> None:
         """Waits until the in-flight limits admit another request. Raises TooManyRequestsError after the
         request timeout.
         """
         last_sweep = self._sweeps + self._timeout_sweeps
-        wait = self._room.append
+        wait = self._capacity_waiters.append
         while (
             len(self._in_flight) >= self.config.max_in_flight or self._bytes_in_flight >= MAX_BYTES_IN_FLIGHT
         ):
@@ -363,11 +363,13 @@ class Front(Observer, ABC):
             room: asyncio.Future[None] = self._loop.create_future()
             wait(room)
             await room
-            wait = self._room.appendleft  # another request took the slot, so stay at the front of the queue
+            wait = (
+                self._capacity_waiters.appendleft
+            )  # another request took the slot, so stay at the front of the queue
 
-    def _make_room(self) -> None:
-        while self._room:
-            room = self._room.popleft()
+    def _wake_capacity_waiter(self) -> None:
+        while self._capacity_waiters:
+            room = self._capacity_waiters.popleft()
             if not room.done():
                 room.set_result(None)
                 return
@@ -382,7 +384,7 @@ class Front(Observer, ABC):
         Returns the IDs of the corrupt members. ``pause`` is the delay in seconds between hashing steps.
         """
 
-    async def _compare_replicas(self) -> None:
+    async def _run_corruption_checks(self) -> None:
         while True:
             await self._clock.sleep(self.config.corrupt_check)
             try:
@@ -398,11 +400,11 @@ class Front(Observer, ABC):
         """The leader's ID, or 0 if there is no leader."""
 
     @abstractmethod
-    async def renew(self, lease: int) -> int:
+    async def renew_lease(self, lease: int) -> int:
         """Renews a lease and returns its granted TTL in seconds. Raises LeaseNotFoundError."""
 
     @abstractmethod
-    async def remaining(self, lease: int) -> float:
+    async def remaining_lease_ttl(self, lease: int) -> float:
         """Returns a lease's remaining TTL in seconds. Raises LeaseNotFoundError."""
 
     async def move_leader(self, target: int) -> None:
@@ -417,15 +419,15 @@ class Front(Observer, ABC):
         if target not in leader.member.node.conf_state.voters:
             raise BadLeaderTransfereeError(target)
         leader.submit(TransferLeadership(target))
-        self._stir()
+        self._notify_activity()
         last_sweep = self._sweeps + self._timeout_sweeps
         while self.leader != target:
             if self._sweeps >= last_sweep or self._closed:
                 raise RequestTimeoutError
-            await self._change()
+            await self._wait_for_leader_change()
 
     @abstractmethod
-    async def reader(self) -> Member:
+    async def wait_for_read_member(self) -> Member:
         """Returns a member for a linearizable read: one that has applied every write acknowledged before this
         call.
 
@@ -434,40 +436,40 @@ class Front(Observer, ABC):
         """
 
     @abstractmethod
-    def confirmed(self) -> Member | None:
+    def get_read_member_nowait(self) -> Member | None:
         """Returns a member for a linearizable read if one is available without waiting, otherwise None."""
 
-    async def _change(self) -> None:
+    async def _wait_for_leader_change(self) -> None:
         """Waits for a possible leader change or for the next sweep."""
         changed: asyncio.Future[None] = self._loop.create_future()
         self._changed.append(changed)
-        self._stir()
+        self._notify_activity()
         await changed
 
     # ---- sweeps and closing
 
-    async def _sweep(self) -> None:
+    async def _run_timeout_sweeps(self) -> None:
         while True:
-            await self.ticks_wanted()
-            await self._clock.sleep(SWEEP)
+            await self.wait_until_ticks_needed()
+            await self._clock.sleep(SWEEP_INTERVAL_SECONDS)
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
                 self._proposals.forget(proposal)
                 # A proposal without a term was never accepted by a leader, so it is certain not to be
                 # applied.
-                proposal.answer(RequestTimeoutError() if proposal.term else NoLeaderError())
+                proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent()
-            self._swept()
+            self._after_sweep()
             self._wake_all()
 
-    def _swept(self) -> None:
+    def _after_sweep(self) -> None:
         """A hook that is called after each sweep."""
 
     def _wake_all(self) -> None:
-        waiting = [*self._changed, *self._room]
+        waiting = [*self._changed, *self._capacity_waiters]
         self._changed = []
-        self._room.clear()
+        self._capacity_waiters.clear()
         for waiter in waiting:
             if not waiter.done():
                 waiter.set_result(None)
@@ -479,6 +481,6 @@ class Front(Observer, ABC):
             self._pumping.cancel()
         await self._tasks.aclose()
         for proposal in self._in_flight:
-            proposal.answer(StoppedError())
+            proposal.set_result(StoppedError())
         self.subscriptions.close()
         self._wake_all()

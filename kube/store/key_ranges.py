@@ -54,11 +54,11 @@ class KeyRanges:
         """
         if len(self) < len(other):
             return other.union(self)
-        for key, range_end in other.parts():
+        for key, range_end in other.iter_ranges():
             self.add(key, range_end)
         return self
 
-    def parts(self) -> Iterator[tuple[bytes, bytes]]:
+    def iter_ranges(self) -> Iterator[tuple[bytes, bytes]]:
         """Yields the (key, range_end) pairs that make up the set."""
         yield from zip(self._keys, repeat(b""))
         yield from zip(self._starts, self._ends, strict=True)

@@ -317,7 +317,7 @@ class WatchFilter(IntEnum):
     NODELETE = 1
 
     @property
-    def unwanted(self) -> EventType:
+    def excluded_event_type(self) -> EventType:
         return EventType.PUT if self is WatchFilter.NOPUT else EventType.DELETE
 
 

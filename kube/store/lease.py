@@ -18,11 +18,11 @@ MAX_TTL = 9_000_000_000
 """The maximum TTL in seconds (etcd's MaxLeaseTTL)."""
 REVOKE_RETRY = 3.0
 """An expired lease that still exists after this many seconds is reported again (expiredLeaseRetryInterval)."""
-_SPARE = 1024
+_STALE_HEAP_SLACK = 1024
 """The number of stale heap entries that is always tolerated before the heap is rebuilt."""
 
 
-def least_ttl(election_timeout: float) -> int:
+def minimum_lease_ttl(election_timeout: float) -> int:
     """Returns the minimum lease TTL in seconds: 1.5 election timeouts, as in etcd."""
     return math.ceil(1.5 * election_timeout)
 
@@ -80,7 +80,7 @@ class Lessor:
         self.check_grant(lease, ttl)
         granted = self._leases[lease] = Lease(lease, max(ttl, self.min_ttl))
         if self.primary:
-            self._schedule(granted)
+            self._schedule_expiry(granted)
         return granted
 
     def revoke(self, lease: int) -> list[bytes]:
@@ -112,7 +112,7 @@ class Lessor:
     def ids(self) -> tuple[int, ...]:
         return tuple(sorted(self._leases))
 
-    def remaining(self, lease: int) -> float:
+    def remaining_ttl(self, lease: int) -> float:
         """Returns the lease's remaining TTL in seconds, never negative. Raises LeaseNotFoundError."""
         found = self.get(lease)
         return max(0.0, found.deadline - self._now()) if self.primary else float(found.ttl)
@@ -128,7 +128,7 @@ class Lessor:
         self.primary = True
         self._due = []
         for lease in self._leases.values():
-            self._schedule(lease, extend)
+            self._schedule_expiry(lease, extend)
 
     def demote(self) -> None:
         self.primary = False
@@ -147,7 +147,7 @@ class Lessor:
         found.deadline = now + found.ttl
         return found.ttl
 
-    def expire(self, limit: int = 1000) -> list[int]:
+    def collect_expired(self, limit: int = 1000) -> list[int]:
         """Returns up to ``limit`` expired leases, which the caller must revoke through the log."""
         if not self._due:
             return []
@@ -167,14 +167,14 @@ class Lessor:
             heapq.heappush(due, (found.due, lease))
         return expired
 
-    def due_in(self) -> float:
+    def seconds_until_next_check(self) -> float:
         """Returns the seconds until the next lease may expire, or infinity if no lease can expire."""
         return max(0.0, self._due[0][0] - self._now()) if self._due else math.inf
 
-    def _schedule(self, lease: Lease, extend: float = 0.0) -> None:
+    def _schedule_expiry(self, lease: Lease, extend: float = 0.0) -> None:
         lease.due = lease.deadline = self._now() + lease.ttl + extend
         heapq.heappush(self._due, (lease.due, lease.id))
-        if len(self._due) > 2 * len(self._leases) + _SPARE:
+        if len(self._due) > 2 * len(self._leases) + _STALE_HEAP_SLACK:
             self._due = [(each.due, each.id) for each in self._leases.values()]
             heapq.heapify(self._due)
 

@@ -20,7 +20,7 @@ from kube.store.errors import (
     MemberNotFoundError,
     MemberNotLearnerError,
 )
-from kube.store.front import Front
+from kube.store.front import StoreFrontend
 from kube.store.kv import (
     DeleteRange,
     DeleteRangeResult,
@@ -38,11 +38,11 @@ from kube.store.kv import (
     WatchSink,
     WatchStream,
 )
-from kube.store.lease import least_ttl
+from kube.store.lease import minimum_lease_ttl
 from kube.store.mvcc.hashing import KeySpaceHash
 from kube.store.raft.messages import Snapshot
 from kube.store.ranges import RangeReader
-from kube.store.replicas import Replicas
+from kube.store.replicas import InProcessFrontend
 from kube.store.requests import (
     AlarmAction,
     AlarmRequest,
@@ -54,10 +54,10 @@ from kube.store.requests import (
     check_put,
     check_txn,
     has_writes,
-    size_of,
+    request_size,
     without_notes,
 )
-from kube.store.subscriptions import Subscription, stream_of
+from kube.store.subscriptions import Subscription, create_stream
 from kube.store.transport import Transport
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ if TYPE_CHECKING:
 _log = get_logger(__name__)
 
 
-async def _refused() -> OptimisticResult:
+async def _raise_empty_key() -> OptimisticResult:
     raise EmptyKeyError
 
 
@@ -81,14 +81,14 @@ class LocalStore(RangeReader):
         transport: Transport | None = None,
         directory: "StoreDirectory | None" = None,
         *,
-        front: Front | None = None,
+        front: StoreFrontend | None = None,
     ) -> None:
         """Requires a running event loop.
 
         ``clock`` should be a StallGuard, so that leases don't expire when the host stalls. ``front`` defaults
-        to a ``Replicas`` built from the other arguments.
+        to a ``InProcessFrontend`` built from the other arguments.
         """
-        self.front = front or Replicas(config, clock, rng, transport, directory)
+        self.front = front or InProcessFrontend(config, clock, rng, transport, directory)
         self._config = config
         self._rng = rng
         self._subscriptions = self.front.subscriptions
@@ -125,10 +125,10 @@ class LocalStore(RangeReader):
     async def txn(self, txn: Txn) -> TxnResult:
         check_txn(txn, self._config.max_txn_ops)
         if not has_writes(txn):
-            return (await self.front.reader()).machine.read_txn(txn)
+            return (await self.front.wait_for_read_member()).machine.read_txn(txn)
         notes: dict[bytes, object] = {}
         request = without_notes(txn, notes)
-        result = await self.front.propose(request, size_of(request), notes or None)
+        result = await self.front.propose(request, request_size(request), notes or None)
         assert isinstance(result, TxnResult)
         return result
 
@@ -136,7 +136,7 @@ class LocalStore(RangeReader):
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
     ) -> Coroutine[Any, Any, OptimisticResult]:
         if not key:
-            return _refused()
+            return _raise_empty_key()
         notes = None if note is None else {key: note}
         request = OptimisticPut(key, value, mod_revision, lease)
         return self.front.propose(request, len(key) + len(value), notes)
@@ -156,11 +156,15 @@ class LocalStore(RangeReader):
         if not request.key:
             raise EmptyKeyError
         front = self.front
-        member = front.any_member() if serializable else front.confirmed() or await front.reader()
+        member = (
+            front.any_member()
+            if serializable
+            else front.get_read_member_nowait() or await front.wait_for_read_member()
+        )
         return member.machine.range(request)
 
     async def current_revision(self) -> int:
-        member = self.front.confirmed() or await self.front.reader()
+        member = self.front.get_read_member_nowait() or await self.front.wait_for_read_member()
         return member.machine.kv.revision
 
     # ---- watches
@@ -179,7 +183,7 @@ class LocalStore(RangeReader):
     ) -> WatchStream:
         if not key:
             raise EmptyKeyError
-        await self.front.reader()
+        await self.front.wait_for_read_member()
         subscription = Subscription(
             key,
             range_end,
@@ -189,7 +193,7 @@ class LocalStore(RangeReader):
             sink=sink,
             patient=patient or sink is None,
         )
-        stream = stream_of(subscription, sink, self._subscriptions.remove)
+        stream = create_stream(subscription, sink, self._subscriptions.remove)
         self._subscriptions.add(subscription)
         try:
             while subscription.catch_up():  # noqa: ASYNC110  # yields to other tasks between batches
@@ -204,7 +208,7 @@ class LocalStore(RangeReader):
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
         # Enforce the minimum TTL here rather than when the grant is applied, because all members must grant
         # the same TTL even if their election timeouts differ.
-        ttl = max(ttl, least_ttl(self._config.tick * self._config.election_ticks))
+        ttl = max(ttl, minimum_lease_ttl(self._config.tick * self._config.election_ticks))
         while True:
             request = LeaseGrantRequest(lease or self._rng.getrandbits(63) or 1, ttl)
             try:
@@ -220,16 +224,16 @@ class LocalStore(RangeReader):
         await self.front.propose(LeaseRevokeRequest(lease), 8)
 
     async def keep_alive(self, lease: int) -> LeaseGrant:
-        return LeaseGrant(lease, await self.front.renew(lease))
+        return LeaseGrant(lease, await self.front.renew_lease(lease))
 
     async def time_to_live(self, lease: int, *, keys: bool = False) -> LeaseStatus:
-        lessor = (await self.front.reader()).machine.lessor
+        lessor = (await self.front.wait_for_read_member()).machine.lessor
         found = lessor.get(lease)
         attached = tuple(sorted(found.keys)) if keys else ()
-        return LeaseStatus(lease, await self.front.remaining(lease), found.ttl, attached)
+        return LeaseStatus(lease, await self.front.remaining_lease_ttl(lease), found.ttl, attached)
 
     async def leases(self) -> tuple[int, ...]:
-        return (await self.front.reader()).machine.lessor.ids()
+        return (await self.front.wait_for_read_member()).machine.lessor.ids()
 
     # ---- maintenance
 
@@ -264,7 +268,7 @@ class LocalStore(RangeReader):
         return made
 
     async def alarms(self) -> tuple[Alarm, ...]:
-        return (await self.front.reader()).machine.alarms
+        return (await self.front.wait_for_read_member()).machine.alarms
 
     async def raise_alarm(self, alarm: Alarm) -> None:
         await self.front.raise_alarm(alarm)
@@ -281,7 +285,7 @@ class LocalStore(RangeReader):
 
         The snapshot shares its data with the store instead of copying it.
         """
-        member = self.front.confirmed() or await self.front.reader()
+        member = self.front.get_read_member_nowait() or await self.front.wait_for_read_member()
         return Snapshot(
             member.applied_index, member.applied_term, member.node.conf_state, member.machine.snapshot()
         )
@@ -305,7 +309,7 @@ class LocalStore(RangeReader):
 
     async def members(self, *, linearizable: bool = True) -> tuple[MemberInfo, ...]:
         if linearizable:
-            await self.front.reader()
+            await self.front.wait_for_read_member()
         return self.front.members
 
     async def add_member(self, peer_urls: tuple[str, ...], *, learner: bool = False) -> MemberInfo:  # noqa: ARG002  # required by the store interface
@@ -333,7 +337,7 @@ class LocalStore(RangeReader):
 
     async def ready(self) -> None:
         """Waits until a leader is serving. Raises NoLeaderError after the request timeout."""
-        await self.front.reader()
+        await self.front.wait_for_read_member()
 
     @property
     def leader(self) -> int:

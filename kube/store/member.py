@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 import msgspec
 
 from kube.base.clock import Clock
-from kube.base.cost import per_slice
+from kube.base.cost import items_per_slice
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.errors import DiskFullError, StoreError
-from kube.store.membership import refused
-from kube.store.mvcc.kvstore import finished
-from kube.store.proposals import Proposal, Proposals
+from kube.store.membership import to_noop_change
+from kube.store.mvcc.kvstore import run_to_completion
+from kube.store.proposals import PendingProposals, Proposal
 from kube.store.raft.config import Config
 from kube.store.raft.messages import (
     NO_NODE,
@@ -35,27 +35,29 @@ from kube.store.raft.messages import (
 from kube.store.raft.raft import ProposalDroppedError, Raft, Role
 from kube.store.raft.rawnode import RawNode, Ready
 from kube.store.raft.storage import StableStorage
-from kube.store.requests import LeaseRevokeRequest, frees_space, size_of
+from kube.store.requests import LeaseRevokeRequest, frees_space, request_size
 from kube.store.transport import Delivery, PeerUnreachable, SnapshotReported, Transport
 from kube.store.wal.syncer import Syncer
 
 if TYPE_CHECKING:
     from kube.store.wal.storage import WalStorage
 
-PRUNE_PORTIONS = 100
+PRUNE_BATCHES = 100
 """The memory of compacted revisions is freed in about this many batches."""
-MOST_PRUNED = per_slice(1)
+MAX_PRUNE_BATCH_SIZE = items_per_slice(1)
 """The maximum number of changes pruned in one batch."""
-RESTORED_AT_ONCE = per_slice(1)
+RESTORE_BATCH_SIZE = items_per_slice(1)
 """The number of key-value pairs restored from a snapshot per loop iteration."""
-APPLIED_AT_ONCE = per_slice(2)
+APPLY_BATCH_SIZE = items_per_slice(2)
 """The number of entries that a disk-backed member applies per loop iteration."""
 ENTRY_BYTES = 64
 """The approximate size of a log entry, excluding its payload."""
 
 
 class Tick(msgspec.Struct, frozen=True):
-    """A Raft clock tick. ``counts`` says whether it advances the election timer; see ``Front.tick_counts``."""
+    """A Raft clock tick. ``counts`` says whether it advances the election timer; see
+    ``Front.should_count_tick``.
+    """
 
     counts: bool = True
 
@@ -98,7 +100,7 @@ class MemberConfig(msgspec.Struct, frozen=True, kw_only=True):
     lease_extend: float = 0.0
 
 
-class Observer(Protocol):
+class MemberObserver(Protocol):
     """Receives notifications from a member. They are sent at the end of ``handle``.
 
     ``members_changed``, ``state_replaced`` and ``reads_ready`` are not used if all members run in one
@@ -113,7 +115,7 @@ class Observer(Protocol):
         """Called with proposals that the member could not accept, for example because it is not the leader."""
         ...
 
-    def crowds_waiting(self, member: "Member") -> None:
+    def watch_fanout_pending(self, member: "Member") -> None:
         """Called when a large watch group is waiting to be served by the member's ``watches.pump``."""
         ...
 
@@ -136,20 +138,20 @@ class Observer(Protocol):
         return
 
 
-def _is_large(snapshot: Snapshot) -> bool:
+def _is_large_snapshot(snapshot: Snapshot) -> bool:
     """Returns whether the snapshot is so large that it must be restored incrementally, to let other tasks run."""
     data = snapshot.data
-    return isinstance(data, StateSnapshot) and len(data.kv.bases) + len(data.kv.changes) > RESTORED_AT_ONCE
+    return isinstance(data, StateSnapshot) and len(data.kv.bases) + len(data.kv.changes) > RESTORE_BATCH_SIZE
 
 
-def _before(committed: list[Entry], entries: list[Entry]) -> list[Entry]:
+def _committed_before(committed: list[Entry], entries: list[Entry]) -> list[Entry]:
     """Returns the entries of ``committed`` that precede the first of ``entries``."""
     if not entries or not committed or committed[-1].index < entries[0].index:
         return committed
     return committed[: max(0, entries[0].index - committed[0].index)]
 
 
-def _fitting(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
+def _filter_by_disk_space(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
     """Returns the proposals that fit on the disk, and fails the rest with DiskFullError."""
     if disk.has_room(sum(proposal.size + ENTRY_BYTES for proposal in proposals)) and not disk.full:
         return proposals
@@ -159,18 +161,18 @@ def _fitting(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
             fitting.append(proposal)
             size += proposal.size + ENTRY_BYTES
         else:
-            proposal.answer(DiskFullError(disk.path))
+            proposal.set_result(DiskFullError(disk.path))
     return fitting
 
 
-def _on_disk(storage: StableStorage) -> "WalStorage | None":
+def _as_wal_storage(storage: StableStorage) -> "WalStorage | None":
     """Returns the storage if it is disk-backed, otherwise None. Avoids ``isinstance`` so that in-memory
     stores never import the WAL.
     """
     return cast("WalStorage", storage) if getattr(storage, "is_on_disk", False) else None
 
 
-async def settle(member: "Member", syncer: Syncer) -> None:
+async def sync_and_resume(member: "Member", syncer: Syncer) -> None:
     """Syncs the disk and resumes processing until the member can accept new inputs. Await this when
     ``handle`` returns True.
 
@@ -178,12 +180,12 @@ async def settle(member: "Member", syncer: Syncer) -> None:
     """
     unsettled = True
     while unsettled:
-        disk = _on_disk(member.storage)
+        disk = _as_wal_storage(member.storage)
         if disk is not None and disk.unsynced:
-            await disk.settle(syncer)
+            await disk.sync_to_disk(syncer)
         else:
             await asyncio.sleep(0)
-        unsettled = member.settled()
+        unsettled = member.resume_after_sync()
 
 
 class Member:
@@ -199,8 +201,8 @@ class Member:
         storage: StableStorage,
         *,
         transport: Transport,
-        proposals: Proposals,
-        observer: Observer,
+        proposals: PendingProposals,
+        observer: MemberObserver,
         clock: Clock,
         rng: random.Random,
         handlers: Mapping[type, Callable[[Any], object]] | None = None,
@@ -217,7 +219,7 @@ class Member:
         self._observer = observer
         self._clock = clock
         snapshot = storage.snapshot()
-        self.machine = finished(self._restoring(snapshot))
+        self.machine = run_to_completion(self._restore_incrementally(snapshot))
         self._restoration: Generator[None, None, StateMachine] | None = None
         self._restored: StateMachine | None = None
         """A state machine restored from a snapshot, which is about to replace the current one."""
@@ -246,10 +248,10 @@ class Member:
             ),
             **(handlers or {}),
         }
-        self._disk = _on_disk(storage)
+        self._disk = _as_wal_storage(storage)
         if self._disk is not None:
-            self._handlers[AppendEntries] = self._append_if_room
-            self._handlers[InstallSnapshot] = self._install_if_room
+            self._handlers[AppendEntries] = self._append_if_disk_has_space
+            self._handlers[InstallSnapshot] = self._install_if_disk_has_space
         self._ready: Ready | None = None
         """The Ready that is waiting for a storage sync."""
         self.unsettled = False
@@ -257,18 +259,22 @@ class Member:
         self._confirmed_reads: list[ReadState] = []
         """ReadIndex requests that the leader has confirmed but whose index this member has not applied yet."""
 
-    def _restoring(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
+    def _restore_incrementally(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
         now, min_ttl = self._clock.monotonic, self.config.min_lease_ttl
         if isinstance(snapshot.data, StateSnapshot):
-            return (yield from StateMachine.restoring(snapshot.data, now, min_ttl, portion=RESTORED_AT_ONCE))
+            return (
+                yield from StateMachine.restore_incrementally(
+                    snapshot.data, now, min_ttl, portion=RESTORE_BATCH_SIZE
+                )
+            )
         return StateMachine(now, min_ttl)
 
-    def _restore_portion(self, snapshot: Snapshot) -> None:
+    def _restore_next_batch(self, snapshot: Snapshot) -> None:
         """Restores one batch of the leader's snapshot. The old state machine stays in use until the restore
         is complete.
         """
         if self._restoration is None:
-            self._restoration = self._restoring(snapshot)
+            self._restoration = self._restore_incrementally(snapshot)
         try:
             next(self._restoration)
         except StopIteration as end:
@@ -292,30 +298,30 @@ class Member:
             else:
                 handlers.get(type(each), raft.step)(each)
         dropped = self._propose(proposals) if proposals else None
-        self._drive()
-        self._report()
+        self._process_ready()
+        self._notify_observer()
         if dropped:
             self._observer.proposals_dropped(dropped)
         return self.unsettled
 
-    def settled(self) -> bool:
+    def resume_after_sync(self) -> bool:
         """Resumes where ``handle`` stopped, after the storage has been synced. Returns True if the member
         must wait again.
         """
         ready = self._ready
         snapshot = None if ready is None else ready.snapshot
-        if snapshot is not None and self._restored is None and _is_large(snapshot):
-            self._restore_portion(snapshot)
+        if snapshot is not None and self._restored is None and _is_large_snapshot(snapshot):
+            self._restore_next_batch(snapshot)
             if self._restored is None:
                 return True
         self._ready, self.unsettled = None, False
         if ready is not None:
-            self._finish(ready)
-        self._drive()
-        self._report()
+            self._finish_ready_after_sync(ready)
+        self._process_ready()
+        self._notify_observer()
         return self.unsettled
 
-    def _report(self) -> None:
+    def _notify_observer(self) -> None:
         """Notifies the observer of changes since the last call."""
         raft = self.raft
         if (
@@ -323,7 +329,7 @@ class Member:
             or raft.leader != self._leader
             or self.applied_term != self._noticed_term
         ):
-            self._notice_leadership()
+            self._update_leadership()
         if self.machine is not self._machine:
             self._machine = self.machine
             self._observer.state_replaced(self)
@@ -333,31 +339,31 @@ class Member:
                 self._observer.members_changed(self)
         watches = self.machine.watches
         if watches.failures:
-            self.report_failures()
+            self.report_watch_failures()
         if watches.crowds:
-            self._observer.crowds_waiting(self)
+            self._observer.watch_fanout_pending(self)
 
     def _propose(self, proposals: list[Proposal]) -> list[Proposal] | None:
         """Proposes a batch to Raft. Returns the proposals if Raft dropped them, otherwise None."""
         if self._disk is not None:
-            proposals = _fitting(proposals, self._disk)
+            proposals = _filter_by_disk_space(proposals, self._disk)
             if not proposals:
                 return None
         try:
             first = self.raft.propose([(proposal.request, proposal.size) for proposal in proposals])
         except ProposalDroppedError:
             return proposals
-        self._proposals.taken(proposals, self.raft.term, first)
+        self._proposals.record_appended(proposals, self.raft.term, first)
         return None
 
-    def _append_if_room(self, message: AppendEntries) -> None:
+    def _append_if_disk_has_space(self, message: AppendEntries) -> None:
         """Drops the message if the disk has no room for its entries. The leader treats this as message loss."""
         assert self._disk is not None
         entries = message.entries
         if not entries or self._disk.has_room(sum(entry.size + ENTRY_BYTES for entry in entries)):
             self.raft.step(message)
 
-    def _install_if_room(self, message: InstallSnapshot) -> None:
+    def _install_if_disk_has_space(self, message: InstallSnapshot) -> None:
         assert self._disk is not None
         if not self._disk.full:
             self.raft.step(message)
@@ -368,17 +374,19 @@ class Member:
         if self._disk is not None and self._disk.full:
             self._disk.has_room(0)  # recheck, since space may have been freed
         if self.serving_term:
-            expired = self.machine.lessor.expire()
+            expired = self.machine.lessor.collect_expired()
             full = self._disk is not None and self._disk.full
             if expired and self.raft.role is Role.LEADER and not full:
                 requests = [LeaseRevokeRequest(lease) for lease in expired]
                 with suppress(ProposalDroppedError):  # the revocations are retried at a later tick
-                    self.node.propose([(request, size_of(request)) for request in requests])
+                    self.node.propose([(request, request_size(request)) for request in requests])
 
     def _prune(self, _: Prune) -> None:
         kv = self.machine.kv
         base = kv.base_revision
-        portion = max(self.config.prune_changes, min(kv.unpruned // PRUNE_PORTIONS, MOST_PRUNED))
+        portion = max(
+            self.config.prune_changes, min(kv.remaining_prune_work // PRUNE_BATCHES, MAX_PRUNE_BATCH_SIZE)
+        )
         self.pruning = kv.prune(portion)
         if kv.base_revision != base and self.applied_index > self.storage.snapshot().index:
             # Take a new snapshot, because the old one keeps pruned versions alive.
@@ -386,23 +394,25 @@ class Member:
 
     # ---- Ready
 
-    def _drive(self) -> None:
+    def _process_ready(self) -> None:
         """Processes each Ready in turn, stopping at the first that needs a disk sync."""
         node, storage, disk = self.node, self.storage, self._disk
-        end = self.applied_index + APPLIED_AT_ONCE
+        end = self.applied_index + APPLY_BATCH_SIZE
         while (ready := node.ready()) is not None:
             snapshot = ready.snapshot
             if snapshot is not None:
                 storage.apply_snapshot(snapshot)
             if ready.must_sync:
                 storage.save(ready.hard_state, ready.entries, must_sync=True)
-            if (disk is not None and disk.unsynced) or (snapshot is not None and _is_large(snapshot)):
-                self._persist(ready)
+            if (disk is not None and disk.unsynced) or (
+                snapshot is not None and _is_large_snapshot(snapshot)
+            ):
+                self._begin_ready_before_sync(ready)
                 return
             if ready.messages:
                 self._transport.send(ready.messages)
             if snapshot is not None or ready.read_states or self._confirmed_reads:
-                self._carry_out(ready, ready.committed)
+                self._apply_ready(ready, ready.committed)
             elif ready.committed:
                 self._apply(ready.committed)
             if not node.advance():
@@ -413,7 +423,7 @@ class Member:
         if self.applied_index >= self._snapshot_due or storage.log_size > self.config.snapshot_bytes:
             self._compact_log()
 
-    def _persist(self, ready: Ready) -> None:
+    def _begin_ready_before_sync(self, ready: Ready) -> None:
         """Starts processing a Ready that needs a sync, doing the work that doesn't depend on the sync.
 
         A leader sends its appends now, so that followers write in parallel. Committed entries that are
@@ -422,18 +432,20 @@ class Member:
         self._ready, self.unsettled = ready, True
         if ready.early:
             self._transport.send(ready.messages)
-        synced = _before(ready.committed, ready.entries)
+        synced = _committed_before(ready.committed, ready.entries)
         if synced:
             self._apply(synced)
 
-    def _finish(self, ready: Ready) -> None:
-        """Finishes processing the Ready that ``_persist`` started, once the sync is complete."""
+    def _finish_ready_after_sync(self, ready: Ready) -> None:
+        """Finishes processing the Ready that ``_begin_ready_before_sync`` started, once the sync is
+        complete.
+        """
         if not ready.early:
             self._transport.send(ready.messages)
-        self._carry_out(ready, ready.committed[len(_before(ready.committed, ready.entries)) :])
+        self._apply_ready(ready, ready.committed[len(_committed_before(ready.committed, ready.entries)) :])
         self.node.advance()
 
-    def _carry_out(self, ready: Ready, committed: list[Entry]) -> None:
+    def _apply_ready(self, ready: Ready, committed: list[Entry]) -> None:
         if ready.snapshot is not None:
             self._install_snapshot(ready.snapshot)
         if committed:
@@ -445,16 +457,16 @@ class Member:
         """Applies committed entries, notifies the watches, and only then responds to the writers."""
         kv, watches = self.machine.kv, self.machine.watches
         compacted = kv.compact_revision
-        results = self._execute(entries)
+        results = self._execute_entries(entries)
         self.applied_index = entries[-1].index
         if watches.touched:
             watches.flush()
         for proposal, result in results:
-            proposal.answer(result)
+            proposal.set_result(result)
         if kv.compact_revision != compacted:
             self.pruning = True
 
-    def _execute(self, entries: list[Entry]) -> list[tuple[Proposal, object]]:
+    def _execute_entries(self, entries: list[Entry]) -> list[tuple[Proposal, object]]:
         """Applies entries to the state machine. Returns the matching pending proposals with their results.
 
         The first member in this process to apply an entry claims its proposal, so other members don't respond
@@ -468,13 +480,13 @@ class Member:
                 term, data = entry.term, entry.data
                 if term != self.applied_term:
                     self.applied_term = term
-                    proposals.term_applied(term)
+                    proposals.retry_older_terms(term)
                 if data is None:
                     continue
                 result = self._change_members(data) if type(data) is ConfChange else apply(data)
                 proposal = pending.pop((term, entry.index), None) if pending else None
                 if kv.journal:
-                    watches.collect(None if proposal is None else proposal.notes)
+                    watches.collect_events(None if proposal is None else proposal.notes)
                 if proposal is not None:
                     results.append((proposal, result))
         except Exception:
@@ -488,7 +500,7 @@ class Member:
         """Applies a membership change. Returns the new members, or the error if the change was rejected."""
         machine = self.machine
         result = machine.change_members(change) if machine.members.members else ()
-        self.node.apply_conf_change(refused(change) if isinstance(result, StoreError) else change)
+        self.node.apply_conf_change(to_noop_change(change) if isinstance(result, StoreError) else change)
         return result
 
     def _serve_reads(self, confirmed: list[ReadState]) -> None:
@@ -499,7 +511,7 @@ class Member:
         if ready:
             self._observer.reads_ready(self, ready)
 
-    def report_failures(self) -> None:
+    def report_watch_failures(self) -> None:
         """Reports exceptions raised by watch sinks to the observer."""
         watches = self.machine.watches
         failures, watches.failures = watches.failures, []
@@ -508,11 +520,13 @@ class Member:
 
     def _install_snapshot(self, snapshot: Snapshot) -> None:
         restored, self._restored = self._restored, None
-        self.machine = finished(self._restoring(snapshot)) if restored is None else restored
+        self.machine = (
+            run_to_completion(self._restore_incrementally(snapshot)) if restored is None else restored
+        )
         self.applied_index, self.applied_term = snapshot.index, snapshot.term
         self._snapshot_due = snapshot.index + self.config.snapshot_entries
         self.pruning = True
-        self._proposals.skipped(snapshot.index)
+        self._proposals.fail_through_index(snapshot.index)
 
     def _compact_log(self) -> None:
         index = self.applied_index
@@ -521,7 +535,7 @@ class Member:
         conf = self.node.conf_state
         self.storage.save_snapshot(Snapshot(index, self.applied_term, conf, self.machine.snapshot()))
         if self._disk is not None and self._disk.full:
-            self._disk.reclaim(self.machine.kv.size)
+            self._disk.reclaim_disk_space(self.machine.kv.size)
         self._snapshot_due = index + self.config.snapshot_entries
         self.storage.compact(index - self.config.catch_up_entries)
         if self.storage.log_size > self.config.snapshot_bytes // 2:
@@ -529,7 +543,7 @@ class Member:
 
     # ---- leadership
 
-    def _notice_leadership(self) -> None:
+    def _update_leadership(self) -> None:
         raft = self.raft
         other_leader = raft.leader != self._leader
         self._role, self._noticed_term, self._leader = raft.role, self.applied_term, raft.leader

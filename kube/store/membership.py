@@ -24,7 +24,7 @@ from kube.store.raft.messages import NO_NODE, ConfChange, ConfChangeSingle, Conf
 
 MAX_LEARNERS = 1
 """etcd's default for --experimental-max-learners."""
-IN_SYNC = 0.9
+LEARNER_READY_FRACTION = 0.9
 """A learner can be promoted once it has replicated this fraction of the leader's log (etcd's readyPercent)."""
 
 
@@ -40,7 +40,7 @@ class MemberTable(msgspec.Struct, frozen=True):
     removed: tuple[int, ...] = ()
 
     @classmethod
-    def of(cls, members: Iterable[MemberInfo], removed: Iterable[int] = ()) -> Self:
+    def from_members(cls, members: Iterable[MemberInfo], removed: Iterable[int] = ()) -> Self:
         return cls(tuple(sorted(members, key=lambda each: each.id)), tuple(sorted(removed)))
 
     def get(self, member: int) -> MemberInfo:
@@ -56,14 +56,14 @@ class MemberTable(msgspec.Struct, frozen=True):
 
     # ---- changes applied from the log
 
-    def check(self, change: ConfChange) -> None:
+    def validate_change(self, change: ConfChange) -> None:
         """Validates a change. Raises MemberNotFoundError (including for a removed ID), MemberExistsError,
         PeerURLExistsError, MemberNotLearnerError or TooManyLearnersError.
         """
-        self.changed(change)
+        self.with_change(change)
 
-    def changed(self, change: ConfChange) -> "MemberTable":
-        """Returns a new table with the change applied. Raises the same errors as ``check``."""
+    def with_change(self, change: ConfChange) -> "MemberTable":
+        """Returns a new table with the change applied. Raises the same errors as ``validate_change``."""
         context = change.context if isinstance(change.context, tuple) else ()
         infos = {info.id: info for info in context}
         table = self
@@ -71,7 +71,9 @@ class MemberTable(msgspec.Struct, frozen=True):
             table = _CHANGES[single.type](table, single.node, infos)
         return table
 
-    def published(self, member: int, name: str, client_urls: tuple[str, ...]) -> "MemberTable":
+    def with_published_attributes(
+        self, member: int, name: str, client_urls: tuple[str, ...]
+    ) -> "MemberTable":
         """Returns a new table with the name and client URLs that a started member has published. Removed
         members are ignored.
         """
@@ -83,47 +85,49 @@ class MemberTable(msgspec.Struct, frozen=True):
             self.removed,
         )
 
-    def _added(self, member: int, infos: Mapping[int, MemberInfo], *, learner: bool) -> "MemberTable":
+    def _add_member(self, member: int, infos: Mapping[int, MemberInfo], *, learner: bool) -> "MemberTable":
         if member in self.removed:
             raise MemberNotFoundError(member)
         info = infos.get(member)
         if info is None:
-            return self._promoted(member)
+            return self._promote_member(member)
         if any(each.id == member for each in self.members):
             raise MemberExistsError(member)
         self._check_urls(info)
         if learner and sum(each.is_learner for each in self.members) >= MAX_LEARNERS:
             raise TooManyLearnersError
         added = replace(info, name="", client_urls=(), is_learner=learner)
-        return MemberTable.of((*self.members, added), self.removed)
+        return MemberTable.from_members((*self.members, added), self.removed)
 
-    def _promoted(self, member: int) -> "MemberTable":
+    def _promote_member(self, member: int) -> "MemberTable":
         info = self.get(member)
         if not info.is_learner:
             raise MemberNotLearnerError(member)
-        return self._with(replace(info, is_learner=False))
+        return self._replace_member(replace(info, is_learner=False))
 
-    def _removed(self, member: int) -> "MemberTable":
+    def _remove_member(self, member: int) -> "MemberTable":
         self.get(member)
-        return MemberTable.of([each for each in self.members if each.id != member], (*self.removed, member))
+        return MemberTable.from_members(
+            [each for each in self.members if each.id != member], (*self.removed, member)
+        )
 
-    def _updated(self, member: int, infos: Mapping[int, MemberInfo]) -> "MemberTable":
+    def _update_member(self, member: int, infos: Mapping[int, MemberInfo]) -> "MemberTable":
         info = self.get(member)
         new = infos.get(member, info)
         self._check_urls(new)
-        return self._with(replace(info, peer_urls=new.peer_urls))
+        return self._replace_member(replace(info, peer_urls=new.peer_urls))
 
     def _check_urls(self, info: MemberInfo) -> None:
         taken = [url for each in self.members if each.id != info.id for url in each.peer_urls]
         if any(url in taken for url in info.peer_urls):
             raise PeerURLExistsError
 
-    def _with(self, info: MemberInfo) -> "MemberTable":
+    def _replace_member(self, info: MemberInfo) -> "MemberTable":
         return MemberTable(tuple(info if each.id == info.id else each for each in self.members), self.removed)
 
     # ---- quorum checks for changes; a member that has never started still counts toward the quorum size
 
-    def may_add_voter(self) -> bool:
+    def can_add_voter(self) -> bool:
         """Returns whether enough voters have started to keep quorum after adding one. As in etcd, a second
         member may always join a single started member, so that a restored store can grow.
         """
@@ -131,11 +135,11 @@ class MemberTable(msgspec.Struct, frozen=True):
         members = len(self.voters) + 1
         return (started == 1 and members == 2) or started >= members // 2 + 1
 
-    def may_remove_voter(self, member: int) -> bool:
+    def can_remove_voter(self, member: int) -> bool:
         others = [each for each in self.voters if each.id != member]
         return sum(bool(each.name) for each in others) >= len(others) // 2 + 1
 
-    def may_promote(self) -> bool:
+    def can_promote_learner(self) -> bool:
         """Returns whether enough voters have started to keep quorum after a promotion. The learner counts as
         started.
         """
@@ -144,14 +148,16 @@ class MemberTable(msgspec.Struct, frozen=True):
 
 
 _CHANGES: dict[ConfChangeType, Callable[[MemberTable, int, Mapping[int, MemberInfo]], MemberTable]] = {
-    ConfChangeType.ADD_NODE: lambda table, member, infos: table._added(member, infos, learner=False),  # noqa: SLF001  # MemberTable's own dispatch table
-    ConfChangeType.ADD_LEARNER_NODE: lambda table, member, infos: table._added(member, infos, learner=True),  # noqa: SLF001  # MemberTable's own dispatch table
-    ConfChangeType.REMOVE_NODE: lambda table, member, _: table._removed(member),  # noqa: SLF001  # MemberTable's own dispatch table
-    ConfChangeType.UPDATE_NODE: lambda table, member, infos: table._updated(member, infos),  # noqa: SLF001  # MemberTable's own dispatch table
+    ConfChangeType.ADD_NODE: lambda table, member, infos: table._add_member(member, infos, learner=False),  # noqa: SLF001  # MemberTable's own dispatch table
+    ConfChangeType.ADD_LEARNER_NODE: lambda table, member, infos: table._add_member(  # noqa: SLF001  # MemberTable's own dispatch table
+        member, infos, learner=True
+    ),
+    ConfChangeType.REMOVE_NODE: lambda table, member, _: table._remove_member(member),  # noqa: SLF001  # MemberTable's own dispatch table
+    ConfChangeType.UPDATE_NODE: lambda table, member, infos: table._update_member(member, infos),  # noqa: SLF001  # MemberTable's own dispatch table
 }
 
 
-def refused(change: ConfChange) -> ConfChange:
+def to_noop_change(change: ConfChange) -> ConfChange:
     """Returns the no-op change that Raft applies in place of a committed but rejected change."""
     return ConfChange(tuple(ConfChangeSingle(single.type, NO_NODE) for single in change.changes[:1]))
 
@@ -181,6 +187,6 @@ def _hash(data: bytes) -> int:
 
 def initial_members(cluster: Mapping[str, tuple[str, ...]], token: str) -> tuple[MemberInfo, ...]:
     """Returns the members of a new store. Their names are empty until they have started."""
-    return MemberTable.of(
+    return MemberTable.from_members(
         MemberInfo(member_id(urls, token), peer_urls=urls) for urls in cluster.values()
     ).members

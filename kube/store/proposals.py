@@ -34,17 +34,17 @@ class Proposal(msgspec.Struct, eq=False):
     term: int = 0
     index: int = 0
 
-    def answer(self, result: object) -> None:
+    def set_result(self, result: object) -> None:
         """Passes the result, which may be a StoreError, to the caller if it is still waiting."""
         if not self.future.done():
             self.future.set_result(result)
 
-    def release(self) -> None:
+    def release_payload(self) -> None:
         """Frees the payload of an abandoned proposal, which may remain in a stalled member's mailbox."""
         self.request, self.notes = Txn(), None
 
 
-class Proposals:
+class PendingProposals:
     """The proposals that leaders have accepted. ``retry`` is called for each proposal that is lost in a
     leader change.
     """
@@ -59,7 +59,7 @@ class Proposals:
     def __len__(self) -> int:
         return len(self.pending)
 
-    def taken(self, proposals: Iterable[Proposal], term: int, first: int) -> None:
+    def record_appended(self, proposals: Iterable[Proposal], term: int, first: int) -> None:
         """Records that a leader appended the proposals, in order, starting at index ``first``."""
         pending = self.pending
         for index, proposal in enumerate(proposals, first):
@@ -76,7 +76,7 @@ class Proposals:
         """Removes a proposal whose caller has stopped waiting."""
         self.pending.pop((proposal.term, proposal.index), None)
 
-    def term_applied(self, term: int) -> None:
+    def retry_older_terms(self, term: int) -> None:
         """Retries the proposals from older terms. Call this when an entry of ``term`` is applied."""
         if term <= self._term:
             return
@@ -87,11 +87,11 @@ class Proposals:
             proposal.term = 0
             self._retry(proposal)
 
-    def skipped(self, index: int) -> None:
+    def fail_through_index(self, index: int) -> None:
         """Fails the proposals up to ``index`` with a timeout, because a snapshot replaced their entries and
         their results are unknown.
         """
         unseen = [proposal for proposal in self.pending.values() if proposal.index <= index]
         for proposal in unseen:
             self.forget(proposal)
-            proposal.answer(RequestTimeoutError())
+            proposal.set_result(RequestTimeoutError())

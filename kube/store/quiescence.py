@@ -27,41 +27,41 @@ class Quiescence:
         self._timeline = timeline
         self._wanted = asyncio.Event()
         self._wanted.set()
-        self._looking = False
+        self._is_check_pending = False
         self._timer: Cancellable | None = None
 
-    async def passed(self) -> None:
+    async def wait_until_ticks_needed(self) -> None:
         """Waits until ticks are needed."""
         seconds = self._wanted_in()
         if seconds > _RESOLUTION:
             self._wanted.clear()
-            if not self._looking:
-                self._look_in(seconds)
+            if not self._is_check_pending:
+                self._schedule_check(seconds)
             await self._wanted.wait()
 
-    def stir(self) -> None:
+    def notify_activity(self) -> None:
         """Signals a new request that may need ticks. The check is delayed by one tick, because most requests
         finish before then.
         """
-        if not (self._looking or self._wanted.is_set()):
-            self._looking = True
-            self._look_in(self._tick)
+        if not (self._is_check_pending or self._wanted.is_set()):
+            self._is_check_pending = True
+            self._schedule_check(self._tick)
 
     def close(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
 
-    def _look_in(self, seconds: float) -> None:
+    def _schedule_check(self, seconds: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
         if seconds < math.inf:
-            self._timer = self._timeline.call_later(seconds, self._look)
+            self._timer = self._timeline.call_later(seconds, self._check_ticks_needed)
 
-    def _look(self) -> None:
-        self._looking = False
+    def _check_ticks_needed(self) -> None:
+        self._is_check_pending = False
         seconds = self._wanted_in()
         if seconds > _RESOLUTION:
-            self._look_in(seconds)
+            self._schedule_check(seconds)
         else:
             self._wanted.set()

@@ -8,12 +8,12 @@ import random
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kube.base.clock import Clock, timeline_of
+from kube.base.clock import Clock, get_timeline
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
-from kube.store.corruption import find_corrupt
+from kube.store.corruption import find_corrupt_members
 from kube.store.errors import NoLeaderError, StoppedError
-from kube.store.front import HASH_PAUSE, Front, Replica
+from kube.store.front import HASH_PAUSE, Replica, StoreFrontend
 from kube.store.member import Campaign, Input, Member
 from kube.store.membership import cluster_id
 from kube.store.proposals import Proposal
@@ -38,7 +38,7 @@ happens even if the leader is busy. A shorter delay would wake the followers bet
 """
 
 
-class Replicas(Front):
+class InProcessFrontend(StoreFrontend):
     """Manages all members of an in-process store, ordered by ID."""
 
     def __init__(
@@ -68,15 +68,15 @@ class Replicas(Front):
         self._client_urls: tuple[str, ...] = ()
         self._is_in_process = isinstance(self._transport, InProcessTransport)
         self._quorum = config.replicas // 2 + 1
-        self._timeline = timeline_of(clock)
+        self._timeline = get_timeline(clock)
         self._catch_up_at = math.inf
         self._seen_index = 0
         """The leader's applied index when ``_catch_up_at`` was set."""
-        self.quiescence = Quiescence(config.tick, self._tick_wanted_in, self._timeline)
+        self.quiescence = Quiescence(config.tick, self._seconds_until_tick_needed, self._timeline)
         if directory is None:
             self._log.info("the store is in memory: its data is lost when the process ends")
         if config.replicas > 1 and config.corrupt_check > 0:
-            self._tasks.start(self._compare_replicas(), name="corrupt-check")
+            self._tasks.start(self._run_corruption_checks(), name="corrupt-check")
 
     # ---- members
 
@@ -94,7 +94,7 @@ class Replicas(Front):
         )
         # Stagger the members' snapshots, because each snapshot blocks the event loop for a while.
         apart = (id_ - 1) * max(1, config.snapshot_entries // 8)
-        member = self._built(replica, raft, config.snapshot_entries + apart)
+        member = self._create_member(replica, raft, config.snapshot_entries + apart)
         replica.submit = submit
         self._transport.attach(id_, submit)
         running = [each for each in self._replicas.values() if each.member is not None]
@@ -108,10 +108,10 @@ class Replicas(Front):
             MemberInfo(voter, f"{self._name}-{voter}", client_urls=self._client_urls) for voter in self.voters
         )
 
-    async def publish(self, name: str, client_urls: tuple[str, ...]) -> None:
+    async def publish_attributes(self, name: str, client_urls: tuple[str, ...]) -> None:
         self._name, self._client_urls = name, client_urls
 
-    def _find_leader(self) -> None:
+    def _update_leader(self) -> None:
         running = [each for each in self._replicas.values() if each.member is not None]
         leaders = [each for each in running if each.member is not None and each.member.leads]
         self._leader = max(leaders, key=lambda each: each.term, default=None)
@@ -121,10 +121,10 @@ class Replicas(Front):
         if serving is not self.serving:
             self.serving = self.measured = serving
             if serving is not None:
-                self.subscriptions.move(serving.machine.watches)
+                self.subscriptions.move_to_member(serving.machine.watches)
             self._wake_all()
         self._share_versions()
-        self._stir()
+        self._notify_activity()
         if self._leader is not None:
             self._submit_unsent()
 
@@ -143,10 +143,10 @@ class Replicas(Front):
 
     # ---- ticks
 
-    async def ticks_wanted(self) -> None:
-        await self.quiescence.passed()
+    async def wait_until_ticks_needed(self) -> None:
+        await self.quiescence.wait_until_ticks_needed()
 
-    def tick_counts(self, id_: int) -> bool:
+    def should_count_tick(self, id_: int) -> bool:
         """Ticks don't count while the leader is waiting for its disk, or while too many members are waiting
         for theirs to leave a majority. A waiting member is silent but alive, and a new leader would wait for
         the same disks.
@@ -161,10 +161,10 @@ class Replicas(Front):
                 settling += 1
         return len(self.voters) - settling >= self._quorum
 
-    def _stir(self) -> None:
-        self.quiescence.stir()
+    def _notify_activity(self) -> None:
+        self.quiescence.notify_activity()
 
-    def _tick_wanted_in(self) -> float:
+    def _seconds_until_tick_needed(self) -> float:
         """Returns the seconds until the members need their next tick; see ``Quiescence``."""
         leader = self.serving
         if leader is None or self._in_flight or self._unsent or self._changed or not self._is_in_process:
@@ -185,9 +185,9 @@ class Replicas(Front):
             self.directory and any(each.full for each in self.directory.storages.values())
         ):
             return 0.0
-        return min(self._catch_up_in(leader), leader.machine.lessor.due_in())
+        return min(self._seconds_until_catch_up(leader), leader.machine.lessor.seconds_until_next_check())
 
-    def _catch_up_in(self, leader: Member) -> float:
+    def _seconds_until_catch_up(self, leader: Member) -> float:
         """Returns the seconds until ticks are needed to catch up the followers, or infinity if they are up to date."""
         applied, now = leader.applied_index, self._timeline.time()
         members = [replica.member for replica in self._replicas.values()]
@@ -201,16 +201,16 @@ class Replicas(Front):
 
     # ---- proposals
 
-    def _begin(self, proposal: Proposal) -> None:
+    def _start_proposal(self, proposal: Proposal) -> None:
         if len(self._in_flight) == 1:  # ticks then continue until all proposals have completed
-            self.quiescence.stir()
+            self.quiescence.notify_activity()
         self._submit(proposal)
 
     def _submit(self, proposal: Proposal) -> None:
         """Puts the proposal into the leader's mailbox. ``Member.handle`` then commits, applies and completes it."""
         leader = self._leader
         if self._closed:
-            proposal.answer(StoppedError())
+            proposal.set_result(StoppedError())
             return
         if leader is not None:
             proposal.owner = leader.member
@@ -226,23 +226,23 @@ class Replicas(Front):
         """The ID of the serving leader, or 0 if there is no leader."""
         return 0 if self.serving is None else self.serving.id
 
-    async def renew(self, lease: int) -> int:
-        return (await self.reader()).machine.lessor.renew(lease)
+    async def renew_lease(self, lease: int) -> int:
+        return (await self.wait_for_read_member()).machine.lessor.renew(lease)
 
-    async def remaining(self, lease: int) -> float:
-        return (await self.reader()).machine.lessor.remaining(lease)
+    async def remaining_lease_ttl(self, lease: int) -> float:
+        return (await self.wait_for_read_member()).machine.lessor.remaining_ttl(lease)
 
-    async def reader(self) -> Member:
+    async def wait_for_read_member(self) -> Member:
         last_sweep = self._sweeps + self._timeout_sweeps
-        while (member := self.confirmed()) is None:
+        while (member := self.get_read_member_nowait()) is None:
             if self._closed:
                 raise StoppedError
             if self._sweeps >= last_sweep:
                 raise NoLeaderError
-            await self._change()
+            await self._wait_for_leader_change()
         return member
 
-    def confirmed(self) -> Member | None:
+    def get_read_member_nowait(self) -> Member | None:
         """Returns the serving leader if a majority is still in its term or an older one, otherwise None.
 
         In that case, no other member can have become leader and acknowledged a write.
@@ -265,7 +265,7 @@ class Replicas(Front):
             for replica in self._replicas.values()
             if replica.member is not None
         }
-        corrupt = await find_corrupt(spaces, lambda: self._clock.sleep(pause))
+        corrupt = await find_corrupt_members(spaces, lambda: self._clock.sleep(pause))
         for member in corrupt:
             await self.raise_alarm(Alarm(member, AlarmType.CORRUPT))
         return corrupt

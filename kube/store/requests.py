@@ -93,7 +93,7 @@ Request: TypeAlias = (
 )
 
 
-def size_of(request: Request | Range) -> int:
+def request_size(request: Request | Range) -> int:
     """Returns the approximate size of a request in bytes, for limits and flow control."""
     if isinstance(request, (Put, OptimisticPut)):
         return len(request.key) + len(request.value) + _OVERHEAD
@@ -104,7 +104,7 @@ def size_of(request: Request | Range) -> int:
             + (len(each.operand) if isinstance(each.operand, bytes) else 8)
             for each in request.compares
         )
-        return compares + sum(map(size_of, request.success + request.failure)) + _OVERHEAD
+        return compares + sum(map(request_size, request.success + request.failure)) + _OVERHEAD
     if isinstance(request, (DeleteRange, Range)):
         return len(request.key) + len(request.range_end) + _OVERHEAD
     if isinstance(request, OptimisticDelete):
@@ -112,7 +112,7 @@ def size_of(request: Request | Range) -> int:
     return _OVERHEAD
 
 
-def growth(request: Request) -> int:
+def estimate_growth(request: Request) -> int:
     """Estimates how many bytes a request may add to the keyspace, for the quota check.
 
     As in etcd, a txn is charged for its larger branch, regardless of which branch runs.
@@ -127,12 +127,12 @@ def growth(request: Request) -> int:
 def frees_space(request: object) -> bool:
     """Returns whether the request only removes data, in which case it is accepted even if the disk is full."""
     if isinstance(request, Txn):
-        return not growth(request)
+        return not estimate_growth(request)
     return isinstance(request, (DeleteRange, OptimisticDelete, Compact, LeaseRevokeRequest))
 
 
 def _op_growth(op: Op) -> int:
-    return growth(op) if isinstance(op, (Put, Txn)) else 0
+    return estimate_growth(op) if isinstance(op, (Put, Txn)) else 0
 
 
 def check_put(put: Put) -> None:
@@ -152,8 +152,8 @@ def check_txn(txn: Txn, max_ops: int) -> None:
     operand has the wrong type for its target.
     """
     _check_ops(txn, max_ops)
-    _written(txn.success)
-    _written(txn.failure)
+    _collect_and_check_writes(txn.success)
+    _collect_and_check_writes(txn.failure)
 
 
 def has_writes(txn: Txn) -> bool:
@@ -168,7 +168,7 @@ def without_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
     """Returns the txn with its notes removed, and adds them to ``notes`` by key."""
     if not _has_notes(txn):
         return txn
-    return Txn(txn.compares, _strip(txn.success, notes), _strip(txn.failure, notes))
+    return Txn(txn.compares, _strip_notes(txn.success, notes), _strip_notes(txn.failure, notes))
 
 
 def _has_notes(txn: Txn) -> bool:
@@ -178,7 +178,7 @@ def _has_notes(txn: Txn) -> bool:
     )
 
 
-def _strip(ops: tuple[Op, ...], notes: dict[bytes, object]) -> tuple[Op, ...]:
+def _strip_notes(ops: tuple[Op, ...], notes: dict[bytes, object]) -> tuple[Op, ...]:
     stripped: list[Op] = []
     for op in ops:
         if isinstance(op, Txn):
@@ -209,7 +209,7 @@ def _check_ops(txn: Txn, max_ops: int) -> None:
             raise EmptyKeyError
 
 
-def _written(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
+def _collect_and_check_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
     """Returns the keys that a branch puts and the ranges that it deletes, including those of nested txns.
 
     Like etcd, raises DuplicateKeyError for two puts of the same key, or for a put of a key that is deleted by
@@ -228,24 +228,27 @@ def _written(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
     puts: dict[bytes, None] = {}
     for op in ops:
         if isinstance(op, Txn):
-            (puts_then, deleted_then), (puts_else, deleted_else) = _written(op.success), _written(op.failure)
+            (puts_then, deleted_then), (puts_else, deleted_else) = (
+                _collect_and_check_writes(op.success),
+                _collect_and_check_writes(op.failure),
+            )
             # Only one of the two branches is executed, so both may write the same keys.
-            _check_apart(puts_then, deleted, puts)
-            _check_apart(puts_else, deleted, puts)
-            puts = _joined(puts, _joined(puts_then, puts_else))
+            _check_no_overlap(puts_then, deleted, puts)
+            _check_no_overlap(puts_else, deleted, puts)
+            puts = _merge_into_larger(puts, _merge_into_larger(puts_then, puts_else))
             deleted = deleted.union(deleted_then).union(deleted_else)
-    _check_apart(own, deleted, puts)
-    return _joined(puts, own), deleted
+    _check_no_overlap(own, deleted, puts)
+    return _merge_into_larger(puts, own), deleted
 
 
-def _joined(one: dict[bytes, None], other: dict[bytes, None]) -> dict[bytes, None]:
+def _merge_into_larger(one: dict[bytes, None], other: dict[bytes, None]) -> dict[bytes, None]:
     """Merges the smaller dict into the larger and returns it, so that deeply nested txns rarely copy keys."""
     larger, smaller = (other, one) if len(one) < len(other) else (one, other)
     larger |= smaller
     return larger
 
 
-def _check_apart(keys: dict[bytes, None], deleted: KeyRanges, puts: dict[bytes, None]) -> None:
+def _check_no_overlap(keys: dict[bytes, None], deleted: KeyRanges, puts: dict[bytes, None]) -> None:
     for key in keys:
         if key in puts or key in deleted:
             raise DuplicateKeyError(key)

@@ -12,7 +12,7 @@ from kube.store.errors import SlowWatcherError, StoppedError, StoreError, WatchC
 from kube.store.kv import Event, WatchBatch, WatchFilter, WatchSink
 from kube.store.mvcc.watchable import RangeWatcher, WatchableStore
 
-CATCH_UP = 2_000
+CATCH_UP_BATCH_SIZE = 2_000
 """The number of historical changes read per loop iteration."""
 MAX_BUFFERED = 100_000
 """The maximum number of events buffered for a stream's ``next``. The watch fails with SlowWatcherError beyond
@@ -23,7 +23,7 @@ PROGRESS_SECONDS = 10.0
 _log = get_logger(__name__)
 
 
-def _unread(_: WatchBatch) -> None:
+def _discard_batch(_: WatchBatch) -> None:
     """A no-op sink, used until a stream is attached to the subscription."""
 
 
@@ -53,14 +53,14 @@ class Subscription:
         self.quiet_sweeps = 0
         """The number of sweeps since the last batch was delivered."""
         self.over = False
-        self.sink: WatchSink = sink or _unread
+        self.sink: WatchSink = sink or _discard_batch
         self._patient = patient
         self._store: WatchableStore | None = None
         self._watch: RangeWatcher | None = None
         self._progress_wanted = False
 
     @property
-    def reads_history(self) -> bool:
+    def is_catching_up(self) -> bool:
         return self._watch is None or self._watch.group is None
 
     def attach(self, store: WatchableStore) -> RangeWatcher:
@@ -87,7 +87,7 @@ class Subscription:
             self._store.cancel(self._watch)
         self._store = self._watch = None
 
-    def catch_up(self, limit: int = CATCH_UP) -> bool:
+    def catch_up(self, limit: int = CATCH_UP_BATCH_SIZE) -> bool:
         """Delivers one batch of history. Returns whether more history remains."""
         if self._store is None or self._watch is None:
             return False
@@ -102,7 +102,7 @@ class Subscription:
             self._progress_wanted = True
             return
         self._progress_wanted = False
-        self._store.progress(self._watch)
+        self._store.send_progress(self._watch)
 
     def deliver(self, batch: WatchBatch) -> None:
         if self.over:
@@ -117,7 +117,7 @@ class Subscription:
             self.over = True
             raise
 
-    def end(self, error: StoreError | None) -> None:
+    def close(self, error: StoreError | None) -> None:
         """Stops the watch, sending ``error`` as the final batch if it is given. This method is idempotent."""
         self.detach()
         if self.over:
@@ -127,7 +127,7 @@ class Subscription:
             self.sink(WatchBatch((), self.next_revision - 1, error))
 
 
-def stream_of(
+def create_stream(
     subscription: Subscription, sink: WatchSink | None, cancelled: Callable[[Subscription], None]
 ) -> "SinkStream":
     """Returns the stream for a new watch. If there is no ``sink``, the stream buffers the events."""
@@ -168,18 +168,18 @@ class BufferedStream(SinkStream):
         if batch.error is not None:
             self._error = batch.error
         elif self._batches and (self._buffered + len(batch.events) > MAX_BUFFERED or self._bytes > MAX_BYTES):
-            self._overflow()
+            self._handle_overflow()
         else:
             self._batches.append(batch)
             self._buffered += len(batch.events)
             # Don't count historical events: they have their own limit and arrive before the first ``next``
             # call.
-            if not self._subscription.reads_history:
+            if not self._subscription.is_catching_up:
                 self._bytes += sum([len(event.kv.content) for event in batch.events])
         if self._sleeper is not None and not self._sleeper.done():
             self._sleeper.set_result(None)
 
-    def _overflow(self) -> None:
+    def _handle_overflow(self) -> None:
         """Stops the watch. The buffered events are still delivered, and the reader can resume after them."""
         self._error = SlowWatcherError(self._batches[-1].revision + 1)
         self._cancelled(self._subscription)
@@ -240,9 +240,9 @@ class Subscriptions:
 
     def remove(self, subscription: Subscription) -> None:
         self._all.pop(subscription, None)
-        subscription.end(None)
+        subscription.close(None)
 
-    def move(self, home: WatchableStore | None) -> None:
+    def move_to_member(self, home: WatchableStore | None) -> None:
         """Moves all watches to ``home`` without gaps or duplicates. None pauses them until another member is
         available.
         """
@@ -263,11 +263,11 @@ class Subscriptions:
         """Sends periodic bookmarks until cancelled. No timer is set unless a watch has requested bookmarks."""
         while await self._bookmarks_wanted.wait():
             await clock.sleep(PROGRESS_SECONDS / 2)
-            self.sweep(2)
+            self.sweep_idle_watches(2)
             if not any(each.progress_notify for each in self._all):
                 self._bookmarks_wanted.clear()
 
-    def sweep(self, quiet_limit: int) -> None:
+    def sweep_idle_watches(self, quiet_limit: int) -> None:
         """Sends a bookmark to each watch that has been idle for ``quiet_limit`` sweeps, and removes closed watches."""
         for subscription in tuple(self._all):
             if subscription.over:
@@ -281,7 +281,7 @@ class Subscriptions:
         self.home = None
         for subscription in tuple(self._all):
             try:
-                subscription.end(StoppedError())
+                subscription.close(StoppedError())
             except Exception:  # noqa: BLE001  # one failing sink must not keep the rest from getting their final batch
                 _log.exception("a watch sink failed while the watch was closing")
         self._all.clear()

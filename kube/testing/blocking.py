@@ -27,7 +27,7 @@ class LoopThread:
         self._loop: asyncio.AbstractEventLoop | None = None
 
     @contextmanager
-    def running(self) -> Iterator[None]:
+    def run_in_background(self) -> Iterator[None]:
         """Runs the loop. On exit, the remaining tasks are cancelled, so that no caller waits forever."""
         loop, ending = asyncio.new_event_loop(), asyncio.Event()
 
@@ -74,11 +74,11 @@ class LoopThread:
         return result
 
 
-class Blocking:
+class BlockingProxy:
     """A blocking proxy for an object that lives on the loop's thread. It exposes that object's attributes and
     methods.
 
-    Subclasses declare their methods with ``blocking``, for type checkers and ``help``.
+    Subclasses declare their methods with ``blocking_method``, for type checkers and ``help``.
     """
 
     def __init__(self, target: Any, thread: LoopThread) -> None:
@@ -101,7 +101,7 @@ class Blocking:
             return partial(self._call, name) if inspect.ismethod(value) else value
 
 
-class BlockingContext(Blocking, Generic[T]):
+class BlockingContext(BlockingProxy, Generic[T]):
     """Wraps an async context manager for use in a plain ``with`` statement."""
 
     def __enter__(self) -> T:
@@ -112,7 +112,7 @@ class BlockingContext(Blocking, Generic[T]):
         self._call("__aexit__", *error)
 
 
-class BlockingStream(Blocking, Generic[T]):
+class BlockingStream(BlockingProxy, Generic[T]):
     """Wraps a watch or another async iterator for use in a plain ``for`` loop. Exiting a ``with`` block closes it."""
 
     def __iter__(self) -> Self:
@@ -137,11 +137,13 @@ class BlockingStream(Blocking, Generic[T]):
         self._call("aclose")
 
 
-def _derived(method: Callable[..., Any]) -> Callable[..., Any]:
-    """Returns a blocking method for a ``Blocking`` subclass, with the signature and docstring of ``method``."""
+def _wrap_as_blocking(method: Callable[..., Any]) -> Callable[..., Any]:
+    """Returns a blocking method for a ``BlockingProxy`` subclass, with the signature and docstring of
+    ``method``.
+    """
 
     @wraps(method)
-    def call(self: Blocking, /, *arguments: Any, **keywords: Any) -> Any:
+    def call(self: BlockingProxy, /, *arguments: Any, **keywords: Any) -> Any:
         __tracebackhide__ = True
         return self._call(method.__name__, *arguments, **keywords)
 
@@ -152,17 +154,17 @@ def _derived(method: Callable[..., Any]) -> Callable[..., Any]:
 # ``watch`` as untyped.
 
 
-def blocking(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[Concatenate[Any, P], T]:
-    return _derived(method)
+def blocking_method(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[Concatenate[Any, P], T]:
+    return _wrap_as_blocking(method)
 
 
 def blocking_stream(
     method: Callable[Concatenate[Any, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[Any, P], BlockingStream[T]]:
-    return _derived(method)
+    return _wrap_as_blocking(method)
 
 
 def blocking_context(
     method: Callable[Concatenate[Any, P], AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Any, P], BlockingContext[T]]:
-    return _derived(method)
+    return _wrap_as_blocking(method)

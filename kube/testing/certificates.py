@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 
 
@@ -18,6 +18,6 @@ class ServingCertificate(NamedTuple):
 def serving_certificate(*names: str) -> ServingCertificate:
     """Returns a certificate for these DNS names (such as ``SERVICE.NAMESPACE.svc``), signed by a new CA."""
     now = SystemClock().now()
-    authority = CertificateAuthority.create(now, Chance.system(), "test")
-    pair = authority.server(now, names)
+    authority = CertificateAuthority.create(now, SeededRandom.system(), "test")
+    pair = authority.issue_server_cert(now, names)
     return ServingCertificate(pair.certificate.decode(), pair.key.decode(), authority.certificate.decode())

@@ -29,7 +29,7 @@ _REPORTS: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
 _WATCHDOG: Final["pytest.StashKey[Watchdog]"] = pytest.StashKey()
 _READ_MARKER: Final = pytest.StashKey[bool]()
 
-_EARLY_READERS: Final = (
+_EAGER_KUBECONFIG_MODULES: Final = (
     "kubernetes.config",
     "kubernetes.config.kube_config",
     "kubernetes_asyncio.config",
@@ -43,7 +43,7 @@ _BLOCKED: Final = (
 )
 
 
-class _PlainImports:
+class _NoAssertRewriteFinder:
     """An import hook that keeps pytest from rewriting this package's assertions, which pytest does for every
     package that provides a plugin.
 
@@ -57,7 +57,7 @@ class _PlainImports:
         return PathFinder.find_spec(name, path, target) if name.startswith("kube.") else None
 
 
-sys.meta_path.insert(0, _PlainImports)
+sys.meta_path.insert(0, _NoAssertRewriteFinder)
 
 if TYPE_CHECKING or find_spec("pytest_asyncio") is not None:
     from pytest_asyncio import fixture as _async_fixture
@@ -74,11 +74,14 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
     """
     from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
-    with KubeServer(**_settings(request, kube_snapshot)) as server, pytest.MonkeyPatch.context() as patch:
+    with (
+        KubeServer(**_get_cluster_settings(request, kube_snapshot)) as server,
+        pytest.MonkeyPatch.context() as patch,
+    ):
         patch.setenv("KUBECONFIG", server.kubeconfig)
-        for module in filter(None, map(sys.modules.get, _EARLY_READERS)):
+        for module in filter(None, map(sys.modules.get, _EAGER_KUBECONFIG_MODULES)):
             patch.setattr(module, "KUBE_CONFIG_DEFAULT_LOCATION", server.kubeconfig, raising=False)
-        _report_with(request, server.report)
+        _register_failure_report(request, server.report)
         yield server
 
 
@@ -104,17 +107,17 @@ async def kube_cluster(
     from kube.testing.watchdog import Watchdog  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
     def report() -> str:
-        from kube.why.report import not_ready  # noqa: PLC0415  # needed only when a test fails
+        from kube.why.report import describe_unready_objects  # noqa: PLC0415  # needed only when a test fails
 
-        return loop.run_until_complete(not_ready(cluster.client, cluster.client.logs))
+        return loop.run_until_complete(describe_unready_objects(cluster.client, cluster.client.logs))
 
     def sockets() -> list[Any]:
         instance = cluster.loopback.instance
         return [] if instance is None else instance.sockets()
 
-    settings, loop = _settings(request, kube_snapshot), asyncio.get_running_loop()
+    settings, loop = _get_cluster_settings(request, kube_snapshot), asyncio.get_running_loop()
     async with Cluster(**settings) as cluster:
-        _report_with(request, report)
+        _register_failure_report(request, report)
         with ExitStack() as parts:
             if cluster.url:
                 request.node.stash[_WATCHDOG] = parts.enter_context(Watchdog(sockets))
@@ -128,7 +131,7 @@ def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
     from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
     with KubeServer() as server:
-        _report_with(request, server.report)
+        _register_failure_report(request, server.report)
         yield Path(server.kubeconfig)
 
 
@@ -153,13 +156,13 @@ def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathF
     )  # each xdist worker has its own subdirectory
 
 
-def _settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:
+def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:
     request.node.stash[_READ_MARKER] = True
     marker = request.node.get_closest_marker("kube_cluster")
     return {"snapshot": snapshot, **({} if marker is None else marker.kwargs)}
 
 
-def _report_with(request: pytest.FixtureRequest, report: Callable[[], str]) -> None:
+def _register_failure_report(request: pytest.FixtureRequest, report: Callable[[], str]) -> None:
     reports, name = request.config.stash[_REPORTS], str(request.fixturename)
     reports[name] = report
     request.addfinalizer(lambda: reports.pop(name))
@@ -177,23 +180,23 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
     __tracebackhide__ = True
-    yield from _naming_deadlock(item)
+    yield from _explain_deadlock_on_error(item)
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     __tracebackhide__ = True
     try:
-        yield from _naming_deadlock(item)
+        yield from _explain_deadlock_on_error(item)
     finally:
         # Check after the test has run, because a test can request a fixture dynamically.
-        if why := _why_marker_is_idle(item):
+        if why := _unused_marker_reason(item):
             item.warn(pytest.PytestWarning(f"The marker kube_cluster has no effect: {why}."))
     if deadlock := _describe_deadlock(item):
         item.warn(pytest.PytestWarning(deadlock))
 
 
-def _naming_deadlock(item: pytest.Item) -> Generator[None, None, None]:
+def _explain_deadlock_on_error(item: pytest.Item) -> Generator[None, None, None]:
     """Replaces the test's exception with a deadlock report if the watchdog fired, because the client's
     connection error does not explain the cause.
     """
@@ -213,7 +216,7 @@ def _describe_deadlock(item: pytest.Item) -> str:
     return stack and f"{_BLOCKED}\nThe loop was blocked here:\n{stack}"
 
 
-def _why_marker_is_idle(item: pytest.Item) -> str:
+def _unused_marker_reason(item: pytest.Item) -> str:
     """Returns why the ``kube_cluster`` marker had no effect, or an empty string. An unused class or module
     marker is not reported, since it may be meant for other tests.
     """

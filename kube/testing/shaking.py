@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import Any
 
-from kube.shake.core.report import ShakeResult, exit_status, text
-from kube.shake.settings import Code, settings_of
-from kube.shake.shaker import Shaker
+from kube.shake.core.report import ShakeResult, exit_status, format_report
+from kube.shake.settings import Code, build_settings
+from kube.shake.shaker import ShakeRunner
 from kube.simulation import loop
 from kube.testing.blocking import LoopThread
 
@@ -42,7 +42,7 @@ def shake(
     not reached or not confirmed. Raises ShakeSetupError if the test does not pass without faults.
     """
     __tracebackhide__ = True
-    settings = settings_of(
+    settings = build_settings(
         operator=operator,
         test=test,
         replay=lambda trial: f"shake(..., only={trial!r})",
@@ -60,12 +60,14 @@ def shake(
         virtual_time=virtual_time,
         cluster=cluster,
     )
-    shaker = Shaker(settings)
+    shaker = ShakeRunner(settings)
     if virtual_time:
-        loop.run(shaker.shake())
+        loop.run(shaker.run())
     else:
-        with (thread := LoopThread()).running():  # the caller's thread may already have a running event loop
-            thread.call(shaker.shake)
+        with (
+            thread := LoopThread()
+        ).run_in_background():  # the caller's thread may already have a running event loop
+            thread.call(shaker.run)
     if check and exit_status(shaker.result):
-        raise AssertionError(text(shaker.result))
+        raise AssertionError(format_report(shaker.result))
     return shaker.result

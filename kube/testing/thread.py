@@ -12,48 +12,54 @@ from kube.apiserver.request_log import RequestLog
 from kube.apiserver.testbench.faults import Faults, Rule
 from kube.client.kubeconfig import kubeconfig
 from kube.sdk.client import Client
-from kube.testing.blocking import Blocking, LoopThread, blocking, blocking_context, blocking_stream
+from kube.testing.blocking import (
+    BlockingProxy,
+    LoopThread,
+    blocking_context,
+    blocking_method,
+    blocking_stream,
+)
 
 P = ParamSpec("P")
 
 
-class BlockingClient(Blocking):
+class BlockingClient(BlockingProxy):
     """A synchronous version of ``Client``. Iterate over watches and followed logs with a plain ``for``."""
 
-    apply = blocking(Client.apply)
-    bind = blocking(Client.bind)
-    create = blocking(Client.create)
-    create_from_manifest = blocking(Client.create_from_manifest)
-    create_subresource = blocking(Client.create_subresource)
-    delete = blocking(Client.delete)
-    delete_collection = blocking(Client.delete_collection)
-    discover = blocking(Client.discover)
-    events = blocking(Client.events)
-    evict = blocking(Client.evict)
-    exec = blocking(Client.exec)
+    apply = blocking_method(Client.apply)
+    bind = blocking_method(Client.bind)
+    create = blocking_method(Client.create)
+    create_from_manifest = blocking_method(Client.create_from_manifest)
+    create_subresource = blocking_method(Client.create_subresource)
+    delete = blocking_method(Client.delete)
+    delete_collection = blocking_method(Client.delete_collection)
+    discover = blocking_method(Client.discover)
+    events = blocking_method(Client.events)
+    evict = blocking_method(Client.evict)
+    exec = blocking_method(Client.exec)
     follow_logs = blocking_stream(Client.follow_logs)
-    get = blocking(Client.get)
-    get_scale = blocking(Client.get_scale)
-    get_subresource = blocking(Client.get_subresource)
-    learn_custom_resources = blocking(Client.learn_custom_resources)
-    list = blocking(Client.list)
-    logs = blocking(Client.logs)
-    patch = blocking(Client.patch)
+    get = blocking_method(Client.get)
+    get_scale = blocking_method(Client.get_scale)
+    get_subresource = blocking_method(Client.get_subresource)
+    learn_custom_resources = blocking_method(Client.learn_custom_resources)
+    list = blocking_method(Client.list)
+    logs = blocking_method(Client.logs)
+    patch = blocking_method(Client.patch)
     port_forward = blocking_context(Client.port_forward)
-    scale = blocking(Client.scale)
-    set_condition = blocking(Client.set_condition)
-    update = blocking(Client.update)
-    update_scale = blocking(Client.update_scale)
-    update_status = blocking(Client.update_status)
-    update_subresource = blocking(Client.update_subresource)
-    version = blocking(Client.version)
-    wait_for = blocking(Client.wait_for)
-    wait_for_deletion = blocking(Client.wait_for_deletion)
+    scale = blocking_method(Client.scale)
+    set_condition = blocking_method(Client.set_condition)
+    update = blocking_method(Client.update)
+    update_scale = blocking_method(Client.update_scale)
+    update_status = blocking_method(Client.update_status)
+    update_subresource = blocking_method(Client.update_subresource)
+    version = blocking_method(Client.version)
+    wait_for = blocking_method(Client.wait_for)
+    wait_for_deletion = blocking_method(Client.wait_for_deletion)
     watch = blocking_stream(Client.watch)
-    why = blocking(Client.why)
+    why = blocking_method(Client.why)
 
 
-class BlockingRule(Blocking):
+class BlockingRule(BlockingProxy):
     """A blocking proxy for a ``Rule`` of a cluster that runs in another thread."""
 
     hits: int
@@ -71,8 +77,10 @@ class BlockingRule(Blocking):
         self._call("remove")
 
 
-def _setting(method: Callable[Concatenate[Any, P], Rule]) -> Callable[Concatenate[Any, P], BlockingRule]:
-    """Like ``blocking``, but wraps the returned rule in a ``BlockingRule``."""
+def _blocking_rule_method(
+    method: Callable[Concatenate[Any, P], Rule],
+) -> Callable[Concatenate[Any, P], BlockingRule]:
+    """Like ``blocking_method``, but wraps the returned rule in a ``BlockingRule``."""
 
     @wraps(method)
     def call(self: Any, /, *arguments: Any, **keywords: Any) -> BlockingRule:
@@ -81,17 +89,17 @@ def _setting(method: Callable[Concatenate[Any, P], Rule]) -> Callable[Concatenat
     return call
 
 
-class BlockingFaults(Blocking):
+class BlockingFaults(BlockingProxy):
     """A blocking proxy for the ``Faults`` of a cluster that runs in another thread."""
 
-    add = _setting(Faults.add)
-    break_watches = _setting(Faults.break_watches)
-    delay = _setting(Faults.delay)
-    delay_watches = _setting(Faults.delay_watches)
-    drop = _setting(Faults.drop)
-    expire_watches = _setting(Faults.expire_watches)
-    fail = _setting(Faults.fail)
-    lose_answer = _setting(Faults.lose_answer)
+    add = _blocking_rule_method(Faults.add)
+    break_watches = _blocking_rule_method(Faults.break_watches)
+    delay = _blocking_rule_method(Faults.delay)
+    delay_watches = _blocking_rule_method(Faults.delay_watches)
+    drop = _blocking_rule_method(Faults.drop)
+    expire_watches = _blocking_rule_method(Faults.expire_watches)
+    fail = _blocking_rule_method(Faults.fail)
+    lose_answer = _blocking_rule_method(Faults.lose_answer)
 
     def __iter__(self) -> Iterator[BlockingRule]:
         return (BlockingRule(rule, self._thread) for rule in self._call("__iter__"))
@@ -100,7 +108,7 @@ class BlockingFaults(Blocking):
         self._call("clear")
 
 
-class KubeServer(Blocking):
+class KubeServer(BlockingProxy):
     """``with KubeServer(nodes=3) as server`` runs a ``Cluster`` in a background thread and serves HTTPS on a
     free port of 127.0.0.1. The methods of the cluster and its client are synchronous.
 
@@ -120,7 +128,7 @@ class KubeServer(Blocking):
 
     def __enter__(self) -> Self:
         with ExitStack() as parts:
-            parts.enter_context(self._thread.running())
+            parts.enter_context(self._thread.run_in_background())
             parts.callback(self._call, "stop")
             self._call("start")
             self.client = BlockingClient(self._target.client, self._thread)
@@ -133,22 +141,22 @@ class KubeServer(Blocking):
     def __exit__(self, *_: object) -> None:
         self._parts.close()
 
-    add_node = blocking(Cluster.add_node)
-    advance = blocking(Cluster.advance)
-    drain = blocking(Cluster.drain)
-    fail_node = blocking(Cluster.fail_node)
-    kill_node = blocking(Cluster.kill_node)
-    mend_node = blocking(Cluster.mend_node)
-    settled = blocking(Cluster.settled)
-    snapshot = blocking(Cluster.snapshot)
-    start_component = blocking(Cluster.start_component)
-    stop_component = blocking(Cluster.stop_component)
+    add_node = blocking_method(Cluster.add_node)
+    advance = blocking_method(Cluster.advance)
+    drain = blocking_method(Cluster.drain)
+    fail_node = blocking_method(Cluster.fail_node)
+    kill_node = blocking_method(Cluster.kill_node)
+    mend_node = blocking_method(Cluster.mend_node)
+    settled = blocking_method(Cluster.settled)
+    snapshot = blocking_method(Cluster.snapshot)
+    start_component = blocking_method(Cluster.start_component)
+    stop_component = blocking_method(Cluster.stop_component)
 
     def report(self) -> str:
         """Returns a one-screen report of the objects that are not ready, with their warnings and last log lines."""
-        from kube.why.report import not_ready  # noqa: PLC0415  # needed only when a test fails
+        from kube.why.report import describe_unready_objects  # noqa: PLC0415  # needed only when a test fails
 
-        return str(self._thread.call(not_ready, self._target.client, self._target.client.logs))
+        return str(self._thread.call(describe_unready_objects, self._target.client, self._target.client.logs))
 
 
 @contextmanager

@@ -33,7 +33,7 @@ class Watchdog:
         self._loop = asyncio.get_running_loop()
         self._watched = threading.get_ident()
         self._ended = threading.Event()
-        self._thread = threading.Thread(target=self._watch, name="kube watchdog", daemon=True)
+        self._thread = threading.Thread(target=self._monitor_loop, name="kube watchdog", daemon=True)
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -43,24 +43,24 @@ class Watchdog:
         self._ended.set()
         self._thread.join()
 
-    def _watch(self) -> None:
+    def _monitor_loop(self) -> None:
         while not self._ended.is_set():
             answered, checks = threading.Event(), 0
             self._loop.call_soon_threadsafe(answered.set)
             while not self._ended.wait(PERIOD) and not answered.is_set():
-                ready = self._with_requests()
+                ready = self._sockets_with_requests()
                 checks += bool(ready)
                 if ready and checks >= MAX_BLOCKED_CHECKS:
-                    self._time_out(ready)
+                    self._break_deadlock(ready)
 
-    def _time_out(self, ready: list[socket.socket]) -> None:
+    def _break_deadlock(self, ready: list[socket.socket]) -> None:
         frames = traceback.extract_stack(sys._current_frames()[self._watched])  # noqa: SLF001  # a documented function
         if not any(frame.filename.endswith(_DEBUGGERS) for frame in frames):
             self.stack = self.stack or "".join(traceback.format_list(frames[-_FRAMES:]))
             for each in ready:
                 _disconnect(each)
 
-    def _with_requests(self) -> list[socket.socket]:
+    def _sockets_with_requests(self) -> list[socket.socket]:
         # The loop may wake up and close a socket at any moment.
         with suppress(OSError, ValueError, KeyError), selectors.DefaultSelector() as selector:
             for each in self._sockets():
@@ -69,7 +69,7 @@ class Watchdog:
         return []
 
 
-def _copy(original: socket.socket) -> socket.socket:
+def _duplicate_socket(original: socket.socket) -> socket.socket:
     """Duplicates a socket, because event loops expose wrappers that can't send or receive."""
     copy = socket.fromfd(original.fileno(), original.family, original.type)
     copy.setblocking(False)
@@ -80,7 +80,7 @@ def _has_request(readable: socket.socket) -> bool:
     """Returns whether a readable socket has a pending request or connection, rather than just having been
     closed by the client.
     """
-    with _copy(readable) as copy:
+    with _duplicate_socket(readable) as copy:
         try:
             return bool(copy.recv(1, socket.MSG_PEEK))
         except OSError as error:  # recv() fails on a listening socket
@@ -88,7 +88,7 @@ def _has_request(readable: socket.socket) -> bool:
 
 
 def _disconnect(ready: socket.socket) -> None:
-    with suppress(OSError), _copy(ready) as copy:
+    with suppress(OSError), _duplicate_socket(ready) as copy:
         try:
             copy.accept()[0].close()
         except OSError:  # not a listening socket, so shut down the connection

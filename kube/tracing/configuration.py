@@ -37,21 +37,21 @@ def read(data: bytes, source: str = "") -> TracingOptions:
     options = TracingOptions(
         endpoint=found.endpoint, sampling_rate_per_million=found.sampling_rate_per_million
     )
-    file.check(_errors(options))
-    check(options)
+    file.raise_for_errors(_validation_errors(options))
+    validate_options(options)
     return options
 
 
-def of_all_requests(endpoint: str) -> TracingOptions:
+def options_for_all_requests(endpoint: str) -> TracingOptions:
     """Returns options that trace every request. Raises ConfigurationError if the endpoint is invalid."""
     options = TracingOptions(endpoint=endpoint, sampling_rate_per_million=MILLION)
-    check(options)
+    validate_options(options)
     return options
 
 
-def check(options: TracingOptions) -> None:
+def validate_options(options: TracingOptions) -> None:
     """Raises ConfigurationError if the options are invalid or the endpoint needs a package that is not installed."""
-    if errors := _errors(options):
+    if errors := _validation_errors(options):
         raise ConfigurationError(aggregate(errors))
     if not is_http(options.endpoint) and find_spec("grpc") is None:
         raise ConfigurationError(
@@ -64,7 +64,7 @@ def is_http(endpoint: str) -> bool:
     return endpoint.startswith(("http://", "https://"))
 
 
-def _errors(options: TracingOptions) -> list[FieldError]:
+def _validation_errors(options: TracingOptions) -> list[FieldError]:
     return [*_rate_errors(options.sampling_rate_per_million), *_endpoint_errors(options.endpoint)]
 
 

@@ -40,7 +40,7 @@ class ExportSettings(Struct, frozen=True, kw_only=True):
 DEFAULTS: Final = ExportSettings()
 
 
-def export_settings(environ: Mapping[str, str]) -> ExportSettings:
+def read_export_settings(environ: Mapping[str, str]) -> ExportSettings:
     """Reads the export settings. Unsupported OTEL_ environment variables and invalid values are ignored with
     a warning.
     """
@@ -48,27 +48,27 @@ def export_settings(environ: Mapping[str, str]) -> ExportSettings:
     if unused := sorted(given.keys() - _USED):
         log.warning("these variables have no effect on the cluster's traces", variables=", ".join(unused))
 
-    def variable(suffix: str) -> str:
+    def find_variable_name(suffix: str) -> str:
         return next((prefix + suffix for prefix in _PREFIXES if prefix + suffix in given), "")
 
-    def value(suffix: str, valid: re.Pattern[str], expected: str) -> str:
-        name = variable(suffix)
+    def get_valid_value(suffix: str, valid: re.Pattern[str], expected: str) -> str:
+        name = find_variable_name(suffix)
         if name and not valid.fullmatch(given[name]):
             log.warning("an invalid environment variable is ignored", variable=name, expected=expected)
             return ""
         return given.get(name, "")
 
-    headers = _pairs(given, variable("HEADERS"), _HEADER)
-    timeout = value("TIMEOUT", _MILLISECONDS, "a positive number of milliseconds")
+    headers = _parse_key_value_list(given, find_variable_name("HEADERS"), _HEADER)
+    timeout = get_valid_value("TIMEOUT", _MILLISECONDS, "a positive number of milliseconds")
     return ExportSettings(
         headers={name.lower(): text for name, text in headers.items()},
-        resource_attributes=_pairs(given, _ATTRIBUTES, _ATTRIBUTE),
+        resource_attributes=_parse_key_value_list(given, _ATTRIBUTES, _ATTRIBUTE),
         timeout=int(timeout) / 1000 if timeout else DEFAULTS.timeout,
-        gzip=value("COMPRESSION", _COMPRESSION, "gzip or none") == "gzip",
+        gzip=get_valid_value("COMPRESSION", _COMPRESSION, "gzip or none") == "gzip",
     )
 
 
-def _pairs(given: Mapping[str, str], name: str, valid: re.Pattern[str]) -> dict[str, str]:
+def _parse_key_value_list(given: Mapping[str, str], name: str, valid: re.Pattern[str]) -> dict[str, str]:
     """Parses ``a=1,b=2`` with percent-encoded values. Entries are never logged, because headers may contain secrets."""
     found = {}
     for number, entry in enumerate(given.get(name, "").split(","), 1):

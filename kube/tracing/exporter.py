@@ -13,8 +13,8 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.base.cache import size_of
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.tasks import TaskOwner, ended
-from kube.tracing.otlp import export_request
+from kube.base.tasks import TaskOwner, wait_for_task
+from kube.tracing.otlp import encode_export_request
 from kube.tracing.receivers import ExportError, Receiver
 from kube.tracing.tracer import Span
 
@@ -53,7 +53,7 @@ class Exporter:
 
     def start(self) -> None:
         """Sends an empty export request, so that a misconfigured endpoint is logged immediately."""
-        self._begin(0)
+        self._start_export_task(0)
 
     def add(self, span: Span) -> None:
         if len(self._waiting) >= MAX_SPANS or self._bytes >= MAX_BYTES or self._closing.is_set():
@@ -64,25 +64,27 @@ class Exporter:
         if len(self._waiting) == BATCH:
             self._full.set()
         if self._sending is None:
-            self._begin(DELAY)
+            self._start_export_task(DELAY)
 
-    def _begin(self, delay: float) -> None:
+    def _start_export_task(self, delay: float) -> None:
         # Use an empty context, so that the task is not attributed to the current request.
         self._sending = Context().run(self._tasks.start, self._send_all(delay), name="export")
 
     async def _send_all(self, delay: float) -> None:
         """Sends batches until the buffer is empty."""
-        await _pause(delay, self._full)
+        await _sleep_or_until_set(delay, self._full)
         while True:
             self._full.clear()
             batch = tuple(islice(self._waiting, BATCH))
             try:
-                self._log_once(await self._receiver.send(export_request(batch, self._resource_attributes)))
+                self._log_once(
+                    await self._receiver.send(encode_export_request(batch, self._resource_attributes))
+                )
             except ExportError as error:
                 self._log_once(str(error))
                 if error.is_retryable and not self._closing.is_set():
                     asked = min(error.retry_after, MAX_RETRY_AFTER)
-                    await _pause(max(self._backoff.next(), asked), self._closing)
+                    await _sleep_or_until_set(max(self._backoff.next(), asked), self._closing)
                     continue
                 self._dropped.inc(len(batch))
             else:
@@ -105,7 +107,7 @@ class Exporter:
         self._closing.set()
         self._full.set()
         if self._sending is not None:
-            await ended(self._sending, _CLOSE_SECONDS)
+            await wait_for_task(self._sending, _CLOSE_SECONDS)
         await self._tasks.aclose()
         await self._receiver.aclose()
 
@@ -114,7 +116,7 @@ def _text_bytes(span: Span) -> int:
     return len(span.name) + len(span.error) + size_of(span.attributes)
 
 
-async def _pause(seconds: float, end: asyncio.Event) -> None:
+async def _sleep_or_until_set(seconds: float, end: asyncio.Event) -> None:
     """Waits for ``seconds``, or until the event is set."""
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):

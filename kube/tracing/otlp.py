@@ -16,49 +16,49 @@ _SERVER: Final = 2
 _ERROR: Final = 2
 
 
-def export_request(spans: Iterable[Span], resource_attributes: Mapping[str, str]) -> bytes:
+def encode_export_request(spans: Iterable[Span], resource_attributes: Mapping[str, str]) -> bytes:
     """Encodes the spans with one OTLP resource per service, so that trace viewers can distinguish the services."""
     services: dict[str, list[bytes]] = {}
     for span in spans:
-        services.setdefault(span.service, []).append(bytes_field(2, _span(span)))
+        services.setdefault(span.service, []).append(bytes_field(2, _encode_span(span)))
     scope = bytes_field(1, string_field(1, "kube-actors") + string_field(2, VERSION))
     resources = (
-        bytes_field(1, _attributes(1, {**resource_attributes, "service.name": service}))
+        bytes_field(1, _encode_attributes(1, {**resource_attributes, "service.name": service}))
         + bytes_field(2, scope + b"".join(encoded))
         for service, encoded in services.items()
     )
     return b"".join(bytes_field(1, resource) for resource in resources)
 
 
-def _span(span: Span) -> bytes:
+def _encode_span(span: Span) -> bytes:
     parts = [
-        _ids(span.context),
+        _encode_ids(span.context),
         bytes_field(4, span.parent_id.to_bytes(8, "big")) if span.parent_id else b"",
-        _string(5, span.name),
+        _encode_string(5, span.name),
         number_field(6, _SERVER if span.service in _SERVERS else _INTERNAL),
         field_tag(7, FIXED64) + pack("<Q", span.start),
         field_tag(8, FIXED64) + pack("<Q", span.end),
-        _attributes(9, span.attributes),
-        bytes_field(13, _ids(span.link)) if span.link is not None else b"",
-        bytes_field(15, _string(2, span.error) + number_field(3, _ERROR)) if span.error else b"",
+        _encode_attributes(9, span.attributes),
+        bytes_field(13, _encode_ids(span.link)) if span.link is not None else b"",
+        bytes_field(15, _encode_string(2, span.error) + number_field(3, _ERROR)) if span.error else b"",
     ]
     return b"".join(parts)
 
 
-def _string(field: int, text: str) -> bytes:
+def _encode_string(field: int, text: str) -> bytes:
     """Escapes lone surrogates (from a file name, for example), which would otherwise make the whole batch fail."""
     return bytes_field(field, text.encode(errors="backslashreplace"))
 
 
-def _ids(context: SpanContext) -> bytes:
+def _encode_ids(context: SpanContext) -> bytes:
     return bytes_field(1, context.trace_id.to_bytes(16, "big")) + bytes_field(
         2, context.span_id.to_bytes(8, "big")
     )
 
 
-def _attributes(field: int, attributes: Mapping[str, str | int]) -> bytes:
+def _encode_attributes(field: int, attributes: Mapping[str, str | int]) -> bytes:
     encoded = b""
     for key, value in attributes.items():
-        any_value = _string(1, value) if isinstance(value, str) else number_field(3, value)
-        encoded += bytes_field(field, _string(1, key) + bytes_field(2, any_value))
+        any_value = _encode_string(1, value) if isinstance(value, str) else number_field(3, value)
+        encoded += bytes_field(field, _encode_string(1, key) + bytes_field(2, any_value))
     return encoded

@@ -11,7 +11,7 @@ from email.utils import parsedate_to_datetime
 from typing import Any, Final, Protocol
 
 from kube.base.outgoing.bodies import read_at_most
-from kube.base.wire.protowire import Value, WireError, fields
+from kube.base.wire.protowire import Value, WireError, iter_fields
 from kube.tracing.configuration import is_http
 from kube.tracing.environment import DEFAULTS, ExportSettings
 
@@ -51,7 +51,7 @@ class Receiver(Protocol):
     async def aclose(self) -> None: ...
 
 
-def receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> Receiver:
+def create_receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> Receiver:
     return (HTTPReceiver if is_http(endpoint) else GRPCReceiver)(endpoint, settings)
 
 
@@ -78,11 +78,11 @@ class HTTPReceiver:
             ) as answer:
                 body = await read_at_most(answer.content, 4096)
                 if answer.status < 300:  # Zipkin responds with 202
-                    return _refusal(body)
+                    return _partial_success_message(body)
                 raise ExportError(
                     f"{self._url} answers {answer.status} {answer.reason}",
                     is_retryable=answer.status in _RETRYABLE_STATUS,
-                    retry_after=_retry_after(answer.headers),
+                    retry_after=_parse_retry_after(answer.headers),
                 )
         except TimeoutError:
             raise ExportError(
@@ -127,16 +127,18 @@ class GRPCReceiver:
             raise ExportError(
                 f"{self._endpoint}: {code}: {why}",
                 is_retryable=code in _RETRYABLE_CODES,
-                retry_after=_retry_delay(error.trailing_metadata().get("grpc-status-details-bin", b"")),
+                retry_after=_parse_grpc_retry_delay(
+                    error.trailing_metadata().get("grpc-status-details-bin", b"")
+                ),
             ) from None
-        return _refusal(answer)
+        return _partial_success_message(answer)
 
     async def aclose(self) -> None:
         if self._channel is not None:
             await self._channel.close()
 
 
-def _retry_after(headers: Mapping[str, str]) -> float:
+def _parse_retry_after(headers: Mapping[str, str]) -> float:
     """Returns the Retry-After delay in seconds, or 0. An HTTP date is compared with the response's Date
     header, because clocks may differ.
     """
@@ -148,25 +150,25 @@ def _retry_after(headers: Mapping[str, str]) -> float:
     return 0.0
 
 
-def _retry_delay(status: Any) -> float:
+def _parse_grpc_retry_delay(status: Any) -> float:
     """Returns the RetryInfo delay in seconds from the details of a google.rpc.Status, or 0."""
 
-    def message(data: Value | None) -> dict[int, Any]:
-        return dict(fields(data)) if isinstance(data, bytes) else {}
+    def decode_message(data: Value | None) -> dict[int, Any]:
+        return dict(iter_fields(data)) if isinstance(data, bytes) else {}
 
     with suppress(WireError, TypeError):
-        for detail in (message(value) for number, value in fields(status) if number == 3):
+        for detail in (decode_message(value) for number, value in iter_fields(status) if number == 3):
             if detail.get(1) == _RETRY_INFO:
-                duration = message(message(detail.get(2)).get(1))
+                duration = decode_message(decode_message(detail.get(2)).get(1))
                 return float(duration.get(1, 0) + duration.get(2, 0) / 1e9)
     return 0.0
 
 
-def _refusal(answer: bytes) -> str:
+def _partial_success_message(answer: bytes) -> str:
     """Returns the error message of an ExportTracePartialSuccess. An unparsable response is treated as full success."""
     try:
-        partial = dict(fields(answer)).get(1)
-        text = dict(fields(partial)).get(2) if isinstance(partial, bytes) else b""
+        partial = dict(iter_fields(answer)).get(1)
+        text = dict(iter_fields(partial)).get(2) if isinstance(partial, bytes) else b""
     except WireError:
         return ""
     return text.decode(errors="replace") if isinstance(text, bytes) else ""

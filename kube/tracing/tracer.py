@@ -10,8 +10,8 @@ from typing import Final
 from msgspec import Struct, structs
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.base.cause import CURRENT, Attributes, Cause, Causes, because
-from kube.base.chance import Chance
+from kube.base.cause import CURRENT, Attributes, Cause, CauseFactory, because
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.tracing.context import SpanContext, from_headers, to_headers
 
@@ -40,7 +40,7 @@ class TracedCause(Cause, frozen=True, kw_only=True):
     span: SpanContext
 
 
-class TracedCauses(Causes):
+class TracedCauses(CauseFactory):
     """Creates causes that inherit their parent cause's span."""
 
     def __init__(self, tracer: "SpanTracer") -> None:
@@ -62,7 +62,9 @@ class SpanTracer:
     the fraction of requests that start a trace.
     """
 
-    def __init__(self, rate: float, finish: Callable[[Span], object], clock: Clock, chance: Chance) -> None:
+    def __init__(
+        self, rate: float, finish: Callable[[Span], object], clock: Clock, chance: SeededRandom
+    ) -> None:
         self._limit = rate * 2**63
         self._finish = finish
         self._clock = clock
@@ -74,7 +76,7 @@ class SpanTracer:
         cause = CURRENT.get()
         if not isinstance(cause, TracedCause) or self._clock.now() > cause.span.until:
             return nullcontext({})
-        return self._measured(service, name, attributes, cause.span)
+        return self._record_span(service, name, attributes, cause.span)
 
     def trace(
         self,
@@ -94,12 +96,12 @@ class SpanTracer:
             above, link = SpanContext(trace_id, 0, self._is_sampled(trace_id), until), remote
         if not above.is_sampled or now > above.until:
             return nullcontext({})
-        return self._measured(service, name, attributes, above, link)
+        return self._record_span(service, name, attributes, above, link)
 
-    def headers(self, cause: Cause | None) -> Mapping[str, str]:
+    def to_headers(self, cause: Cause | None) -> Mapping[str, str]:
         return to_headers(cause.span) if isinstance(cause, TracedCause) else EMPTY_MAP
 
-    def cause(self, headers: Mapping[str, str]) -> Cause | None:
+    def cause_from_headers(self, headers: Mapping[str, str]) -> Cause | None:
         context = from_headers(headers)
         return None if context is None else _with_span(None, context)
 
@@ -110,7 +112,7 @@ class SpanTracer:
         return (trace_id & 2**64 - 1) >> 1 < self._limit
 
     @contextmanager
-    def _measured(
+    def _record_span(
         self,
         service: str,
         name: str,
@@ -120,7 +122,13 @@ class SpanTracer:
     ) -> Iterator[Attributes]:
         context = structs.replace(above, span_id=self._chance.getrandbits(64) or 1)
         span = Span(
-            service, name, context, above.span_id, self._now(), attributes=dict(attributes), link=link
+            service,
+            name,
+            context,
+            above.span_id,
+            self._now_nanoseconds(),
+            attributes=dict(attributes),
+            link=link,
         )
         try:
             with because(_with_span(CURRENT.get(), context)):
@@ -129,8 +137,8 @@ class SpanTracer:
             span.error = str(error) or type(error).__name__
             raise
         finally:
-            span.end = self._now()
+            span.end = self._now_nanoseconds()
             self._finish(span)
 
-    def _now(self) -> int:
+    def _now_nanoseconds(self) -> int:
         return int(self._clock.now() * 1e9)

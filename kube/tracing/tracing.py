@@ -2,26 +2,30 @@
 
 import os
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
-from kube.tracing.configuration import MILLION, check, of_all_requests
-from kube.tracing.environment import export_settings
+from kube.tracing.configuration import MILLION, options_for_all_requests, validate_options
+from kube.tracing.environment import read_export_settings
 from kube.tracing.exporter import Exporter
 from kube.tracing.options import TracingOptions
-from kube.tracing.receivers import receiver
+from kube.tracing.receivers import create_receiver
 from kube.tracing.tracer import SpanTracer, TracedCauses
 
 
 class Tracing:
     """Tracing for one cluster, which must create its causes with ``causes``."""
 
-    def __init__(self, wanted: TracingOptions | str, clock: Clock, chance: Chance, metrics: Metrics) -> None:
+    def __init__(
+        self, wanted: TracingOptions | str, clock: Clock, chance: SeededRandom, metrics: Metrics
+    ) -> None:
         """If ``wanted`` is a string, it is the endpoint and every request is traced. Raises ConfigurationError."""
-        options = of_all_requests(wanted) if isinstance(wanted, str) else wanted
-        check(options)
-        settings = export_settings(os.environ)
-        exporter = Exporter(receiver(options.endpoint, settings), metrics, settings.resource_attributes)
+        options = options_for_all_requests(wanted) if isinstance(wanted, str) else wanted
+        validate_options(options)
+        settings = read_export_settings(os.environ)
+        exporter = Exporter(
+            create_receiver(options.endpoint, settings), metrics, settings.resource_attributes
+        )
         self.causes = TracedCauses(
             SpanTracer(options.sampling_rate_per_million / MILLION, exporter.add, clock, chance)
         )

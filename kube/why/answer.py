@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.nodes import is_simulated
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
-from kube.api.helpers.references import secrets_of, volume_claims_of
+from kube.api.helpers.references import pod_pvc_names, pod_secret_names
 from kube.api.printers.pods import POD as POD_COLUMNS
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Event, Node, PersistentVolumeClaim, Pod, Secret
@@ -21,12 +21,12 @@ from kube.apimachinery.errors import ApiError, bad_request, is_not_found
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
-from kube.why.decision import Decision, decision
-from kube.why.deleted import deleted
-from kube.why.evidence import Evidence, Finding, last_seen
-from kube.why.findings import findings
-from kube.why.secrets import redact, spellings
-from kube.why.workloads import KINDS, Workload, find, workload
+from kube.why.decision import SchedulingDecision, explain_scheduling
+from kube.why.deleted import explain_deletion
+from kube.why.evidence import Finding, PodEvidence, last_seen
+from kube.why.findings import collect_findings
+from kube.why.secrets import printed_secret_forms, redact
+from kube.why.workloads import KINDS, Workload, explain_workload, find_workload_resource
 
 if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
@@ -50,7 +50,7 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     node: str
     findings: tuple[Finding, ...]
     """The reasons for the pod's state, root cause first. Empty if the pod is healthy."""
-    decision: Decision | None
+    decision: SchedulingDecision | None
     """Why the pod is on its node, or why no node fits. None if the pod is gated or the necessary objects
     could not be read (see ``notes``).
     """
@@ -85,26 +85,26 @@ async def why(
     """
     now = SystemClock().now() if now is None else now
     namespace = namespace or client.namespace
-    resource, name = await _resolve(client, name, namespace)
+    resource, name = await _resolve_name(client, name, namespace)
     found: Workload | None = None
     if resource.kind == "Pod":
         try:
             pod: Pod | None = await client.get(Pod, name, namespace=namespace)
         except ApiError as error:
-            if is_not_found(error) and (known := await deleted(client, name, namespace, now)):
+            if is_not_found(error) and (known := await explain_deletion(client, name, namespace, now)):
                 return Answer(None, deleted=known)
             everything = (resource, *(client.resources.resolve(kind)[0] for kind in KINDS))
-            raise await _with_namespace(client, everything, name, namespace, error) from None
+            raise await _add_not_found_hint(client, everything, name, namespace, error) from None
     else:
         try:
-            found, pod = await workload(client, resource, name, namespace, now)
+            found, pod = await explain_workload(client, resource, name, namespace, now)
         except ApiError as error:
-            raise await _with_namespace(client, (resource,), name, namespace, error) from None
-    explain = partial(decision, client, configuration=configuration) if decide else None
-    return Answer(None if pod is None else await _about(client, pod, now, read_log, explain), found)
+            raise await _add_not_found_hint(client, (resource,), name, namespace, error) from None
+    explain = partial(explain_scheduling, client, configuration=configuration) if decide else None
+    return Answer(None if pod is None else await _explain_pod(client, pod, now, read_log, explain), found)
 
 
-async def _with_namespace(
+async def _add_not_found_hint(
     client: TypedClient, kinds: Sequence[Resource], name: str, namespace: str, error: ApiError
 ) -> ApiError:
     """Returns the error, with a hint added if it is NotFound and the name exists in another namespace or as
@@ -113,7 +113,9 @@ async def _with_namespace(
     if is_not_found(error):
         for resource in kinds:
             with suppress(ApiError):  # the user may lack permission to list across namespaces
-                for found in await client.list(resource, field_selector=fields.equals("metadata.name", name)):
+                for found in await client.list(
+                    resource, field_selector=fields.equality_selector("metadata.name", name)
+                ):
                     other, what = found.metadata.namespace, f"a {resource.kind}"
                     if other == namespace:
                         text = f"{error.message}, but there is {what} of this name"
@@ -124,7 +126,7 @@ async def _with_namespace(
     return error
 
 
-async def _resolve(client: TypedClient, text: str, namespace: str) -> tuple[Resource, str]:
+async def _resolve_name(client: TypedClient, text: str, namespace: str) -> tuple[Resource, str]:
     """Returns the resource and name that ``text`` refers to. A bare name is tried as a pod first, then as a
     workload. Raises ApiError.
     """
@@ -140,20 +142,20 @@ async def _resolve(client: TypedClient, text: str, namespace: str) -> tuple[Reso
     except ApiError as error:
         if not is_not_found(error):
             raise
-        return await find(client, text, namespace) or pods, text
+        return await find_workload_resource(client, text, namespace) or pods, text
     return pods, text
 
 
-async def _about(
+async def _explain_pod(
     client: TypedClient,
     pod: Pod,
     now: float,
     read_log: ReadLog | None,
-    explain: Callable[[Pod], Awaitable[Decision]] | None,
+    explain: Callable[[Pod], Awaitable[SchedulingDecision]] | None,
 ) -> PodAnswer:
     notes: list[str] = []
 
-    async def read(what: Awaitable[Any]) -> Any:
+    async def read_or_none(what: Awaitable[Any]) -> Any:
         """Awaits a read and returns None if it fails. Errors other than NotFound are added to the notes."""
         try:
             return await what
@@ -164,31 +166,31 @@ async def _about(
 
     meta, logs = pod.metadata, {}
     claims = {
-        name: await read(client.get(PersistentVolumeClaim, name, namespace=meta.namespace))
-        for name in (volume_claims_of(pod) if not pod.spec.node_name else ())
+        name: await read_or_none(client.get(PersistentVolumeClaim, name, namespace=meta.namespace))
+        for name in (pod_pvc_names(pod) if not pod.spec.node_name else ())
         if name
     }
-    for container, is_previous in islice(_failed(pod), _LOGS):
+    for container, is_previous in islice(_iter_failed_containers(pod), _LOGS):
         if read_log is not None:
-            text = await read(read_log(pod, container, is_previous))
+            text = await read_or_none(read_log(pod, container, is_previous))
             logs[container] = tuple((text or "").splitlines())
     named = pod.spec.scheduling_group
     knows_groups = client.resources.by_api_version("scheduling.k8s.io/v1beta1", "PodGroup") is not None
     group = named.pod_group_name if named and knows_groups and not pod.spec.node_name else ""
-    made: Decision | None = None
+    made: SchedulingDecision | None = None
     if explain is not None and not pod.spec.scheduling_gates:
-        made = await read(explain(pod))
-    events = await _events(client, read, (pod, *filter(None, claims.values())))
+        made = await read_or_none(explain(pod))
+    events = await _list_events(client, read_or_none, (pod, *filter(None, claims.values())))
     # The cluster's clock may be ahead of the local clock, for example after a test has advanced it.
     stamps = (meta.creation_timestamp, *(each.last_transition_time for each in pod.status.conditions))
     now = max([now, *map(to_seconds, filter(None, stamps)), *map(last_seen, events)])
-    evidence = Evidence(
+    evidence = PodEvidence(
         pod=pod,
         now=now,
         events=events,
-        node=await read(client.get(Node, pod.spec.node_name)) if pod.spec.node_name else None,
+        node=await read_or_none(client.get(Node, pod.spec.node_name)) if pod.spec.node_name else None,
         claims=claims,
-        group=await read(client.get(PodGroup, group, namespace=meta.namespace)) if group else None,
+        group=await read_or_none(client.get(PodGroup, group, namespace=meta.namespace)) if group else None,
         logs=logs,
         held_back="" if made is None else made.held_back,
     )
@@ -201,24 +203,24 @@ async def _about(
         restarts=cells[3],
         age=cells[4],
         node=pod.spec.node_name,
-        findings=await _redacted(client, pod, findings(evidence)),
+        findings=await _redact_findings(client, pod, collect_findings(evidence)),
         decision=made,
         notes=tuple(notes),
         simulated=evidence.node is not None and is_simulated(evidence.node),
     )
 
 
-async def _redacted(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -> tuple[Finding, ...]:
+async def _redact_findings(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -> tuple[Finding, ...]:
     """Redacts the values of the pod's Secrets, because findings quote the output of containers and probes."""
     secrets = []
-    for name in sorted(set(filter(None, secrets_of(pod)))) if found else ():
+    for name in sorted(set(filter(None, pod_secret_names(pod)))) if found else ():
         with suppress(ApiError):  # the user may be allowed to read logs but not Secrets
             secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
-    hide = partial(redact, secrets=spellings(secrets))
+    hide = partial(redact, secrets=printed_secret_forms(secrets))
     return tuple(replace(each, text=hide(each.text), lines=tuple(map(hide, each.lines))) for each in found)
 
 
-async def _events(
+async def _list_events(
     client: TypedClient, read: Callable[[Awaitable[Any]], Awaitable[Any]], objects: Sequence[Any]
 ) -> tuple[Event, ...]:
     """Returns the objects' events, excluding those of earlier objects with the same name, such as a
@@ -227,7 +229,7 @@ async def _events(
     found: list[Event] = []
     for obj in objects:
         meta = obj.metadata
-        selector = fields.equals("involvedObject.name", meta.name)
+        selector = fields.equality_selector("involvedObject.name", meta.name)
         listed = await read(client.list(Event, namespace=meta.namespace, field_selector=selector))
         if listed is None:
             break
@@ -237,7 +239,7 @@ async def _events(
     return tuple(sorted(found, key=last_seen))
 
 
-def _failed(pod: Pod) -> Iterator[tuple[str, bool]]:
+def _iter_failed_containers(pod: Pod) -> Iterator[tuple[str, bool]]:
     """Yields the name of each failed container, and whether the failure was in its previous run."""
     for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         end, last = status.state.terminated, status.last_state.terminated

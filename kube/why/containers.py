@@ -8,12 +8,12 @@ from kube.api.helpers.images import parse_image_name
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
 from kube.api.helpers.resources import is_restartable_init_container
-from kube.api.printers.columns import since
+from kube.api.printers.columns import format_time_since
 from kube.api.types.core_v1 import Container, ContainerStateWaiting, ContainerStatus, Pod, Probe
 from kube.apimachinery.meta.accessor import find_condition, has_condition
-from kube.cri.simulated.behaviour import has_readiness
-from kube.why.ended import how
-from kube.why.evidence import Evidence, Finding
+from kube.cri.simulated.behaviour import has_readiness_annotation
+from kube.why.ended import describe_termination
+from kube.why.evidence import Finding, PodEvidence
 
 _MISSING: Final = re.compile(r'(secret|configmap|persistentvolumeclaim) "([^"]+)" not found', re.IGNORECASE)
 _KINDS: Final = {
@@ -21,7 +21,7 @@ _KINDS: Final = {
     "configmap": "ConfigMap",
     "persistentvolumeclaim": "PersistentVolumeClaim",
 }
-_PREPARING: Final = (
+_SETUP_FAILURE_REASONS: Final = (
     "FailedMount",
     "FailedAttachVolume",
     "FailedPrepareDynamicResources",
@@ -38,18 +38,18 @@ _ADVICE: Final = {
 }  # fmt: skip
 
 
-def not_ready(evidence: Evidence) -> Iterator[Finding]:
+def explain_not_ready(evidence: PodEvidence) -> Iterator[Finding]:
     pod = evidence.pod
     if not pod.spec.node_name or is_pod_terminal(pod) or is_pod_ready(pod):
         return
     if pod.metadata.deletion_timestamp is not None:
         return
-    yield from lost_node(evidence)
+    yield from explain_node_not_ready(evidence)
     is_blocked, waiting = False, ""
-    for container, status in _containers(pod):
+    for container, status in _containers_with_status(pod):
         if status is None:
             continue
-        finding = _blocked(evidence, container, status)
+        finding = _explain_unready_container(evidence, container, status)
         if finding is not None:
             is_blocked = True
             yield finding
@@ -60,34 +60,36 @@ def not_ready(evidence: Evidence) -> Iterator[Finding]:
     if is_blocked:
         return
     if waiting:
-        yield _preparing(evidence, f"The container {waiting} is being created.")
+        yield _explain_pending_creation(evidence, f"The container {waiting} is being created.")
     elif not pod.status.container_statuses:
-        yield _preparing(evidence, f"The kubelet of {pod.spec.node_name} has not started it yet.")
-    yield from _gates(pod)
+        yield _explain_pending_creation(
+            evidence, f"The kubelet of {pod.spec.node_name} has not started it yet."
+        )
+    yield from _explain_readiness_gates(pod)
 
 
-def restarted(evidence: Evidence) -> Iterator[Finding]:
-    """Yields findings for running containers that have restarted. ``not_ready`` covers containers that are
-    not running.
+def explain_restarts(evidence: PodEvidence) -> Iterator[Finding]:
+    """Yields findings for running containers that have restarted. ``explain_not_ready`` covers containers
+    that are not running.
     """
     if is_pod_terminal(evidence.pod):
         return
-    for container, status in _containers(evidence.pod):
+    for container, status in _containers_with_status(evidence.pod):
         if status is None or status.state.running is None:
             continue
         end = status.last_state.terminated
         if status.restart_count and end is not None:
-            text, advice = how(evidence, container, end)
+            text, advice = describe_termination(evidence, container, end)
             yield Finding(
                 "Restarted",
-                f"The container {container.name} has restarted {_times(status.restart_count)}, the last time "
-                f"{since(end.finished_at, evidence.now)} ago: {text}.",
+                f"The container {container.name} has restarted {_format_times(status.restart_count)}, the last time "
+                f"{format_time_since(end.finished_at, evidence.now)} ago: {text}.",
                 advice,
                 evidence.logs.get(container.name, ()),
             )
 
 
-def lost_node(evidence: Evidence) -> Iterator[Finding]:
+def explain_node_not_ready(evidence: PodEvidence) -> Iterator[Finding]:
     """Yields a finding if the pod's node is not ready."""
     name, node = evidence.pod.spec.node_name, evidence.node
     if node is not None and not is_node_ready(node):
@@ -100,7 +102,7 @@ def lost_node(evidence: Evidence) -> Iterator[Finding]:
         )
 
 
-def _containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus | None]]:
+def _containers_with_status(pod: Pod) -> Iterator[tuple[Container, ContainerStatus | None]]:
     statuses = {
         status.name: status
         for status in (*pod.status.init_container_statuses, *pod.status.container_statuses)
@@ -109,18 +111,20 @@ def _containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus | None]]:
         yield container, statuses.get(container.name)
 
 
-def _blocked(evidence: Evidence, container: Container, status: ContainerStatus) -> Finding | None:
+def _explain_unready_container(
+    evidence: PodEvidence, container: Container, status: ContainerStatus
+) -> Finding | None:
     """Returns why the container keeps the pod from being ready, or None if it does not."""
     state, name = status.state, container.name
     is_init = container in evidence.pod.spec.init_containers
     if state.waiting is not None:
         if state.waiting.reason == "PodInitializing":
             return None
-        return _waiting(evidence, container, status, state.waiting)
+        return _explain_waiting_container(evidence, container, status, state.waiting)
     if state.terminated is not None:
         if is_init and not state.terminated.exit_code:
             return None
-        text, advice = how(evidence, container, state.terminated)
+        text, advice = describe_termination(evidence, container, state.terminated)
         reason = state.terminated.reason or "Error"
         return Finding(
             reason, f"The container {name} does not run: {text}.", advice, evidence.logs.get(name, ())
@@ -129,36 +133,36 @@ def _blocked(evidence: Evidence, container: Container, status: ContainerStatus) 
         started = state.running.started_at if state.running is not None else None
         return Finding(
             "PodInitializing",
-            f"The init container {name} has been running for {since(started, evidence.now)}. The others start after "
+            f"The init container {name} has been running for {format_time_since(started, evidence.now)}. The others start after "
             "it.",
         )
     if container.startup_probe is not None and not status.started:
-        return _probed(evidence, container, "startup", container.startup_probe)
+        return _explain_probe_failure(evidence, container, "startup", container.startup_probe)
     if not status.ready and container.readiness_probe is not None:
-        return _probed(evidence, container, "readiness", container.readiness_probe)
+        return _explain_probe_failure(evidence, container, "readiness", container.readiness_probe)
     if status.ready or is_init:
         return None
-    is_scripted = has_readiness(evidence.pod.metadata.annotations, name)
+    is_scripted = has_readiness_annotation(evidence.pod.metadata.annotations, name)
     why = ": the annotations of the simulated pod say so." if is_scripted else "."
     return Finding("NotReady", f"The container {name} is not ready{why}")
 
 
-def _waiting(
-    evidence: Evidence, container: Container, status: ContainerStatus, waiting: ContainerStateWaiting
+def _explain_waiting_container(
+    evidence: PodEvidence, container: Container, status: ContainerStatus, waiting: ContainerStateWaiting
 ) -> Finding:
     name, reason = container.name, waiting.reason
     end = status.last_state.terminated
     if reason == "CrashLoopBackOff" and end is not None:
-        text, advice = how(evidence, container, end)
-        text = f"The container {name} has restarted {_times(status.restart_count)} and exits each time. Last time, {text}."
+        text, advice = describe_termination(evidence, container, end)
+        text = f"The container {name} has restarted {_format_times(status.restart_count)} and exits each time. Last time, {text}."
         return Finding(reason, text, advice, evidence.logs.get(name, ()))
     if reason in ("", "ContainerCreating"):
-        return _preparing(evidence, f"The container {name} is being created.")
+        return _explain_pending_creation(evidence, f"The container {name} is being created.")
     said = waiting.message.strip() or reason
-    text = f"The container {name} can't start: {_sentence(said)}"
-    advice = _create(said) or _ADVICE.get(reason, "")
+    text = f"The container {name} can't start: {_ensure_period(said)}"
+    advice = _missing_object_advice(said) or _ADVICE.get(reason, "")
     if reason in ("ErrImagePull", "ImagePullBackOff") and container.image_pull_policy == "Always":
-        if _node_has(evidence, container.image):
+        if _node_has_image(evidence, container.image):
             text += (
                 " The node has the image, but imagePullPolicy: Always asks the registry at each start. That is the"
                 " default for the tag latest and for no tag."
@@ -169,7 +173,7 @@ def _waiting(
     return Finding(reason, text, advice)
 
 
-def _node_has(evidence: Evidence, image: str) -> bool:
+def _node_has_image(evidence: PodEvidence, image: str) -> bool:
     name = parse_image_name(image)
     if name is None or evidence.node is None:
         return False
@@ -177,37 +181,38 @@ def _node_has(evidence: Evidence, image: str) -> bool:
     return any(whole in each.names for each in evidence.node.status.images)
 
 
-def _preparing(evidence: Evidence, otherwise: str) -> Finding:
+def _explain_pending_creation(evidence: PodEvidence, otherwise: str) -> Finding:
     """Returns why the pod's containers have not been created yet."""
-    event = evidence.last(*_PREPARING, "Pulling", "Pulled")
+    event = evidence.find_last_event(*_SETUP_FAILURE_REASONS, "Pulling", "Pulled")
     if event is None or event.reason == "Pulled":
         return Finding("ContainerCreating", otherwise)
     if event.reason == "Pulling":  # volumes and sandbox are ready by now, even if they failed earlier
         return Finding("ContainerCreating", f"{otherwise} {event.message}.")
     said = event.message.strip()
-    return Finding(event.reason, f"The pod can't start: {_sentence(said)}", _create(said))
+    return Finding(event.reason, f"The pod can't start: {_ensure_period(said)}", _missing_object_advice(said))
 
 
-def _sentence(message: str) -> str:
+def _ensure_period(message: str) -> str:
     return message if message.endswith((".", "?")) else f"{message}."
 
 
-def _create(message: str) -> str:
+def _missing_object_advice(message: str) -> str:
     found = _MISSING.search(message)
     if found is None:
         return ""
     return f"Create the {_KINDS[found[1].lower()]} {found[2]}. The pod then starts automatically."
 
 
-def _probed(evidence: Evidence, container: Container, kind: str, probe: Probe) -> Finding:
-    event = evidence.last("Unhealthy", container=container.name, text=f"{kind.capitalize()} probe")
+def _explain_probe_failure(evidence: PodEvidence, container: Container, kind: str, probe: Probe) -> Finding:
+    event = evidence.find_last_event("Unhealthy", container=container.name, text=f"{kind.capitalize()} probe")
     does = "has not succeeded yet." if event is None else f"fails: {event.message.strip()}"
     return Finding(
-        "Unhealthy", f"The container {container.name} runs, but its {kind} probe ({_form(probe)}) {does}"
+        "Unhealthy",
+        f"The container {container.name} runs, but its {kind} probe ({_describe_probe(probe)}) {does}",
     )
 
 
-def _form(probe: Probe) -> str:
+def _describe_probe(probe: Probe) -> str:
     if probe.http_get is not None:
         return f"httpGet :{probe.http_get.port}{probe.http_get.path}"
     if probe.tcp_socket is not None:
@@ -217,7 +222,7 @@ def _form(probe: Probe) -> str:
     return f"exec {' '.join(probe.exec.command)}" if probe.exec is not None else "none"
 
 
-def _gates(pod: Pod) -> Iterator[Finding]:
+def _explain_readiness_gates(pod: Pod) -> Iterator[Finding]:
     for gate in pod.spec.readiness_gates:
         if not has_condition(pod.status.conditions, gate.condition_type):
             yield Finding(
@@ -226,5 +231,5 @@ def _gates(pod: Pod) -> Iterator[Finding]:
             )
 
 
-def _times(number: int) -> str:
+def _format_times(number: int) -> str:
     return "once" if number == 1 else f"{number} times"

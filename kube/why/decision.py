@@ -13,33 +13,35 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.helpers.resource_names import CPU
-from kube.api.helpers.resources import quantities
+from kube.api.helpers.resources import to_quantities
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
 from kube.base.cost import spend
 from kube.base.offload import offload
 from kube.client.typed import TypedClient
 from kube.scheduler.explain import Explanation
-from kube.scheduler.framework.failures import describe
+from kube.scheduler.framework.failures import describe_plugin_error
 from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME, Profile
 from kube.scheduler.plugins.registry import IN_TREE
 from kube.scheduler.scheduler import Scheduler
-from kube.why.history import Unbound, before_binding, before_nomination
-from kube.why.replay import Replay
+from kube.why.history import UnboundPodState, find_state_before_binding, find_state_before_nomination
+from kube.why.replay import SchedulerReplay
 
 if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
 
 _Plugins = tuple[Sequence[Profile], Mapping[str, PluginFactory]]
 CHOSEN_BY_CREATOR: Final = "the pod was created with this spec.nodeName, so no scheduler chose it"
-_WORK: Final = 120
+_COST_PER_NODE: Final = 120
 """The cost of explaining one node, in ``kube.base.cost`` units."""
 _INSUFFICIENT: Final = "Insufficient "
-_LOST: Final = "The server no longer has the state in which the pod got its node, so {} one is shown."
+_HISTORY_LOST_NOTE: Final = (
+    "The server no longer has the state in which the pod got its node, so {} one is shown."
+)
 
 
-class Shortage(Struct, frozen=True, rename="camel"):
+class ResourceShortage(Struct, frozen=True, rename="camel"):
     """A resource of which the nodes have too little. The amounts are quantity strings."""
 
     resource: str
@@ -51,7 +53,7 @@ class Shortage(Struct, frozen=True, rename="camel"):
     """Whether the pod would not fit even on an empty node."""
 
 
-class Decision(Struct, frozen=True, rename="camel"):
+class SchedulingDecision(Struct, frozen=True, rename="camel"):
     explanation: Explanation
     node: str
     """The pod's node, or "" if the pod is not scheduled yet."""
@@ -59,39 +61,39 @@ class Decision(Struct, frozen=True, rename="camel"):
     """The resourceVersion of the state that was replayed, or "" for the current state."""
     notes: tuple[str, ...] = ()
     """Caveats on why the explanation may differ from the real decision."""
-    shortages: tuple[Shortage, ...] = ()
+    shortages: tuple[ResourceShortage, ...] = ()
     held_back: str = ""
     """Why the scheduler does not consider the pod yet."""
 
 
-async def decision(
+async def explain_scheduling(
     client: TypedClient, pod: Pod, configuration: "SchedulerConfiguration | None" = None
-) -> Decision:
+) -> SchedulingDecision:
     """Explains why the pod was scheduled to its node, or why no node fits. Raises ApiError.
 
     ``configuration`` is the cluster's scheduler configuration. If it is None, the default plugins are used.
     """
     node, version = pod.spec.node_name, ""
     notes: list[str] = []
-    unbound: Unbound | None = None
+    unbound: UnboundPodState | None = None
     if node:
-        unbound = await before_binding(client, pod)
+        unbound = await find_state_before_binding(client, pod)
         if unbound is None:
-            notes.append(_LOST.format("the present"))
+            notes.append(_HISTORY_LOST_NOTE.format("the present"))
         elif unbound.pod is None:
-            return Decision(Explanation((), (), {}, CHOSEN_BY_CREATOR), node, "")
+            return SchedulingDecision(Explanation((), (), {}, CHOSEN_BY_CREATOR), node, "")
         else:
             pod, version = unbound.pod, unbound.resource_version
-    plugins, unknown = _plugins(pod.spec.scheduler_name, configuration)
+    plugins, unknown = _get_scheduler_plugins(pod.spec.scheduler_name, configuration)
     notes += unknown
     asked = replace(pod, spec=replace(pod.spec, node_name=""))
-    repeat = partial(_repeat, client, plugins)
-    earlier: Unbound | None = None
+    repeat = partial(_replay_decision, client, plugins)
+    earlier: UnboundPodState | None = None
     if unbound is not None and pod.status.nominated_node_name == node:
-        earlier = await before_nomination(client, unbound)
+        earlier = await find_state_before_nomination(client, unbound)
         if earlier is None:
-            notes.append(_LOST.format("a later"))
-    chosen = await _while_it_waited(repeat, earlier, node)
+            notes.append(_HISTORY_LOST_NOTE.format("a later"))
+    chosen = await _replay_before_nomination(repeat, earlier, node)
     made_room = earlier is not None and chosen is None
     if chosen is not None:
         version, replay, explanation = chosen
@@ -103,46 +105,46 @@ async def decision(
             "Pods of lower priority were preempted there to make room for the pod, so no score mattered."
         )
     elif node and not unknown:
-        notes += _difference(node, explanation, version)
+        notes += _explain_mismatch(node, explanation, version)
     if not node and pod.spec.scheduling_group is not None and explanation.best:
         notes.append("This is about the pod alone, but the pods of a PodGroup get their nodes together.")
-    return Decision(
+    return SchedulingDecision(
         explanation,
         node,
         version,
         (*notes, *replay.complaints),
-        _shortages(scheduler, asked, explanation),
-        "" if node else _held_back(scheduler, asked),
+        _find_shortages(scheduler, asked, explanation),
+        "" if node else _pre_enqueue_message(scheduler, asked),
     )
 
 
-def _held_back(scheduler: Scheduler, pod: Pod) -> str:
+def _pre_enqueue_message(scheduler: Scheduler, pod: Pod) -> str:
     framework = scheduler.cycles[pod.spec.scheduler_name].framework
     try:
         return framework.run_pre_enqueue(pod).message
     except Exception as error:  # noqa: BLE001  # any plugin error keeps the pod out of the queue
-        return describe(error, framework.weights)
+        return describe_plugin_error(error, framework.weights)
 
 
-async def _repeat(
+async def _replay_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
-) -> tuple[Replay, Explanation]:
-    """Replays the scheduling of the pod at a resourceVersion. For ``chosen``, see ``Replay``."""
-    replay = Replay(client, pod, version, *plugins, chosen=chosen)
+) -> tuple[SchedulerReplay, Explanation]:
+    """Replays the scheduling of the pod at a resourceVersion. For ``chosen``, see ``SchedulerReplay``."""
+    replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
     await replay.load()
 
     def explain() -> Explanation:
-        spend(_WORK * replay.scheduler.cache.columns.count)
+        spend(_COST_PER_NODE * replay.scheduler.cache.columns.count)
         return replay.scheduler.explain(pod)
 
     return replay, await offload(explain)
 
 
-async def _while_it_waited(
-    repeat: Callable[[Pod, str, str], Awaitable[tuple[Replay, Explanation]]],
-    earlier: Unbound | None,
+async def _replay_before_nomination(
+    repeat: Callable[[Pod, str, str], Awaitable[tuple[SchedulerReplay, Explanation]]],
+    earlier: UnboundPodState | None,
     node: str,
-) -> tuple[str, Replay, Explanation] | None:
+) -> tuple[str, SchedulerReplay, Explanation] | None:
     """Replays the decision for a pod that was nominated while its volumes or devices were being prepared.
     ``earlier`` is the state before the nomination. Returns that state's resourceVersion, the replay and the
     explanation.
@@ -152,14 +154,14 @@ async def _while_it_waited(
     if earlier is None or earlier.pod is None:
         return None
     replay, explanation = await repeat(earlier.pod, earlier.resource_version, node)
-    if any(each.name == node for each in explanation.fitting()):
+    if any(each.name == node for each in explanation.feasible_nodes()):
         return earlier.resource_version, replay, explanation
     return None
 
 
-def _difference(node: str, explanation: Explanation, version: str) -> Iterator[str]:
+def _explain_mismatch(node: str, explanation: Explanation, version: str) -> Iterator[str]:
     """Yields a note if the real decision differs from the replayed decision, with possible reasons."""
-    if version and explanation.nodes and all(each.name != node for each in explanation.fitting()):
+    if version and explanation.nodes and all(each.name != node for each in explanation.feasible_nodes()):
         yield (
             "Another program may have chosen the node, or a scheduler with other settings: --scheduler-config names "
             "their file."
@@ -174,7 +176,9 @@ def _difference(node: str, explanation: Explanation, version: str) -> Iterator[s
         )
 
 
-def _plugins(name: str, configuration: "SchedulerConfiguration | None") -> tuple[_Plugins, list[str]]:
+def _get_scheduler_plugins(
+    name: str, configuration: "SchedulerConfiguration | None"
+) -> tuple[_Plugins, list[str]]:
     """Returns the profiles and plugin registry for the named scheduler, and notes on what can't be replayed."""
     if configuration is not None and name in {profile.scheduler_name for profile in configuration.profiles}:
         notes = ["The scheduler also calls extenders, which are not called here."]
@@ -186,14 +190,14 @@ def _plugins(name: str, configuration: "SchedulerConfiguration | None") -> tuple
     return ((Profile(scheduler_name=name),), IN_TREE), [] if name == DEFAULT_SCHEDULER_NAME else [note]
 
 
-def _shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) -> tuple[Shortage, ...]:
+def _find_shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) -> tuple[ResourceShortage, ...]:
     """Returns a Shortage for each resource reported as insufficient, if the pod fits on no node."""
     if explanation.best:
         return ()
-    columns, requests = scheduler.cache.columns, scheduler.cache.facts.of(pod).requests
+    columns, requests = scheduler.cache.columns, scheduler.cache.facts.get_facts(pod).requests
     lacking = {
         reason.removeprefix(_INSUFFICIENT)
-        for status in explanation.rejections()
+        for status in explanation.nodes_by_rejection()
         for reason in status.reasons
         if reason.startswith(_INSUFFICIENT)
     }
@@ -202,10 +206,10 @@ def _shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) -> tupl
         asked, free, largest = requests[name], 0, 0
         if columns.count:
             rows = slice(0, columns.size)
-            allocatable, used = columns.resources.of_rows(name, rows)
+            allocatable, used = columns.resources.amounts_for_rows(name, rows)
             valid = columns.valid[rows]
             free, largest = int((allocatable - used)[valid].max()), int(allocatable.max())
         unit = NANO // 1000 if name == CPU else NANO
-        texts = [quantities({name: amount * unit})[name] for amount in (asked, max(free, 0), largest)]
-        found.append(Shortage(name, texts[0], texts[1], texts[2], asked > largest))
+        texts = [to_quantities({name: amount * unit})[name] for amount in (asked, max(free, 0), largest)]
+        found.append(ResourceShortage(name, texts[0], texts[1], texts[2], asked > largest))
     return tuple(found)

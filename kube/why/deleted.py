@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 from kube.api.types.core_v1 import Event, ObjectReference, Pod
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_not_found
@@ -10,7 +10,7 @@ from kube.apimachinery.meta.v1 import OwnerReference
 from kube.client.typed import TypedClient
 from kube.why.evidence import Finding, first_seen, last_seen
 
-_CAUSES: Final = (
+_EVICTION_REASONS: Final = (
     "DeviceTaintManagerEviction",
     "Evicted",
     "NodeControllerEviction",
@@ -22,42 +22,44 @@ _CAUSES: Final = (
 _CANCELLED: Final = "Cancelling"
 """The message prefix of an eviction event that reports a cancelled eviction."""
 _BY_OWNER: Final = "SuccessfulDelete"
-_FIRST: Final = ("FailedScheduling", "Scheduled")
+_FIRST_EVENT_REASONS: Final = ("FailedScheduling", "Scheduled")
 """The reasons of a pod's first events. Any older events belong to an earlier pod with the same name."""
 
 
-async def deleted(client: TypedClient, name: str, namespace: str, now: float) -> tuple[Finding, ...]:
+async def explain_deletion(client: TypedClient, name: str, namespace: str, now: float) -> tuple[Finding, ...]:
     """Returns why the pod was deleted, or an empty tuple if it has no events or the user can't read them."""
 
-    async def events(selector: str) -> list[Event]:
+    async def list_events(selector: str) -> list[Event]:
         listed = await client.list(Event, namespace=namespace, field_selector=selector)
         return sorted(listed.items, key=last_seen)
 
     try:
-        own = await events(f"involvedObject.kind=Pod,involvedObject.name={fields.escape_value(name)}")
-        by_owner = [each for each in await events(f"reason={_BY_OWNER}") if name in each.message.split()]
+        own = await list_events(f"involvedObject.kind=Pod,involvedObject.name={fields.escape_value(name)}")
+        by_owner = [each for each in await list_events(f"reason={_BY_OWNER}") if name in each.message.split()]
     except ApiError:
         return ()
-    causes = [each for each in own if each.reason in _CAUSES and not each.message.startswith(_CANCELLED)]
+    causes = [
+        each for each in own if each.reason in _EVICTION_REASONS and not each.message.startswith(_CANCELLED)
+    ]
     if not (causes or by_owner or own):
         return ()
     uid = own[-1].involved_object.uid if own else ""
-    first = [each for each in own if each.reason in _FIRST and each.involved_object.uid == uid]
+    first = [each for each in own if each.reason in _FIRST_EVENT_REASONS and each.involved_object.uid == uid]
     began = min(map(first_seen, first), default=0.0)
     causes, by_owner = ([each for each in found if last_seen(each) >= began] for found in (causes, by_owner))
     if not causes and not by_owner:
-        if lost := await _lost_owner(client, own[-1].involved_object):
+        if lost := await _explain_deleted_owner(client, own[-1].involved_object):
             return (lost,)
         text = "No event says why the pod is deleted, so a user or another program has probably deleted it."
         return (Finding("Deleted", f"{text} Its last event: {own[-1].message.strip()}"),)
     last = (causes or by_owner)[-1]
     who = last.involved_object
     subject = f"{who.kind} {who.name}: " if last in by_owner else ""
-    ago = human(now - last_seen(last))
+    ago = human_duration(now - last_seen(last))
     return (Finding(last.reason, f"The pod is deleted. {ago} ago: {subject}{last.message.strip()}"),)
 
 
-async def _lost_owner(client: TypedClient, pod: ObjectReference) -> Finding | None:
+async def _explain_deleted_owner(client: TypedClient, pod: ObjectReference) -> Finding | None:
     """Returns a finding if all of the pod's owners have been deleted. This needs the pod's last version from
     the server's history.
     """
@@ -75,7 +77,7 @@ async def _lost_owner(client: TypedClient, pod: ObjectReference) -> Finding | No
             if each.metadata.uid == pod.uid
             for owner in each.metadata.owner_references
         ]
-        if not owners or any([await _exists(client, owner, pod.namespace) for owner in owners]):
+        if not owners or any([await _owner_exists(client, owner, pod.namespace) for owner in owners]):
             return None
     except ApiError:
         return None
@@ -84,7 +86,7 @@ async def _lost_owner(client: TypedClient, pod: ObjectReference) -> Finding | No
     return Finding("OwnerGone", text)
 
 
-async def _exists(client: TypedClient, owner: OwnerReference, namespace: str) -> bool:
+async def _owner_exists(client: TypedClient, owner: OwnerReference, namespace: str) -> bool:
     """Returns whether the owner still exists with the same UID. Raises ApiError."""
     resource = client.resources.by_api_version(owner.api_version, owner.kind)
     if resource is None:

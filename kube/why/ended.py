@@ -4,7 +4,7 @@ from typing import Final
 
 from kube.api.types.core_v1 import Container, ContainerStateTerminated, Event
 from kube.apimachinery.time import to_seconds
-from kube.why.evidence import Evidence, last_seen
+from kube.why.evidence import PodEvidence, last_seen
 
 _SIGNALS: Final = {
     1: "SIGHUP",
@@ -19,12 +19,12 @@ _SIGNALS: Final = {
     13: "SIGPIPE",
     15: "SIGTERM",
 }
-_BY_SHELLS: Final = {
+_SHELL_EXIT_CODES: Final = {
     126: (", which means that the command can't be executed", "Make the file executable, or correct the command."),
     127: (", which means that the command was not found", "Correct the command, or use an image that has it."),
 }  # fmt: skip
 _PROBES: Final = ("liveness", "startup")
-_BY_KUBELETS: Final = (9, 15)
+_KUBELET_STOP_SIGNALS: Final = (9, 15)
 """The signals that the kubelet uses to stop a container whose probe has failed."""
 
 
@@ -32,7 +32,9 @@ _DELAY: Final = 2.0
 """Seconds by which an event's timestamp may lag behind what it reports."""
 
 
-def how(evidence: Evidence, container: Container, end: ContainerStateTerminated) -> tuple[str, str]:
+def describe_termination(
+    evidence: PodEvidence, container: Container, end: ContainerStateTerminated
+) -> tuple[str, str]:
     """Returns a clause that describes the termination, such as ``it ended with exit code 1``, and advice,
     which may be empty.
     """
@@ -46,21 +48,23 @@ def how(evidence: Evidence, container: Container, end: ContainerStateTerminated)
             "Raise resources.limits.memory, or let the program use less.",
         )
     for probe in _PROBES:
-        killed = evidence.last("Killing", container=name, text=f"failed {probe} probe")
-        if killed is not None and _is_during(killed, end):
-            unhealthy = evidence.last("Unhealthy", container=name, text=f"{probe.capitalize()} probe")
+        killed = evidence.find_last_event("Killing", container=name, text=f"failed {probe} probe")
+        if killed is not None and _happened_during_run(killed, end):
+            unhealthy = evidence.find_last_event(
+                "Unhealthy", container=name, text=f"{probe.capitalize()} probe"
+            )
             said = "" if unhealthy is None else f": {unhealthy.message.strip()}"
             return f"the kubelet stopped it because its {probe} probe failed{said}", ""
-    hook = evidence.last("FailedPostStartHook", container=name)
-    if hook is not None and _is_during(hook, end):
+    hook = evidence.find_last_event("FailedPostStartHook", container=name)
+    if hook is not None and _happened_during_run(hook, end):
         return f"the kubelet stopped it because its postStart hook failed: {hook.message}", ""
     signal = end.signal or (code - 128 if 128 < code < 160 else 0)
     text = f"it ended with exit code {code}"
     if signal:
         text += f" ({_SIGNALS.get(signal, f'signal {signal}')})"
-    if signal in _BY_KUBELETS and (probe := _failed_before(evidence, name)):
+    if signal in _KUBELET_STOP_SIGNALS and (probe := _previously_failed_probe(evidence, name)):
         return f"{text}, probably because its {probe} probe failed again", ""
-    meaning, advice = _BY_SHELLS.get(code, ("", ""))
+    meaning, advice = _SHELL_EXIT_CODES.get(code, ("", ""))
     text += meaning
     if end.message:
         text += f": {end.message.strip()}"
@@ -69,17 +73,17 @@ def how(evidence: Evidence, container: Container, end: ContainerStateTerminated)
     return text, advice
 
 
-def _failed_before(evidence: Evidence, container: str) -> str:
+def _previously_failed_probe(evidence: PodEvidence, container: str) -> str:
     """Returns the probe that caused an earlier run to be killed, or "". Kubelets rate-limit events, so the
     latest run may have no such event.
     """
     for probe in _PROBES:
-        if evidence.last("Killing", container=container, text=f"failed {probe} probe") is not None:
+        if evidence.find_last_event("Killing", container=container, text=f"failed {probe} probe") is not None:
             return probe
     return ""
 
 
-def _is_during(event: Event, end: ContainerStateTerminated) -> bool:
+def _happened_during_run(event: Event, end: ContainerStateTerminated) -> bool:
     """Returns whether the event happened during the container run that ``end`` describes."""
     started, finished = (to_seconds(each) if each else None for each in (end.started_at, end.finished_at))
     seen = last_seen(event)

@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 
 from kube.api.helpers.pods import DISRUPTION_TARGET, FAILED, is_pod_terminal
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
-from kube.why.containers import lost_node
-from kube.why.ended import how
-from kube.why.evidence import Evidence, Finding
+from kube.why.containers import explain_node_not_ready
+from kube.why.ended import describe_termination
+from kube.why.evidence import Finding, PodEvidence
 
 
-def failed(evidence: Evidence) -> Iterator[Finding]:
+def explain_failure(evidence: PodEvidence) -> Iterator[Finding]:
     """Yields findings for disruptions such as eviction or preemption, and for the failed containers of a failed pod."""
     pod = evidence.pod
     disruption = find_condition(pod.status.conditions, DISRUPTION_TARGET)
@@ -28,14 +28,14 @@ def failed(evidence: Evidence) -> Iterator[Finding]:
     for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         end = status.state.terminated
         if end is not None and end.exit_code and status.name in containers:
-            text, advice = how(evidence, containers[status.name], end)
+            text, advice = describe_termination(evidence, containers[status.name], end)
             lines = evidence.logs.get(status.name, ())
             yield Finding(
                 end.reason or "Error", f"The container {status.name} failed: {text}.", advice, lines
             )
 
 
-def terminating(evidence: Evidence) -> Iterator[Finding]:
+def explain_terminating(evidence: PodEvidence) -> Iterator[Finding]:
     """Yields findings for a terminating pod. Its ``deletionTimestamp`` marks the end of the grace period."""
     pod = evidence.pod
     meta = pod.metadata
@@ -44,18 +44,19 @@ def terminating(evidence: Evidence) -> Iterator[Finding]:
     left = to_seconds(meta.deletion_timestamp) - evidence.now
     has_ended = is_pod_terminal(pod) or not pod.spec.node_name
     if not has_ended:
-        yield from lost_node(evidence)
-        event = evidence.last("FailedKillPod", "FailedPreStopHook")
+        yield from explain_node_not_ready(evidence)
+        event = evidence.find_last_event("FailedKillPod", "FailedPreStopHook")
         if event is not None:
             yield Finding(event.reason, event.message)
         if left >= 0:
             yield Finding(
-                "Terminating", f"The pod is being deleted. Its containers have {human(left)} to exit."
+                "Terminating",
+                f"The pod is being deleted. Its containers have {human_duration(left)} to exit.",
             )
         else:
             yield Finding(
                 "Terminating",
-                f"The pod is being deleted. Its containers should have exited {human(-left)} ago.",
+                f"The pod is being deleted. Its containers should have exited {human_duration(-left)} ago.",
             )
     if meta.finalizers:
         names = ", ".join(meta.finalizers)

@@ -21,7 +21,7 @@ class Finding(Struct, frozen=True, rename="camel"):
     """Related output, such as the tail of a log."""
 
 
-class Evidence(Struct, frozen=True):
+class PodEvidence(Struct, frozen=True):
     pod: Pod
     now: float
     """The current time as a Unix timestamp."""
@@ -38,7 +38,9 @@ class Evidence(Struct, frozen=True):
     held_back: str = ""
     """Why the scheduler does not consider the pod yet."""
 
-    def last(self, *reasons: str, container: str = "", about: str = "", text: str = "") -> Event | None:
+    def find_last_event(
+        self, *reasons: str, container: str = "", about: str = "", text: str = ""
+    ) -> Event | None:
         """Returns the newest event with one of these reasons, or None.
 
         ``container`` filters by container name, ``about`` by involved object name (the pod by default), and

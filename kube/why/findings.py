@@ -3,22 +3,22 @@
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from kube.why.containers import not_ready, restarted
-from kube.why.ending import failed, terminating
-from kube.why.evidence import Evidence, Finding
-from kube.why.unscheduled import unscheduled
+from kube.why.containers import explain_not_ready, explain_restarts
+from kube.why.ending import explain_failure, explain_terminating
+from kube.why.evidence import Finding, PodEvidence
+from kube.why.unscheduled import explain_unscheduled
 
-_PARTS: Final[tuple[Callable[[Evidence], Iterator[Finding]], ...]] = (
-    failed,
-    terminating,
-    unscheduled,
-    not_ready,
-    restarted,
+_EXPLAINERS: Final[tuple[Callable[[PodEvidence], Iterator[Finding]], ...]] = (
+    explain_failure,
+    explain_terminating,
+    explain_unscheduled,
+    explain_not_ready,
+    explain_restarts,
 )
 
 
-def findings(evidence: Evidence) -> tuple[Finding, ...]:
+def collect_findings(evidence: PodEvidence) -> tuple[Finding, ...]:
     """Returns the findings for a pod. The result is empty for a healthy running pod and for a pod that has
     succeeded.
     """
-    return tuple(finding for part in _PARTS for finding in part(evidence))
+    return tuple(finding for part in _EXPLAINERS for finding in part(evidence))

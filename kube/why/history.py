@@ -18,7 +18,7 @@ from kube.apimachinery.errors import ApiError, is_resource_version_too_old
 from kube.client.typed import TypedClient
 
 
-class Unbound(Struct, frozen=True):
+class UnboundPodState(Struct, frozen=True):
     """The last state of the pod before it was assigned a node."""
 
     pod: Pod | None
@@ -26,12 +26,16 @@ class Unbound(Struct, frozen=True):
     resource_version: str
 
 
-async def before_binding(client: TypedClient, pod: Pod) -> Unbound | None:
+async def find_state_before_binding(client: TypedClient, pod: Pod) -> UnboundPodState | None:
     """Returns the pod's last state before its binding, or None if that state has been compacted. Raises ApiError."""
-    return await _before(client, pod, pod.metadata.resource_version, lambda at: bool(at.spec.node_name))
+    return await _find_state_before(
+        client, pod, pod.metadata.resource_version, lambda at: bool(at.spec.node_name)
+    )
 
 
-async def before_nomination(client: TypedClient, unbound: Unbound) -> Unbound | None:
+async def find_state_before_nomination(
+    client: TypedClient, unbound: UnboundPodState
+) -> UnboundPodState | None:
     """Returns the pod's last state before it got its ``nominatedNodeName``, or None if that state is
     unavailable. Raises ApiError.
     """
@@ -39,22 +43,22 @@ async def before_nomination(client: TypedClient, unbound: Unbound) -> Unbound | 
     if pod is None:
         return None
     node = pod.status.nominated_node_name
-    found = await _before(
+    found = await _find_state_before(
         client, pod, unbound.resource_version, lambda at: at.status.nominated_node_name == node
     )
     return found if found is not None and found.pod is not None else None
 
 
-async def _before(
+async def _find_state_before(
     client: TypedClient, pod: Pod, version: str, has_changed: Callable[[Pod], bool]
-) -> Unbound | None:
+) -> UnboundPodState | None:
     """Returns the pod's last state before ``has_changed`` became true. It must be true at ``version``."""
     meta = pod.metadata
     if not version.isdecimal():  # the server is not backed by etcd
         return None
     found: dict[int, Pod | None] = {}
 
-    async def holds(revision: int) -> bool:
+    async def has_changed_at(revision: int) -> bool:
         """Evaluates ``has_changed`` at a revision. A compacted revision counts as false and is not added to
         ``found``.
         """
@@ -62,7 +66,7 @@ async def _before(
             listed = await client.list(
                 Pod,
                 namespace=meta.namespace,
-                field_selector=fields.equals("metadata.name", meta.name),
+                field_selector=fields.equality_selector("metadata.name", meta.name),
                 resource_version=str(revision),
                 resource_version_match="Exact",
             )
@@ -74,11 +78,11 @@ async def _before(
         found[revision] = at
         return at is not None and has_changed(at)
 
-    last = await _last_false(holds, int(version))
-    return Unbound(found[last], str(last)) if last in found else None
+    last = await _bisect_last_false(has_changed_at, int(version))
+    return UnboundPodState(found[last], str(last)) if last in found else None
 
 
-async def _last_false(holds: Callable[[int], Awaitable[bool]], end: int) -> int:
+async def _bisect_last_false(holds: Callable[[int], Awaitable[bool]], end: int) -> int:
     """Returns the largest number below ``end`` for which ``holds`` is false, or 0. ``holds`` must be true for
     all larger numbers up to ``end``.
     """

@@ -7,7 +7,7 @@ from kube.api.types.core_v1 import Event, Service
 from kube.why.evidence import Finding
 
 
-def without_address(service: Service, events: Sequence[Event]) -> Finding:
+def explain_missing_address(service: Service, events: Sequence[Event]) -> Finding:
     """``events`` are the Service's events, oldest first."""
     if (name := service.spec.load_balancer_class) is not None:
         text = f"The Service has no external address. Only a controller for its loadBalancerClass {name} gives it one."

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.references import volume_claims_of
+from kube.api.helpers.references import pod_pvc_names
 from kube.api.helpers.volumes import SELECTED_NODE
 from kube.api.types.core_v1 import Node, PersistentVolumeClaim, Pod
 from kube.apimachinery.errors import ApiError
@@ -19,10 +19,10 @@ from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.scheduler import Scheduler
 
-_LIVING: Final = "status.phase!=Succeeded,status.phase!=Failed"
+_NON_TERMINAL_SELECTOR: Final = "status.phase!=Succeeded,status.phase!=Failed"
 
 
-class Replay:
+class SchedulerReplay:
     """Loads a cluster state into a scheduler. After ``load``, ``scheduler`` knows every relevant object
     except ``pod`` itself.
     """
@@ -37,7 +37,9 @@ class Replay:
         *,
         chosen: str = "",
     ) -> None:
-        """An empty ``resource_version`` means the current state. For ``chosen``, see ``_undecided``."""
+        """An empty ``resource_version`` means the current state. For ``chosen``, see
+        ``_without_selected_node``.
+        """
         self._client = client
         self._pod = pod
         self._version = resource_version
@@ -48,10 +50,10 @@ class Replay:
         self.complaints: list[str] = []
         """Notes about objects that could not be read, for example for lack of permission."""
         self.scheduler = Scheduler(
-            random.Random(0), profiles=profiles, registry=registry, lister=self._lister
+            random.Random(0), profiles=profiles, registry=registry, lister=self._get_lister
         )
 
-    def _lister(self, kind: type[Any]) -> Lister[Any]:
+    def _get_lister(self, kind: type[Any]) -> Lister[Any]:
         """Raises LookupError if the API does not serve the kind."""
         self._client.resource(kind)
         return self._caches.setdefault(kind, Indexer())
@@ -59,20 +61,20 @@ class Replay:
     async def load(self) -> None:
         """Raises ApiError if the nodes or pods can't be read."""
         framework = self.scheduler.cycles[self._pod.spec.scheduler_name].framework
-        framework.admit(self._pod)
+        framework.load_plugins_for_pod(self._pod)
         with suppress(Exception):  # a failing plugin is reported later, in the explanation
             framework.run_pre_enqueue(self._pod)  # makes plugins request the listers that this pod needs
-        await self._read_asked()
+        await self._load_requested_kinds()
         for kind in (Node, Pod):
-            self._lister(kind)
-            await self._read_asked()  # loading pods can make plugins request more kinds
+            self._get_lister(kind)
+            await self._load_requested_kinds()  # loading pods can make plugins request more kinds
 
-    async def _read_asked(self) -> None:
+    async def _load_requested_kinds(self) -> None:
         while unread := [kind for kind in self._caches if kind not in self._read]:
             self._read.update(unread)
             for kind in unread:
                 try:
-                    await self._fill(kind)
+                    await self._fill_cache(kind)
                 except ApiError as error:
                     if kind in (Node, Pod):
                         raise
@@ -80,27 +82,27 @@ class Replay:
                         f"Some objects that plugins need could not be read: {error.message}"
                     )
 
-    async def _fill(self, kind: type[Any]) -> None:
+    async def _fill_cache(self, kind: type[Any]) -> None:
         listed = await self._client.list(
             kind,
-            field_selector=_LIVING if kind is Pod else "",
+            field_selector=_NON_TERMINAL_SELECTOR if kind is Pod else "",
             resource_version=self._version or None,
             resource_version_match="Exact" if self._version else "",
         )
         scheduler = self.scheduler
         items = listed.items
         if kind is PersistentVolumeClaim and self._chosen:
-            items = tuple(map(self._undecided, items))
+            items = tuple(map(self._without_selected_node, items))
         for old, new in self._caches[kind].replace(items):
             if kind is Node:
                 scheduler.node_changed(old, new, 0.0)
             elif kind is not Pod:
                 scheduler.object_changed(old, new, 0.0)
-            elif self._counts(new):
+            elif self._occupies_node(new):
                 scheduler.pod_changed(old, new, 0.0)
             await checkpoint()
 
-    def _undecided(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
+    def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
         """Returns one of the pod's PVCs as it was before the scheduler selected the ``chosen`` node for its
         volume.
 
@@ -108,13 +110,13 @@ class Replay:
         ``nominatedNodeName``.
         """
         meta = claim.metadata
-        is_own = meta.namespace == self._pod.metadata.namespace and meta.name in volume_claims_of(self._pod)
+        is_own = meta.namespace == self._pod.metadata.namespace and meta.name in pod_pvc_names(self._pod)
         if not is_own or meta.annotations.get(SELECTED_NODE) != self._chosen:
             return claim
         kept = {key: value for key, value in meta.annotations.items() if key != SELECTED_NODE}
         return replace(claim, metadata=replace(meta, annotations=kept))
 
-    def _counts(self, pod: Pod | None) -> bool:
+    def _occupies_node(self, pod: Pod | None) -> bool:
         """Returns whether this is a different pod that is bound or nominated to a node."""
         if pod is None or pod.metadata.uid == self._pod.metadata.uid:
             return False

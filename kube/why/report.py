@@ -19,17 +19,17 @@ from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.why.answer import Answer, why
 from kube.why.evidence import Finding, last_seen
-from kube.why.secrets import redact, spellings
+from kube.why.secrets import printed_secret_forms, redact
 from kube.why.workloads import KINDS
 
 HEIGHT: Final = 24
 WIDTH: Final = 110
-SECONDS: Final = 10.0
+TIMEOUT_SECONDS: Final = 10.0
 """The total timeout for a report's requests, since the server itself may be the problem."""
 _LOG_LINES: Final = 5
-_SOME: Final = 3
+_MAX_ITEMS: Final = 3
 """The maximum number of warnings, dependents or names shown for one object."""
-_HEALTHY: Final = ("Ready", "Available", "Established")
+_HEALTH_CONDITIONS: Final = ("Ready", "Available", "Established")
 """The condition types that are True on a healthy object."""
 _BUILT_IN: Final = (
     *("nodes", "deployments", "statefulsets", "daemonsets", "jobs", "replicasets", "replicationcontrollers"),
@@ -42,51 +42,53 @@ Logs = Callable[..., Awaitable[str]]
 """The type of ``Client.logs``."""
 
 
-async def last_state(
+async def describe_last_state(
     client: TypedClient, logs: Logs, resource: Resource, name: str, namespace: str, *, last: Any
 ) -> str:
     """Describes the last state that a wait observed. Pass ``last=None`` if the object did not exist."""
-    report = _Report(client, logs, namespace)
-    async with report.reading():
-        await report.begin()
+    report = _ReportBuilder(client, logs, namespace)
+    async with report.capture_errors():
+        await report.load_secrets_and_warnings()
         if last is None:  # the wait may have timed out before the server's first response
             listed = await client.list(
-                resource, namespace=namespace, field_selector=fields.equals("metadata.name", name)
+                resource, namespace=namespace, field_selector=fields.equality_selector("metadata.name", name)
             )
             last = next(iter(listed.items), None)
         if last is None:
             await report.add_missing(resource, name)
         else:
-            await report.add(last)
+            await report.add_object(last)
         if isinstance(last, CustomObject):  # include the workloads that its operator created
-            owned = [each for each in await report.unready() if last.metadata.uid in _owners(each)]
-            for each in owned[:_SOME]:
-                await report.add(each)
-    return report.text()
+            owned = [
+                each for each in await report.list_unready_objects() if last.metadata.uid in _owner_uids(each)
+            ]
+            for each in owned[:_MAX_ITEMS]:
+                await report.add_object(each)
+    return report.render()
 
 
-async def not_ready(client: TypedClient, logs: Logs) -> str:
+async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
     """Describes the objects in all namespaces that are not ready, and the warnings about any other objects."""
-    report = _Report(client, logs, "")
-    async with report.reading():
-        await report.begin()
-        unready = await report.unready()
+    report = _ReportBuilder(client, logs, "")
+    async with report.capture_errors():
+        await report.load_secrets_and_warnings()
+        unready = await report.list_unready_objects()
         workloads = {each.metadata.uid for each in unready if each.kind in KINDS}
         # Skip objects owned by a listed workload, whose description already includes a representative pod.
-        roots = [each for each in unready if not _owners(each) & workloads]
+        roots = [each for each in unready if not _owner_uids(each) & workloads]
         for each in roots[:HEIGHT]:
-            await report.add(each)
+            await report.add_object(each)
         report.omitted = len(roots[HEIGHT:])
         if not report.blocks:
             report.blocks.append(["All objects are ready."])
         shown = {each.metadata.uid for each in unready}
         others = [each for each in report.warnings if each.involved_object.uid not in shown]
         if others:
-            report.blocks.append(["Warnings about other objects:", *_warnings(others, named=True)])
-    return report.text()
+            report.blocks.append(["Warnings about other objects:", *_format_warnings(others, named=True)])
+    return report.render()
 
 
-class _Report:
+class _ReportBuilder:
     """Collects a block of lines for each object. A block's first line must make sense without the rest."""
 
     def __init__(self, client: TypedClient, logs: Logs, namespace: str) -> None:
@@ -99,17 +101,17 @@ class _Report:
         self._secrets: Sequence[Secret] = ()
 
     @asynccontextmanager
-    async def reading(self) -> AsyncIterator[None]:
+    async def capture_errors(self) -> AsyncIterator[None]:
         """Applies the report's timeout, and turns an API error or a timeout into a line of the report."""
         try:
-            async with asyncio.timeout(SECONDS):
+            async with asyncio.timeout(TIMEOUT_SECONDS):
                 yield
         except (ApiError, TimeoutError) as error:
             self.blocks.append(
                 [f"The rest could not be read: {str(error) or 'the server did not respond in time'}"]
             )
 
-    async def begin(self) -> None:
+    async def load_secrets_and_warnings(self) -> None:
         self._secrets = await self._list(Secret)
         self.warnings = sorted(await self._list(Event, field_selector="type!=Normal"), key=last_seen)
 
@@ -122,38 +124,42 @@ class _Report:
                 self.blocks.append([f"The {self._client.resource(kind).plural} could not be read: {error}"])
             return ()
 
-    async def unready(self) -> list[Any]:
+    async def list_unready_objects(self) -> list[Any]:
         table = self._client.resources
         rows = [row for plural in _BUILT_IN for row in table.resolve(plural)[:1]]
-        rows += (row for row in table.storages() if row.is_custom)
+        rows += (row for row in table.storage_resources() if row.is_custom)
         rows = [row for row in rows if row.namespaced or not self._namespace]
         return [each for row in rows for each in await self._list(row) if not _is_ready(each)]
 
     async def add_missing(self, resource: Resource, name: str) -> None:
-        block = [f"{_title(resource.kind, self._namespace, name)} does not exist."]
+        block = [f"{_format_title(resource.kind, self._namespace, name)} does not exist."]
         self.blocks.append(block)
         namesakes = await self._list(
-            resource, namespace="", field_selector=fields.equals("metadata.name", name)
+            resource, namespace="", field_selector=fields.equality_selector("metadata.name", name)
         )
-        if others := namesakes or await self._list(resource, limit=_SOME):
-            names = (_title("", each.metadata.namespace, each.metadata.name) for each in others[:_SOME])
+        if others := namesakes or await self._list(resource, limit=_MAX_ITEMS):
+            names = (
+                _format_title("", each.metadata.namespace, each.metadata.name) for each in others[:_MAX_ITEMS]
+            )
             block.append(f"  Some that exist: {', '.join(names)}")
         if resource.kind == "Pod":
             with suppress(ApiError):
-                block += _findings((await self._why("Pod", self._namespace, name)).deleted)
+                block += _format_findings((await self._explain_object("Pod", self._namespace, name)).deleted)
         about = [each for each in self.warnings if each.involved_object.name == name]
-        block += _warnings(each for each in about if each.involved_object.kind == resource.kind)
+        block += _format_warnings(each for each in about if each.involved_object.kind == resource.kind)
 
-    async def add(self, obj: Any) -> None:
+    async def add_object(self, obj: Any) -> None:
         meta = obj.metadata
-        block = [_title(obj.kind, meta.namespace, meta.name), *_state(obj)]
+        block = [_format_title(obj.kind, meta.namespace, meta.name), *_describe_status(obj)]
         self.blocks.append(block)
-        block += _warnings(each for each in self.warnings if each.involved_object.uid == meta.uid)
+        block += _format_warnings(each for each in self.warnings if each.involved_object.uid == meta.uid)
         if obj.kind in ("Pod", *KINDS) and not isinstance(obj, CustomObject):
             with suppress(ApiError):  # the object was deleted meanwhile, or the user can't read pods
-                await self._add_why(block, await self._why(obj.kind, meta.namespace, meta.name))
+                await self._add_explanation(
+                    block, await self._explain_object(obj.kind, meta.namespace, meta.name)
+                )
 
-    async def _add_why(self, block: list[str], answer: Answer) -> None:
+    async def _add_explanation(self, block: list[str], answer: Answer) -> None:
         pod, workload = answer.pod, answer.workload
         if workload is not None:
             states = (
@@ -161,30 +167,35 @@ class _Report:
                 for group in workload.groups
             )
             block[0] += f", pods: {', '.join(states) or 'none'}"
-            block += _findings(workload.findings)
+            block += _format_findings(workload.findings)
         if pod is None or (workload is not None and not pod.findings):
             return
         state = f"{pod.status}, {pod.ready} ready, restarts: {pod.restarts}"
-        lines = list(_findings(pod.findings))
+        lines = list(_format_findings(pod.findings))
         if pod.findings and not any(finding.lines for finding in pod.findings):
-            lines += await self._logs(await self._client.get(Pod, pod.name, namespace=pod.namespace))
+            lines += await self._unready_container_log(
+                await self._client.get(Pod, pod.name, namespace=pod.namespace)
+            )
         if workload is None:
             block[0] += f": {state}"
             block += lines
         else:
-            about = [each for each in self.warnings if _is_about(each, pod.namespace, pod.name)]
-            block += [f"  Pod {pod.name}: {state}", *(f"  {line}" for line in (*lines, *_warnings(about)))]
+            about = [each for each in self.warnings if _is_event_for_pod(each, pod.namespace, pod.name)]
+            block += [
+                f"  Pod {pod.name}: {state}",
+                *(f"  {line}" for line in (*lines, *_format_warnings(about))),
+            ]
 
-    async def _why(self, kind: str, namespace: str, name: str) -> Answer:
+    async def _explain_object(self, kind: str, namespace: str, name: str) -> Answer:
         return await why(
-            self._client, f"{kind}/{name}", namespace=namespace, read_log=self._log, decide=False
+            self._client, f"{kind}/{name}", namespace=namespace, read_log=self._read_log_tail, decide=False
         )
 
-    async def _log(self, pod: Pod, container: str, previous: bool) -> str:
+    async def _read_log_tail(self, pod: Pod, container: str, previous: bool) -> str:
         read = partial(self._read_logs, pod.metadata.name, namespace=pod.metadata.namespace)
         return await read(container=container, previous=previous, tail_lines=_LOG_LINES)
 
-    async def _logs(self, pod: Pod) -> list[str]:
+    async def _unready_container_log(self, pod: Pod) -> list[str]:
         """Returns the log tail of a container that is running but not ready. ``why`` only reads the logs of
         terminated containers.
         """
@@ -192,22 +203,23 @@ class _Report:
             if status.state.running is not None and not status.ready:
                 with suppress(ApiError):
                     return [
-                        f"    | {line}" for line in (await self._log(pod, status.name, False)).splitlines()
+                        f"    | {line}"
+                        for line in (await self._read_log_tail(pod, status.name, False)).splitlines()
                     ]
         return []
 
-    def text(self) -> str:
+    def render(self) -> str:
         """Renders as much of each block as fits on the screen, leaving room for the first lines of a few
         later blocks.
         """
-        secrets = spellings(self._secrets)
+        secrets = printed_secret_forms(self._secrets)
         lines: list[str] = []
         for number, block in enumerate(self.blocks):
             later = len(self.blocks) - number - 1 + self.omitted
-            shown = [_printable(redact(line, secrets)) for line in block]
-            if _rows([*lines, shown[0]]) > HEIGHT - bool(later):
+            shown = [_sanitize_line(redact(line, secrets)) for line in block]
+            if _count_screen_rows([*lines, shown[0]]) > HEIGHT - bool(later):
                 return "\n".join((*lines, f"and {later + 1} more"))
-            while len(shown) > 1 and _rows([*lines, *shown]) > HEIGHT - min(later, _SOME):
+            while len(shown) > 1 and _count_screen_rows([*lines, *shown]) > HEIGHT - min(later, _MAX_ITEMS):
                 shown.pop()
             lines += shown
         return "\n".join(lines)
@@ -230,25 +242,29 @@ def _is_ready(obj: Any) -> bool:
             return any(each.type == "Complete" and each.status == "True" for each in status.conditions)
         case "PersistentVolumeClaim":
             return bool(status.phase == "Bound")
-    return all(each.get("status") == "True" for each in _conditions(obj) if each.get("type") in _HEALTHY)
+    return all(
+        each.get("status") == "True"
+        for each in _get_conditions(obj)
+        if each.get("type") in _HEALTH_CONDITIONS
+    )
 
 
-def _status(obj: Any) -> dict[str, Any]:
+def _status_dict(obj: Any) -> dict[str, Any]:
     """Returns the status as a JSON dict, so that built-in and custom resources can be handled alike."""
     status = msgspec.json.decode(serializer.encode(getattr(obj, "status", None)))
     return status if isinstance(status, dict) else {}
 
 
-def _conditions(obj: Any) -> list[dict[str, Any]]:
-    found = _status(obj).get("conditions")
+def _get_conditions(obj: Any) -> list[dict[str, Any]]:
+    found = _status_dict(obj).get("conditions")
     return [each for each in found if isinstance(each, dict)] if isinstance(found, list) else []
 
 
-def _state(obj: Any) -> Iterator[str]:
+def _describe_status(obj: Any) -> Iterator[str]:
     """Yields lines for the conditions and the rest of the status. No other fields are shown, so Secret data
     never appears.
     """
-    meta, status, conditions = obj.metadata, _status(obj), _conditions(obj)
+    meta, status, conditions = obj.metadata, _status_dict(obj), _get_conditions(obj)
     if meta.deletion_timestamp is not None:
         yield f"  It is being deleted. Finalizers: {', '.join(meta.finalizers) or 'none'}"
     if conditions:
@@ -260,8 +276,8 @@ def _state(obj: Any) -> Iterator[str]:
         for each in conditions
         if each.get("status") != "True" and (each.get("message") or each.get("reason"))
     ]
-    for each in sorted(said, key=lambda each: each.get("type") not in _HEALTHY)[
-        : 1 if obj.kind == "Node" else _SOME
+    for each in sorted(said, key=lambda each: each.get("type") not in _HEALTH_CONDITIONS)[
+        : 1 if obj.kind == "Node" else _MAX_ITEMS
     ]:
         yield f"    {each.get('type')}: {': '.join(str(each[key]) for key in ('reason', 'message') if each.get(key))}"
     status.pop("conditions", None)
@@ -271,36 +287,36 @@ def _state(obj: Any) -> Iterator[str]:
         yield "  It has no status."
 
 
-def _findings(found: Iterable[Finding]) -> Iterator[str]:
+def _format_findings(found: Iterable[Finding]) -> Iterator[str]:
     for finding in found:
         yield f"  {finding.reason}: {finding.text} {finding.advice}"
         yield from (f"    | {line}" for line in finding.lines)
 
 
-def _warnings(events: Iterable[Event], *, named: bool = False) -> list[str]:
+def _format_warnings(events: Iterable[Event], *, named: bool = False) -> list[str]:
     """Formats the latest warning events, without duplicates."""
     lines: dict[str, None] = {}
     for event in events:
         about = event.involved_object
-        where = f"{_title(about.kind, about.namespace, about.name)}: " if named else ""
+        where = f"{_format_title(about.kind, about.namespace, about.name)}: " if named else ""
         lines[f"  {where}{event.type} {event.reason}: {event.message}"] = None
-    return list(lines)[-_SOME:]
+    return list(lines)[-_MAX_ITEMS:]
 
 
-def _is_about(event: Event, namespace: str, pod: str) -> bool:
+def _is_event_for_pod(event: Event, namespace: str, pod: str) -> bool:
     about = event.involved_object
     return (about.kind, about.namespace, about.name) == ("Pod", namespace, pod)
 
 
-def _owners(obj: Any) -> set[str]:
+def _owner_uids(obj: Any) -> set[str]:
     return {owner.uid for owner in obj.metadata.owner_references}
 
 
-def _title(kind: str, namespace: str, name: str) -> str:
+def _format_title(kind: str, namespace: str, name: str) -> str:
     return f"{kind} {namespace}/{name}".replace(" /", " ").strip()
 
 
-def _printable(line: str) -> str:
+def _sanitize_line(line: str) -> str:
     """Truncates a line to three screen rows and removes control characters. Wrapping is left to the terminal,
     so that phrases stay searchable.
     """
@@ -309,5 +325,5 @@ def _printable(line: str) -> str:
     return "".join(char if char.isprintable() else " " for char in line).rstrip()
 
 
-def _rows(lines: Iterable[str]) -> int:
+def _count_screen_rows(lines: Iterable[str]) -> int:
     return sum(ceil(len(line) / WIDTH) for line in lines)

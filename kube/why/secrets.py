@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Secret
 HIDDEN: Final = "***"
 
 
-def spellings(secrets: Iterable[Secret]) -> set[str]:
+def printed_secret_forms(secrets: Iterable[Secret]) -> set[str]:
     """Returns the forms in which Secret values may be printed: base64, and each line as plain text, as JSON
     and as a Python bytes literal.
     """
@@ -31,8 +31,8 @@ def spellings(secrets: Iterable[Secret]) -> set[str]:
 
 
 def redact(text: str, secrets: Collection[str]) -> str:
-    """Replaces the ``secrets``, which come from ``spellings``, with asterisks. Very short values match only
-    as whole words.
+    """Replaces the ``secrets``, which come from ``printed_secret_forms``, with asterisks. Very short values
+    match only as whole words.
 
     Call this before truncating the text, or part of a value could remain visible.
     """

@@ -6,11 +6,11 @@ import msgspec
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
-from kube.scheduler.config.load import SchedulerConfiguration, load
+from kube.scheduler.config.load import SchedulerConfiguration, load_scheduler_config
 from kube.scheduler.plugins.registry import IN_TREE
 
 
-async def served_scheduler_config(
+async def fetch_scheduler_config(
     read: Callable[[str], Awaitable[bytes]], warn: Callable[[str], object]
 ) -> SchedulerConfiguration | None:
     """Returns the configuration, or None if it is the default or is not published. ``read`` fetches a path
@@ -24,7 +24,7 @@ async def served_scheduler_config(
                 own |= {each["name"] for each in plugins["enabled"]} - IN_TREE.keys()
                 plugins["enabled"] = [each for each in plugins["enabled"] if each["name"] in IN_TREE]
             profile["pluginConfig"] = [each for each in profile["pluginConfig"] if each["name"] in IN_TREE]
-        found = load(tree)
+        found = load_scheduler_config(tree)
     except (ApiError, ConfigurationError, ValueError, LookupError, TypeError):
         return None  # other API servers lack /configz or serve something else there
     if own:

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.scheduler.explain import Explanation, NodeExplanation
-from kube.why.decision import Decision, Shortage
+from kube.why.decision import ResourceShortage, SchedulingDecision
 
 NODES: Final = 3
 """The number of nodes whose scores are shown, including the pod's node."""
@@ -26,7 +26,7 @@ class PluginScores(Struct, frozen=True, rename="camel"):
     """The plugin's raw scores, before normalization and weighting."""
 
 
-class Reason(Struct, frozen=True, rename="camel"):
+class RejectionReason(Struct, frozen=True, rename="camel"):
     """A reason why some nodes don't fit, with a count and example node names."""
 
     text: str
@@ -45,7 +45,7 @@ class Summary(Struct, frozen=True, rename="camel"):
     plugins: tuple[PluginScores, ...] = ()
     rejected: int = 0
     """The number of nodes that don't fit."""
-    reasons: tuple[Reason, ...] = ()
+    reasons: tuple[RejectionReason, ...] = ()
     """The most common reasons why nodes don't fit."""
     more_reasons: int = 0
     shortages: tuple[str, ...] = ()
@@ -54,21 +54,21 @@ class Summary(Struct, frozen=True, rename="camel"):
     notes: tuple[str, ...] = ()
 
 
-def summarize(made: Decision, other: str = "") -> Summary:
+def summarize(made: SchedulingDecision, other: str = "") -> Summary:
     """``other`` names a node to compare with the pod's node."""
     if other == made.node:
         other = ""
     explanation = made.explanation
-    fitting, rejections = explanation.fitting(), explanation.rejections()
+    fitting, rejections = explanation.feasible_nodes(), explanation.nodes_by_rejection()
     fits = any(node.name == made.node for node in fitting)
-    shown = tuple(islice(_in_order((made.node, other), fitting), NODES)) if fits else ()
+    shown = tuple(islice(_named_nodes_first((made.node, other), fitting), NODES)) if fits else ()
     other = other or ("" if fits or explanation.message else made.node)
     weights = explanation.weights
     return Summary(
-        title=f"Why {made.node or 'no node'}: {_headline(made, fitting)}."
+        title=f"Why {made.node or 'no node'}: {_format_headline(made, fitting)}."
         if made.node or not fitting
-        else f"Now it would fit on {counted(len(fitting))}.",
-        state=_state(made) if shown else "",
+        else f"Now it would fit on {format_node_count(len(fitting))}.",
+        state=_describe_replayed_state(made) if shown else "",
         nodes=tuple(node.name for node in shown),
         totals=tuple(node.total for node in shown),
         plugins=tuple(
@@ -82,28 +82,28 @@ def summarize(made: Decision, other: str = "") -> Summary:
         ),
         rejected=sum(map(len, rejections.values())),
         reasons=tuple(
-            Reason(status.message, status.plugin, len(names), tuple(names[:EXAMPLES]))
+            RejectionReason(status.message, status.plugin, len(names), tuple(names[:EXAMPLES]))
             for status, names in islice(rejections.items(), REASONS)
         ),
         more_reasons=max(len(rejections) - REASONS, 0),
-        shortages=tuple(map(_shortage, made.shortages)),
-        why_not=_why_not(explanation, other) if other else "",
+        shortages=tuple(map(_describe_shortage, made.shortages)),
+        why_not=_explain_node_rejection(explanation, other) if other else "",
         notes=made.notes,
     )
 
 
-def counted(nodes: int) -> str:
+def format_node_count(nodes: int) -> str:
     return "1 node" if nodes == 1 else f"{nodes} nodes"
 
 
-def _in_order(names: Sequence[str], fitting: Sequence[NodeExplanation]) -> Iterator[NodeExplanation]:
+def _named_nodes_first(names: Sequence[str], fitting: Sequence[NodeExplanation]) -> Iterator[NodeExplanation]:
     """Yields the fitting nodes, starting with those in ``names``."""
     for name in names:
         yield from (node for node in fitting if node.name == name)
     yield from (node for node in fitting if node.name not in names)
 
 
-def _why_not(explanation: Explanation, name: str) -> str:
+def _explain_node_rejection(explanation: Explanation, name: str) -> str:
     """Returns why the node did not fit, or an empty string if it did."""
     for node in explanation.nodes:
         if node.name == name:
@@ -113,30 +113,30 @@ def _why_not(explanation: Explanation, name: str) -> str:
     return f"There was no node {name}."
 
 
-def _headline(made: Decision, fitting: Sequence[NodeExplanation]) -> str:
+def _format_headline(made: SchedulingDecision, fitting: Sequence[NodeExplanation]) -> str:
     explanation = made.explanation
     if explanation.message:
         return explanation.message.removesuffix(".")
     if made.node and all(made.node != node.name for node in fitting):
         return "in the known cluster state, the pod does not fit there"
     if not fitting:
-        return f"the pod fits on none of {counted(len(explanation.nodes))}"
+        return f"the pod fits on none of {format_node_count(len(explanation.nodes))}"
     if made.node not in explanation.best:
         return "these are the scores"
     if len(fitting) == 1:
         return "no other node fits"
     if len(explanation.best) > 1:
-        return f"{len(explanation.best)} of {counted(len(fitting))} that fit have the highest score. One was chosen at random"
-    return f"it has the highest score of {counted(len(fitting))} that fit"
+        return f"{len(explanation.best)} of {format_node_count(len(fitting))} that fit have the highest score. One was chosen at random"
+    return f"it has the highest score of {format_node_count(len(fitting))} that fit"
 
 
-def _state(made: Decision) -> str:
+def _describe_replayed_state(made: SchedulingDecision) -> str:
     if made.resource_version:
         return f"This is based on resource version {made.resource_version}, just before the pod got its node."
     return "This is based on the current state."
 
 
-def _shortage(lack: Shortage) -> str:
+def _describe_shortage(lack: ResourceShortage) -> str:
     request = f"Its request for {lack.resource} is {lack.asked}"
     if lack.is_hopeless:
         return f"{request}, but the largest node has only {lack.largest} for pods."

@@ -6,10 +6,10 @@ from itertools import islice
 from textwrap import wrap
 from typing import Final
 
-from kube.base.table import table
+from kube.base.table import format_table
 from kube.why.answer import Answer, PodAnswer
 from kube.why.evidence import Finding
-from kube.why.summary import EXAMPLES, Summary, counted, summarize
+from kube.why.summary import EXAMPLES, Summary, format_node_count, summarize
 from kube.why.workloads import Workload
 
 _wrap: Final = partial(wrap, break_on_hyphens=False)  # don't split names at hyphens
@@ -18,27 +18,27 @@ _RANKS: Final = ("chosen", "next best", "then")
 _COMPARED: Final = ("chosen", "asked about", "next best")
 
 
-def lines(answer: Answer, width: int, other: str = "") -> Iterator[str]:
+def format_answer(answer: Answer, width: int, other: str = "") -> Iterator[str]:
     """Yields the output lines, without control characters. Lines are wrapped at ``width`` unless a single
     word is longer. ``other`` names a node to compare with the pod's node.
     """
-    for line in _lines(answer, width, other):
+    for line in _format_lines(answer, width, other):
         yield "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in line)
 
 
-def _lines(answer: Answer, width: int, other: str) -> Iterator[str]:
+def _format_lines(answer: Answer, width: int, other: str) -> Iterator[str]:
     if answer.workload is not None:
-        yield from _workload(answer.workload, width)
-    yield from islice(_findings(answer.deleted, width), 1, None)
+        yield from _format_workload(answer.workload, width)
+    yield from islice(_format_findings(answer.deleted, width), 1, None)
     pod = answer.pod
     if pod is None:
         return
     if answer.workload is not None:
         yield ""
-    yield from _pod(pod, width, other)
+    yield from _format_pod(pod, width, other)
 
 
-def _workload(found: Workload, width: int) -> Iterator[str]:
+def _format_workload(found: Workload, width: int) -> Iterator[str]:
     pods = sum(len(group.pods) for group in found.groups)
     ready = sum(len(group.pods) for group in found.groups if group.is_ready)
     verb = "is" if found.wanted == 1 else "are"
@@ -46,13 +46,13 @@ def _workload(found: Workload, width: int) -> Iterator[str]:
     done = " or have succeeded" if found.kind in ("Job", "CronJob") else ""
     have = f"{ready} of {pods} pods are ready{done}" if pods else "there are no pods"
     yield f"{found.kind} {found.namespace}/{found.name}: {have}{wanted}."
-    yield from _findings(found.findings, width)
+    yield from _format_findings(found.findings, width)
     if len(found.groups) > 1:
         for group in found.groups:
-            yield f"  {len(group.pods):>6}  {group.status}: {_some(group.pods, len(group.pods))}"
+            yield f"  {len(group.pods):>6}  {group.status}: {_format_examples(group.pods, len(group.pods))}"
 
 
-def _pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
+def _format_pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
     where = f"on {pod.node}" if pod.node else "without a node"
     yield (
         f"Pod {pod.namespace}/{pod.name}: {pod.status}, {pod.ready} ready, restarts: {pod.restarts}, age: {pod.age}, "
@@ -60,18 +60,18 @@ def _pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
     )
     if pod.simulated:
         yield from _wrap("The pod is simulated: its node runs no images.", width)
-    yield from _findings(pod.findings, width)
+    yield from _format_findings(pod.findings, width)
     if pod.decision is not None:
         said, held_back = pod.decision.explanation.message, pod.decision.held_back
         is_said = any(said in finding.text for finding in pod.findings) or (held_back and held_back in said)
         if not said or not is_said:
             yield ""
-            yield from _decision(summarize(pod.decision, other), width, other)
+            yield from _format_decision(summarize(pod.decision, other), width, other)
     for note in (*pod.notes, *(pod.decision.notes if pod.decision is not None else ())):
         yield from _wrap(f"Note: {note}", width, subsequent_indent="  ")
 
 
-def _findings(found: Iterable[Finding], width: int) -> Iterator[str]:
+def _format_findings(found: Iterable[Finding], width: int) -> Iterator[str]:
     for finding in found:
         yield ""
         yield from _wrap(f"{finding.reason}: {finding.text}", width, subsequent_indent="  ")
@@ -81,35 +81,35 @@ def _findings(found: Iterable[Finding], width: int) -> Iterator[str]:
             yield from _wrap(f"  What to do: {finding.advice}", width, subsequent_indent="    ")
 
 
-def _decision(made: Summary, width: int, other: str) -> Iterator[str]:
+def _format_decision(made: Summary, width: int, other: str) -> Iterator[str]:
     yield from _wrap(made.title, width, subsequent_indent="  ")
     if made.nodes:
         yield from _wrap(f"{made.state} In brackets are the plugins' own scores, before weighting.", width)
-        yield from _scores(made, _COMPARED if other in made.nodes[1:] else _RANKS)
+        yield from _format_score_table(made, _COMPARED if other in made.nodes[1:] else _RANKS)
         if made.rejected:
-            yield f"{counted(made.rejected)} did not fit:"
+            yield f"{format_node_count(made.rejected)} did not fit:"
     for reason in made.reasons:
         plugin = f" ({reason.plugin})" if reason.plugin else ""
-        yield f"  {reason.count:>6}  {reason.text}{plugin}: {_some(reason.examples, reason.count)}"
+        yield f"  {reason.count:>6}  {reason.text}{plugin}: {_format_examples(reason.examples, reason.count)}"
     if made.more_reasons:
         yield f"          and {made.more_reasons} more reasons; --output json has all"
     yield from made.shortages
     yield from _wrap(made.why_not, width, subsequent_indent="  ")
 
 
-def _scores(made: Summary, ranks: Sequence[str]) -> Iterator[str]:
-    rows = [["", "", *map(_short, made.nodes)]]
+def _format_score_table(made: Summary, ranks: Sequence[str]) -> Iterator[str]:
+    rows = [["", "", *map(_truncate_name, made.nodes)]]
     for each in made.plugins:
         cells = (f"{score} ({raw})" for score, raw in zip(each.scores, each.raw, strict=True))
         rows.append([each.plugin, str(each.weight), *cells])
     rows.append(["total", "", *map(str, made.totals)])
-    for line in table(("plugin", "weight", *ranks[: len(made.nodes)]), rows).splitlines():
+    for line in format_table(("plugin", "weight", *ranks[: len(made.nodes)]), rows).splitlines():
         yield f"  {line}"
 
 
-def _some(names: Sequence[str], count: int) -> str:
-    return ", ".join((*map(_short, names[:EXAMPLES]), *(["…"] if count > EXAMPLES else [])))
+def _format_examples(names: Sequence[str], count: int) -> str:
+    return ", ".join((*map(_truncate_name, names[:EXAMPLES]), *(["…"] if count > EXAMPLES else [])))
 
 
-def _short(name: str) -> str:
+def _truncate_name(name: str) -> str:
     return name if len(name) <= _LONGEST_NAME else f"{name[: _LONGEST_NAME - 1]}…"

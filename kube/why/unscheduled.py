@@ -5,21 +5,21 @@ from typing import Final
 
 from kube.api.helpers.pods import POD_SCHEDULED, is_pod_terminal
 from kube.api.helpers.volumes import SELECTED_NODE
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 from kube.api.types.core_v1 import PersistentVolumeClaim
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
 from kube.controllers.daemonset.placement import target_node
 from kube.scheduler.plugins.gang_scheduling import SCHEDULED
-from kube.why.evidence import Evidence, Finding
+from kube.why.evidence import Finding, PodEvidence
 
-SOON: Final = 3.0
+SCHEDULER_GRACE_SECONDS: Final = 3.0
 """If no scheduling attempt is made within this many seconds, the scheduler is assumed not to be running."""
 _WAITS_FOR_POD: Final = "WaitForFirstConsumer"
 _PROVISIONING: Final = ("ProvisioningFailed", "FailedBinding", "ExternalProvisioning", _WAITS_FOR_POD)
 
 
-def unscheduled(evidence: Evidence) -> Iterator[Finding]:
+def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
     pod = evidence.pod
     spec, meta = pod.spec, pod.metadata
     if spec.node_name or is_pod_terminal(pod) or meta.deletion_timestamp is not None:
@@ -33,14 +33,14 @@ def unscheduled(evidence: Evidence) -> Iterator[Finding]:
         return
     condition = find_condition(pod.status.conditions, POD_SCHEDULED)
     if condition is None and evidence.held_back:
-        event = evidence.last("FailedResourceClaimCreation")
+        event = evidence.find_last_event("FailedResourceClaimCreation")
         why = evidence.held_back if event is None else event.message
         yield Finding("NotScheduled", f"The scheduler does not consider the pod yet: {why}.")
         return
     node = pod.status.nominated_node_name
-    if node and (condition is None or _has_selected(evidence, node)):
+    if node and (condition is None or _has_pvc_selected_node(evidence, node)):
         for name, claim in evidence.claims.items():
-            yield from _claim(evidence, name, claim)
+            yield from _explain_pvc(evidence, name, claim)
         yield Finding(
             "Nominated",
             f"The scheduler has chosen {node}, and waits until the pod's volumes and devices are ready there.",
@@ -48,10 +48,10 @@ def unscheduled(evidence: Evidence) -> Iterator[Finding]:
         return
     if condition is None:
         created = to_seconds(meta.creation_timestamp) if meta.creation_timestamp else evidence.now
-        yield _untouched(evidence.now - created, spec.scheduler_name)
+        yield _explain_no_attempt(evidence.now - created, spec.scheduler_name)
         return
     for name, claim in evidence.claims.items():
-        yield from _claim(evidence, name, claim)
+        yield from _explain_pvc(evidence, name, claim)
     if node:
         yield Finding(
             "Nominated", f"Pods of lower priority are being preempted on {node} to make room for it."
@@ -70,7 +70,7 @@ def unscheduled(evidence: Evidence) -> Iterator[Finding]:
     yield Finding(condition.reason, condition.message)
 
 
-def _has_selected(evidence: Evidence, node: str) -> bool:
+def _has_pvc_selected_node(evidence: PodEvidence, node: str) -> bool:
     """Returns whether one of the pod's unbound PVCs has this node as its selected node."""
     return any(
         claim is not None
@@ -80,23 +80,23 @@ def _has_selected(evidence: Evidence, node: str) -> bool:
     )
 
 
-def _untouched(seconds: float, scheduler: str) -> Finding:
-    if seconds < SOON:
+def _explain_no_attempt(seconds: float, scheduler: str) -> Finding:
+    if seconds < SCHEDULER_GRACE_SECONDS:
         return Finding("NotScheduled", "The pod was created just now, and no scheduler has looked at it yet.")
     return Finding(
         "NotScheduled",
-        f"No scheduler has looked at the pod for {human(seconds)}. It asks for the scheduler {scheduler}.",
+        f"No scheduler has looked at the pod for {human_duration(seconds)}. It asks for the scheduler {scheduler}.",
         f"Start the scheduler {scheduler}, or create the pod again with the schedulerName of one that runs.",
     )
 
 
-def _claim(evidence: Evidence, name: str, claim: PersistentVolumeClaim | None) -> Iterator[Finding]:
+def _explain_pvc(evidence: PodEvidence, name: str, claim: PersistentVolumeClaim | None) -> Iterator[Finding]:
     if claim is None:
         yield Finding(
             "ClaimNotFound", f"Its PersistentVolumeClaim {name} does not exist.", f"Create the PVC {name}."
         )
     elif claim.status.phase != "Bound":
-        event = evidence.last(*_PROVISIONING, about=name)
+        event = evidence.find_last_event(*_PROVISIONING, about=name)
         if event is not None and event.reason == _WAITS_FOR_POD:
             return  # the PVC will get a volume as soon as a node fits
         why = f": {event.message}" if event is not None else "."

@@ -19,42 +19,42 @@ from kube.apimachinery.meta.accessor import find_condition, has_condition, is_co
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.client.typed import TypedClient
 from kube.why.evidence import Finding, last_seen
-from kube.why.load_balancers import without_address
+from kube.why.load_balancers import explain_missing_address
 
 
-def _wanted_by_job(job: Job, succeeded: int) -> int | None:
+def _desired_job_pods(job: Job, succeeded: int) -> int | None:
     spec = job.spec
-    if spec.suspend or _has_ended(job) or (spec.completions is None and succeeded):
+    if spec.suspend or _is_job_finished(job) or (spec.completions is None and succeeded):
         return None
     at_once = 1 if spec.parallelism is None else spec.parallelism
     return at_once if spec.completions is None else min(spec.completions, succeeded + at_once)
 
 
-def _has_ended(job: Job) -> bool:
+def _is_job_finished(job: Job) -> bool:
     return has_condition(job.status.conditions, "Complete") or has_condition(job.status.conditions, "Failed")
 
 
-_WANTED: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
+_DESIRED_POD_COUNTS: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
     "Deployment": lambda obj, _: obj.spec.replicas,
     "ReplicaSet": lambda obj, _: obj.spec.replicas,
     "ReplicationController": lambda obj, _: obj.spec.replicas,
     "StatefulSet": lambda obj, _: obj.spec.replicas,
     "DaemonSet": lambda obj, _: obj.status.desired_number_scheduled,
-    "Job": _wanted_by_job,
+    "Job": _desired_job_pods,
     "CronJob": lambda _, __: None,
     "Service": lambda _, __: None,
 }
 """Maps each kind to a function that returns its desired pod count, including succeeded pods, or None if there
 is no fixed count.
 """
-KINDS: Final = tuple(_WANTED)
+KINDS: Final = tuple(_DESIRED_POD_COUNTS)
 _FAILURES: Final = ("ReplicaFailure", "Failed", "Suspended")
 """Condition types that explain why a workload has no pods."""
 _NOT_STARTED: Final = ("FailedCreate", "MissSchedule")
 """Event reasons that explain why a CronJob did not start a Job."""
 
 
-class Group(Struct, frozen=True, rename="camel"):
+class PodStatusGroup(Struct, frozen=True, rename="camel"):
     """Pods that have the same readiness and the same STATUS in ``kubectl get pods``."""
 
     status: str
@@ -67,33 +67,33 @@ class Workload(Struct, frozen=True, rename="camel"):
     name: str
     namespace: str
     wanted: int | None
-    groups: tuple[Group, ...]
+    groups: tuple[PodStatusGroup, ...]
     """The groups that are not ready come first."""
     findings: tuple[Finding, ...]
     """Why there are fewer pods than desired, or why a load balancer has no address."""
 
 
-async def workload(
+async def explain_workload(
     client: TypedClient, resource: Resource, name: str, namespace: str, now: float
 ) -> tuple[Workload, Pod | None]:
     """Returns a summary of the workload, and a representative pod from its first group. Raises ApiError."""
-    if resource.kind not in _WANTED:
+    if resource.kind not in _DESIRED_POD_COUNTS:
         raise bad_request(f"{resource.kind} has no pods of its own; ask for one of: pod, {', '.join(KINDS)}")
     obj: Any = await client.get(resource, name, namespace=namespace)
-    pods = await _pods(client, resource.kind, obj)
+    pods = await _list_workload_pods(client, resource.kind, obj)
     groups: dict[tuple[bool, str], list[Pod]] = {}
     for pod in pods:
         status = str(POD_COLUMNS.cells(pod, now)[2])
         groups.setdefault((is_pod_ready(pod) or pod.status.phase == "Succeeded", status), []).append(pod)
     ordered = sorted(groups.items(), key=lambda item: (item[0][0], -len(item[1])))
-    succeeded = _succeeded(obj, pods) if resource.kind == "Job" else 0
-    wanted = _WANTED[resource.kind](obj, succeeded)
+    succeeded = _count_succeeded_pods(obj, pods) if resource.kind == "Job" else 0
+    wanted = _DESIRED_POD_COUNTS[resource.kind](obj, succeeded)
     present = succeeded + sum(map(is_pod_active, pods))
-    findings = await _missing(client, resource.kind, obj, wanted, present)
+    findings = await _explain_missing_pods(client, resource.kind, obj, wanted, present)
     if resource.kind == "Service" and obj.spec.type == LOAD_BALANCER and not obj.status.load_balancer.ingress:
-        findings = (without_address(obj, await _events(client, obj)), *findings)
+        findings = (explain_missing_address(obj, await _list_events(client, obj)), *findings)
     made = tuple(
-        Group(status, is_fine, tuple(pod.metadata.name for pod in members))
+        PodStatusGroup(status, is_fine, tuple(pod.metadata.name for pod in members))
         for (is_fine, status), members in ordered
     )
     return (
@@ -102,11 +102,15 @@ async def workload(
     )
 
 
-async def _pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
+async def _list_workload_pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
     namespace = obj.metadata.namespace
     if kind == "CronJob":
-        return [pod for job in await _jobs_of(client, obj) for pod in await _pods(client, "Job", job)]
-    selector = _selector(obj.spec.selector)
+        return [
+            pod
+            for job in await _list_owned_jobs(client, obj)
+            for pod in await _list_workload_pods(client, "Job", job)
+        ]
+    selector = _parse_selector(obj.spec.selector)
     if not selector.selectable or (kind == "Service" and selector.empty):
         return []
     listed = await client.list(Pod, namespace=namespace, label_selector=str(selector))
@@ -118,36 +122,36 @@ async def _pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
     ]
 
 
-async def _jobs_of(client: TypedClient, cron_job: CronJob) -> list[Job]:
+async def _list_owned_jobs(client: TypedClient, cron_job: CronJob) -> list[Job]:
     listed = await client.list(Job, namespace=cron_job.metadata.namespace)
     return [job for job in listed.items if is_controlled_by(job, cron_job)]
 
 
-def _selector(selector: Any) -> Selector:
+def _parse_selector(selector: Any) -> Selector:
     return from_stored_selector(
         LabelSelector(match_labels=selector) if isinstance(selector, Mapping) else selector
     )
 
 
-def _succeeded(job: Job, pods: Iterable[Pod]) -> int:
+def _count_succeeded_pods(job: Job, pods: Iterable[Pod]) -> int:
     """Counts the Job's succeeded pods, including deleted pods and pods that the controller has not counted yet."""
     return max(job.status.succeeded or 0, sum(pod.status.phase == "Succeeded" for pod in pods))
 
 
-async def _missing(
+async def _explain_missing_pods(
     client: TypedClient, kind: str, obj: Any, wanted: int | None, present: int
 ) -> tuple[Finding, ...]:
     """Returns why the controller has not created all pods, or why no pods are desired."""
-    if not present and kind == "CronJob" and (hindered := await _hindered_run(client, obj)):
+    if not present and kind == "CronJob" and (hindered := await _explain_blocked_cron_job(client, obj)):
         return hindered
-    if not present and not wanted and kind in _IDLE:
-        return (_IDLE[kind](obj),)
+    if not present and not wanted and kind in _NO_PODS_EXPLAINERS:
+        return (_NO_PODS_EXPLAINERS[kind](obj),)
     found = []
     status = getattr(obj, "status", None)
     for name in _FAILURES:
         condition: Any = find_condition(getattr(status, "conditions", ()), name)
         if condition is not None and condition.status == "True":
-            found.append(_refused(condition.reason or name, condition.message))
+            found.append(_finding_with_advice(condition.reason or name, condition.message))
     if found or wanted is None or present >= wanted:
         return tuple(found)
     number = f"{present} of {wanted} pods {'exists' if present == 1 else 'exist'}."
@@ -156,14 +160,14 @@ async def _missing(
         return (Finding("MissingPods", text, f"Check that {manager} runs."),)
     if present and kind == "StatefulSet" and obj.spec.pod_management_policy != "Parallel":
         return (Finding("MissingPods", f"{number} Each pod is created when those before it are ready."),)
-    failures = [each for each in await _events(client, obj) if each.reason == "FailedCreate"]
+    failures = [each for each in await _list_events(client, obj) if each.reason == "FailedCreate"]
     if failures:
-        return (_refused("FailedCreate", failures[-1].message),)
+        return (_finding_with_advice("FailedCreate", failures[-1].message),)
     text = f"{number} The controller of {kind}s has not created the others yet."
     return (Finding("MissingPods", text),)
 
 
-async def _events(client: TypedClient, obj: Any) -> list[Event]:
+async def _list_events(client: TypedClient, obj: Any) -> list[Event]:
     """Returns the object's events, oldest first."""
     events = await client.list(
         Event,
@@ -173,62 +177,66 @@ async def _events(client: TypedClient, obj: Any) -> list[Event]:
     return sorted(events.items, key=last_seen)
 
 
-async def _hindered_run(client: TypedClient, cron_job: CronJob) -> tuple[Finding, ...]:
+async def _explain_blocked_cron_job(client: TypedClient, cron_job: CronJob) -> tuple[Finding, ...]:
     """Returns why the CronJob's active Job has no pods, or why its last scheduled Job did not start."""
-    for job in await _jobs_of(client, cron_job):
+    for job in await _list_owned_jobs(client, cron_job):
         succeeded = job.status.succeeded or 0
-        if not _has_ended(job) and (
-            found := await _missing(client, "Job", job, _wanted_by_job(job, succeeded), succeeded)
+        if not _is_job_finished(job) and (
+            found := await _explain_missing_pods(
+                client, "Job", job, _desired_job_pods(job, succeeded), succeeded
+            )
         ):
             return found
     if cron_job.spec.suspend:
         return ()
-    for event in reversed(await _events(client, cron_job)):
+    for event in reversed(await _list_events(client, cron_job)):
         if event.reason == "SuccessfulCreate":
             break
         is_of_this_schedule = f": {cron_job.spec.schedule} :" in event.message
         if event.reason in _NOT_STARTED or (event.reason == "InvalidSchedule" and is_of_this_schedule):
-            return (_refused(event.reason, event.message),)
+            return (_finding_with_advice(event.reason, event.message),)
     return ()
 
 
-def _refused(reason: str, message: str) -> Finding:
+def _finding_with_advice(reason: str, message: str) -> Finding:
     advice = "To continue, set spec.suspend to false." if reason == "JobSuspended" else ""
     if "exceeded quota" in message:
         advice = "Raise the ResourceQuota that the message names, or delete something that counts for it."
     return Finding(reason, message, advice)
 
 
-def _scaled_down(_: Any) -> Finding:
+def _explain_scaled_to_zero(_: Any) -> Finding:
     return Finding("ScaledToZero", "No pods are wanted, because spec.replicas is 0.")
 
 
-def _without_nodes(_: Any) -> Finding:
+def _explain_no_matching_nodes(_: Any) -> Finding:
     return Finding("NoNodes", "There is no node that its node selector, affinity and tolerations allow.")
 
 
-def _between_runs(job: CronJob) -> Finding:
+def _explain_idle_cron_job(job: CronJob) -> Finding:
     if job.spec.suspend:
         return Finding("Suspended", "The CronJob is suspended.", "To continue, set spec.suspend to false.")
     return Finding("BetweenRuns", f"None of its jobs runs now. The schedule is {job.spec.schedule}.")
 
 
-def _unselected(service: Service) -> Finding:
-    if labels := str(_selector(service.spec.selector)):
+def _explain_service_without_pods(service: Service) -> Finding:
+    if labels := str(_parse_selector(service.spec.selector)):
         return Finding("NoPods", f"No pod in its namespace has the labels of its selector: {labels}.")
     return Finding("NoSelector", "The Service has no selector, so its endpoints are managed manually.")
 
 
-_IDLE: Final[Mapping[str, Callable[[Any], Finding]]] = {
-    **dict.fromkeys(("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet"), _scaled_down),
-    "DaemonSet": _without_nodes,
-    "CronJob": _between_runs,
-    "Service": _unselected,
+_NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], Finding]]] = {
+    **dict.fromkeys(
+        ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet"), _explain_scaled_to_zero
+    ),
+    "DaemonSet": _explain_no_matching_nodes,
+    "CronJob": _explain_idle_cron_job,
+    "Service": _explain_service_without_pods,
 }
 """Maps each kind to a function that explains why an object of that kind is expected to have no pods."""
 
 
-async def find(client: TypedClient, name: str, namespace: str) -> Resource | None:
+async def find_workload_resource(client: TypedClient, name: str, namespace: str) -> Resource | None:
     """Returns the first workload resource that has an object with this name, or None."""
     for kind in KINDS:
         resource = client.resources.resolve(kind)[0]

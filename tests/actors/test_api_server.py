@@ -30,7 +30,7 @@ from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CertificateAuthority
 from kube.apiserver.server import ListenError, Server
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.client.interface import Request
 from kube.store.local import LocalStore, StoreConfig
@@ -43,7 +43,7 @@ class Cluster:
     def __init__(self, system, store):
         self.system = system
         self.store = store
-        self.authority = CertificateAuthority.create(SystemClock().now(), Chance(5))
+        self.authority = CertificateAuthority.create(SystemClock().now(), SeededRandom(5))
         self.loopback = Loopback()
         self.admin = self.loopback.transport(ADMIN)
 
@@ -78,8 +78,8 @@ class Cluster:
 @pytest.fixture
 async def cluster():
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=Chance(7)) as system:
-        store = LocalStore(StoreConfig(), clock, Chance(8))
+    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+        store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_members(system, store)
         yield Cluster(system, store)
 
@@ -182,7 +182,7 @@ async def test_a_lasting_obstacle_to_the_start_is_logged_once(cluster, monkeypat
     """An object in the store cannot be decoded. The start goes on, and its hook is repeated."""
     monkeypatch.setattr(start_hooks, "_RETRY", Backoff(initial=0.005, cap=0.005))
     attempts, often = [], asyncio.Event()
-    namespaces = Bootstrap.namespaces
+    namespaces = Bootstrap.ensure_namespaces
 
     async def counted(bootstrap):
         attempts.append(bootstrap)
@@ -190,7 +190,7 @@ async def test_a_lasting_obstacle_to_the_start_is_logged_once(cluster, monkeypat
             often.set()
         await namespaces(bootstrap)
 
-    monkeypatch.setattr(Bootstrap, "namespaces", counted)
+    monkeypatch.setattr(Bootstrap, "ensure_namespaces", counted)
     await cluster.store.put(b"/registry/namespaces/default", b"no object")
     async with asyncio.timeout(30):
         await cluster.start(listen=False)
@@ -239,8 +239,8 @@ async def test_a_restart_keeps_the_port_and_what_is_stored(cluster, tmp_path):
 async def test_a_stop_whose_time_was_up_before_it_began_leaves_no_task():
     """This happens on a host that has stood still."""
     clock, before = SystemClock(), asyncio.all_tasks()
-    system = ActorSystem(clock=clock, chance=Chance(7))
-    store = LocalStore(StoreConfig(), clock, Chance(8))
+    system = ActorSystem(clock=clock, chance=SeededRandom(7))
+    store = LocalStore(StoreConfig(), clock, SeededRandom(8))
     await start_members(system, store)
     await Cluster(system, store).start()
     await system.stop(timeout=-1)

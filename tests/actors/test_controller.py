@@ -11,7 +11,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.apimachinery.errors import conflict, forbidden, not_found
 from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.checkpoints import STEP
 from kube.base.cost import SLICE
 from kube.client.workqueue import NotYetError, Result
@@ -31,7 +31,7 @@ def clock():
 @pytest.fixture
 async def system(clock):
     plan = Supervision(backoff=Backoff(initial=0, cap=0))
-    async with ActorSystem(clock=clock, chance=Chance(1), supervision=plan) as system:
+    async with ActorSystem(clock=clock, chance=SeededRandom(1), supervision=plan) as system:
         yield system
 
 
@@ -308,7 +308,7 @@ async def test_after_a_restart_it_subscribes_again_and_begins_with_an_empty_queu
     subscribed = []
 
     class Broken(Controller):
-        def _failed(self, key, error):
+        def _handle_failure(self, key, error):
             raise RuntimeError("the loop itself is broken") from error
 
     def subscribe(ref):

@@ -8,7 +8,7 @@ import pytest
 from kube.actors.controller import AddAfter
 from kube.actors.controller_manager import (
     RATE_LIMITERS,
-    Compare,
+    CheckConsistency,
     ControllerManager,
     WaitSynced,
     gather,
@@ -23,17 +23,17 @@ from kube.apimachinery.errors import not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.table import install
+from kube.apiserver.registry.table import install_all_resources
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
 from kube.controllers.framework.interface import Result, Watch, own_key
-from kube.controllers.names import enabled
+from kube.controllers.names import select_enabled_controllers
 from kube.store.local import LocalStore, StoreConfig
 
 REVIEWS = {
@@ -55,13 +55,13 @@ REVIEWS = {
     ],
 )
 def test_enabled(selection, names):
-    assert enabled(["a", "b", "c"], selection) == names
+    assert select_enabled_controllers(["a", "b", "c"], selection) == names
 
 
 @pytest.mark.parametrize("item", ["x", "-x"])
 def test_an_unknown_controller_is_an_error(item):
     with pytest.raises(ValueError, match='"x" is not in the list of known controllers'):
-        enabled(["a"], [item])
+        select_enabled_controllers(["a"], [item])
 
 
 @pytest.mark.parametrize(
@@ -108,18 +108,18 @@ async def test_gather_raises_an_exception_when_all_calls_have_ended():
 @pytest.fixture
 async def system():
     plan = Supervision(backoff=Backoff(initial=0, cap=0))
-    async with ActorSystem(clock=SystemClock(), chance=Chance(1), supervision=plan) as system:
+    async with ActorSystem(clock=SystemClock(), chance=SeededRandom(1), supervision=plan) as system:
         yield system
 
 
 @pytest.fixture
 async def transport(system):
-    store = LocalStore(StoreConfig(), system.clock, Chance(2))
+    store = LocalStore(StoreConfig(), system.clock, SeededRandom(2))
     await start_members(system, store)
     factory = StorageFactory(store, system.clock)
     registry = Registry(builtin_table())
-    install(registry, factory.storage, reviews=REVIEWS)
-    verbs = Verbs(registry, ALLOW_ALL, Chain(), clock=system.clock, chance=Chance(3))
+    install_all_resources(registry, factory.storage, reviews=REVIEWS)
+    verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=system.clock, chance=SeededRandom(3))
     transport = LocalTransport(verbs, UserInfo(username="admin", groups=("system:masters",)))
     yield transport
     await transport.aclose()
@@ -282,7 +282,7 @@ async def test_a_restarted_controller_knows_the_purpose_of_its_last_writes(syste
     await client.delete(ConfigMap, "a")
     system.lookup("/manager/writer").tell(AddAfter("default/a", "soon"))  # this makes the actor fail
     await until(lambda: len(seen) == 2)
-    assert await manager.ask(Compare(), timeout=5) == {}
+    assert await manager.ask(CheckConsistency(), timeout=5) == {}
     await system.stop_actor(manager)
 
 

@@ -19,7 +19,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.watch import WatchEvent
 from kube.base.cause import CURRENT, Cause
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.cache.mutation_detector import CacheMutatedError, MutationDetector
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
@@ -103,7 +103,7 @@ async def settle(turns: int = 50) -> None:
 @pytest.fixture
 async def world() -> AsyncIterator[World]:
     clock = FakeClock()
-    async with ActorSystem(clock=clock, chance=Chance(7)) as system:
+    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
         made = World(system, clock)
         yield made
         made.detector.verify()
@@ -253,7 +253,7 @@ async def test_a_scrape_shows_how_far_a_cache_is(world: World):
 
 
 async def test_a_resource_that_is_not_served_is_synced_and_empty(world: World):
-    world.api.fail("list", errors.generic(404, "GET"))
+    world.api.fail("list", errors.generic_server_response(404, "GET"))
     informer = world.factory.informer(Pod)
     await informer.wait_synced()
     assert len(informer.lister) == 0
@@ -437,7 +437,7 @@ class Kubelet(Actor[Any]):
 
     def on_start(self) -> None:
         selection = Selection(self.world.api.row(Pod()), field_selector="spec.nodeName=n1")
-        reflector: Reflector[Pod] = Reflector(Indexer(), Chance(1))
+        reflector: Reflector[Pod] = Reflector(Indexer(), SeededRandom(1))
         self.stream = WatchStream(self.context, self.world.api.transport(), selection, reflector)
         self.stream.start()
 

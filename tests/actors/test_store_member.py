@@ -13,12 +13,12 @@ from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember, start_members
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import StallGuard, SystemClock
 from kube.store.config import StoreConfig
 from kube.store.kv import Put, Txn, WatchBatch
 from kube.store.local import LocalStore
-from kube.store.member import RESTORED_AT_ONCE, Input
+from kube.store.member import RESTORE_BATCH_SIZE, Input
 from kube.store.requests import OptimisticPut
 from tests.store.waiting import slept, until
 
@@ -45,7 +45,7 @@ async def worlds(replicas: int, **config: Any) -> AsyncIterator[World]:
     guard = StallGuard(SystemClock())
     guard.start()
     quick = Supervision(backoff=Backoff(initial=0.001, cap=0.01), max_restarts=100)
-    system = ActorSystem(clock=guard, chance=Chance(1), supervision=quick)
+    system = ActorSystem(clock=guard, chance=SeededRandom(1), supervision=quick)
     store = LocalStore(StoreConfig(replicas=replicas, **config), guard, random.Random(1))
     refs = await start_members(system, store)
     yield World(system, store, refs)
@@ -200,7 +200,7 @@ async def test_requests_in_the_mailbox_of_a_crashed_member_are_applied_once(one:
     writing = [asyncio.create_task(one.store.put(b"k%d" % number, b"v")) for number in range(3)]
     await asyncio.sleep(0)
     assert one.refs[0].depth == 3
-    cell = next(cell for cell in one.system._cells() if cell.ref is one.refs[0])
+    cell = next(cell for cell in one.system._walk_cells() if cell.ref is one.refs[0])
     cell.fail(RuntimeError("a bug"))
     await asyncio.gather(*writing)
     found = (await one.store.range(b"k", b"l")).kvs
@@ -244,7 +244,7 @@ async def test_a_large_snapshot_is_restored_in_portions_and_never_visible_in_par
         store = world.store
         behind = store.leader % 3 + 1
         await world.system.stop_actor(world.refs[behind - 1])
-        for number in range(RESTORED_AT_ONCE * 3 // 100):
+        for number in range(RESTORE_BATCH_SIZE * 3 // 100):
             puts = tuple(Put(b"%d/%d" % (number, each), b"v") for each in range(100))
             await store.txn(Txn((), puts))
         await world.start(behind)

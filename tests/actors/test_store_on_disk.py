@@ -12,13 +12,13 @@ from typing import TypeVar
 
 import pytest
 
-from kube.actors.runtime.errors import HopelessError
+from kube.actors.runtime.errors import UnrecoverableError
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import StallGuard, SystemClock
 from kube.store.administration import Alarm, AlarmType
 from kube.store.config import StoreConfig
@@ -53,7 +53,7 @@ async def running(directory: StoreDirectory, **config: int) -> AsyncIterator[Wor
     guard = StallGuard(SystemClock())
     guard.start()
     quick = Supervision(backoff=Backoff(initial=0.001, cap=0.01), max_restarts=100)
-    system = ActorSystem(clock=guard, chance=Chance(1), supervision=quick)
+    system = ActorSystem(clock=guard, chance=SeededRandom(1), supervision=quick)
     settings = StoreConfig(replicas=len(directory.storages), **config)
     store = LocalStore(settings, guard, random.Random(1), directory=directory)
     try:
@@ -135,7 +135,9 @@ async def test_a_directory_that_is_removed_ends_the_store_with_one_line(
         await fill(world.store, b"before", 10)
         shutil.rmtree(path)
         filling = asyncio.ensure_future(fill(world.store, b"after", 1_000))
-        with pytest.raises(HopelessError, match=f"the data directory {path} was removed.*restore a backup"):
+        with pytest.raises(
+            UnrecoverableError, match=f"the data directory {path} was removed.*restore a backup"
+        ):
             await world.system.wait()
         filling.cancel()
         await asyncio.gather(filling, return_exceptions=True)
@@ -257,7 +259,7 @@ async def test_a_follower_with_a_full_disk_delays_no_other_and_catches_up() -> N
         disks[follower].free = 1 << 30
         await store.put(b"last", b"")
         serving = store.front.serving
-        behind = store.front.all()[follower]
+        behind = store.front.all_replicas()[follower]
         assert serving is not None
         async with asyncio.timeout(10):
             while behind.member is None or behind.member.machine.kv.revision < serving.machine.kv.revision:  # noqa: ASYNC110  # the member's revision has no event to wait for
@@ -273,7 +275,7 @@ async def test_a_member_that_crashes_while_it_settles_comes_back_with_what_was_a
         writing = [asyncio.ensure_future(store.optimistic_put(b"k%d" % n, b"v", 0)) for n in range(300)]
         await until(lambda: any(task.done() for task in writing))
         leader = world.refs[store.leader - 1]
-        next(cell for cell in world.system._cells() if cell.ref is leader).fail(RuntimeError("a bug"))
+        next(cell for cell in world.system._walk_cells() if cell.ref is leader).fail(RuntimeError("a bug"))
         assert all(result.succeeded for result in await asyncio.gather(*writing))
         before = await store.hash_kv()
     async with running(on_disk(tmp_path, 3)) as world:
@@ -373,7 +375,9 @@ async def test_a_member_that_restarts_while_a_snapshot_is_on_its_way_writes_the_
         store = world.store
         slow.go.clear()
         await fill(store, b"a", 600)
-        next(cell for cell in world.system._cells() if cell.ref is world.refs[0]).fail(RuntimeError("a bug"))
+        next(cell for cell in world.system._walk_cells() if cell.ref is world.refs[0]).fail(
+            RuntimeError("a bug")
+        )
         await store.put(b"k", b"v")
         slow.go.set()
         for round_ in range(4):

@@ -53,7 +53,10 @@ def test_an_idle_store_sets_no_timers(replicas: int) -> None:
         await store.watch(b"k")
         (await store.watch(b"k", progress_notify=True)).cancel()
         await asyncio.sleep(CATCH_UP_SECONDS + 1)
-        assert len({replica.member.applied_index for replica in store.front.all() if replica.member}) == 1
+        assert (
+            len({replica.member.applied_index for replica in store.front.all_replicas() if replica.member})
+            == 1
+        )
         assert await turns_of(1800) <= 2, "those of the sleep itself"
 
     simulated(replicas, scenario)
@@ -100,7 +103,7 @@ def test_an_idle_store_whose_leader_stops_has_another_within_a_second() -> None:
         await system.start(lambda: StoreMember(store, leader), name=f"store-{leader}")
         await store.put(b"k", b"w")
         await asyncio.sleep(1)
-        assert {replica.member.raft.leader for replica in store.front.all() if replica.member} == {
+        assert {replica.member.raft.leader for replica in store.front.all_replicas() if replica.member} == {
             store.leader
         }
 

@@ -131,7 +131,7 @@ async def test_writers_alone_and_together_leave_equal_replicas(
 
     for clients in (1, 5, 1, 2):
         await asyncio.gather(*map(client, range(clients)))
-    members = [replica.member for replica in store.front.all() if replica.member is not None]
+    members = [replica.member for replica in store.front.all_replicas() if replica.member is not None]
     async with asyncio.timeout(10):
         while len({member.applied_index for member in members}) > 1:  # noqa: ASYNC110  # followers have no event for this
             await asyncio.sleep(0.01)

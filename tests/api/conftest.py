@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.apimachinery.serializer import decode
 
 ABSENT = object()
@@ -35,6 +35,6 @@ def build() -> Callable[..., Any]:
 
     def build(cls: type, tree: Any, changes: Mapping[str, Any] | None = None, defaulted: bool = True) -> Any:
         obj = decode(cls, json.dumps(apply(tree, changes or {})).encode())
-        return default(obj) if defaulted else obj
+        return apply_defaults(obj) if defaulted else obj
 
     return build

@@ -71,7 +71,9 @@ def test_replaced_values(new, is_quick):
     found = row.objects.replaced_values(NODE, new)
     assert (found is not None) is is_quick
     if found is not None:
-        change = compare(row.objects.merge_schema, *map(parse, row.objects.differing(NODE, new)))
+        change = compare(
+            row.objects.merge_schema, *map(parse, row.objects.encode_differing_fields(NODE, new))
+        )
         assert (change.modified, change.added, change.removed) == (found, frozenset(), frozenset())
 
 
@@ -83,4 +85,9 @@ def test_lists_with_several_keys():
         for port in (30001, 30002)
     )
     found = row.objects.replaced_values(old, new)
-    assert found == compare(row.objects.merge_schema, *map(parse, row.objects.differing(old, new))).modified
+    assert (
+        found
+        == compare(
+            row.objects.merge_schema, *map(parse, row.objects.encode_differing_fields(old, new))
+        ).modified
+    )

@@ -92,8 +92,8 @@ def test_a_version_that_is_not_served_has_no_list(discovery: Discovery) -> None:
 
 
 def test_aggregated_documents_split_core_from_the_rest(discovery: Discovery) -> None:
-    core = json.loads(discovery.aggregated(core=True).body)
-    rest = json.loads(discovery.aggregated(core=False).body)
+    core = json.loads(discovery.aggregated_document(core=True).body)
+    rest = json.loads(discovery.aggregated_document(core=False).body)
     assert core["kind"] == "APIGroupDiscoveryList"
     assert core["apiVersion"] == "apidiscovery.k8s.io/v2"
     assert [item["metadata"].get("name", "") for item in core["items"]] == [""]
@@ -117,8 +117,8 @@ def test_aggregated_documents_split_core_from_the_rest(discovery: Discovery) -> 
 def test_a_group_version_whose_resources_are_unknown_is_stale(
     table: ResourceTable, discovery: Discovery
 ) -> None:
-    table.announce("sea.io", "v1", group_priority=1, version_priority=1)
-    document = tree(discovery.aggregated(core=False).document)["items"][-1]
+    table.register_group_version("sea.io", "v1", group_priority=1, version_priority=1)
+    document = tree(discovery.aggregated_document(core=False).document)["items"][-1]
     assert (document["metadata"]["name"], document["versions"]) == (
         "sea.io",
         [{"version": "v1", "freshness": "Stale"}],
@@ -126,18 +126,18 @@ def test_a_group_version_whose_resources_are_unknown_is_stale(
     group = discovery.group("sea.io")
     assert group is not None
     assert group.versions[0].version == "v1"
-    table.withdraw("sea.io", "v1")
+    table.unregister_group_version("sea.io", "v1")
     assert discovery.group("sea.io") is None
 
 
 def test_older_clients_get_the_beta_version(discovery: Discovery) -> None:
-    document = json.loads(discovery.aggregated(core=True, version="v2beta1").body)
+    document = json.loads(discovery.aggregated_document(core=True, version="v2beta1").body)
     assert document["apiVersion"] == "apidiscovery.k8s.io/v2beta1"
 
 
 def test_documents_follow_the_table(table: ResourceTable, discovery: Discovery) -> None:
-    before = discovery.aggregated(core=False)
-    assert discovery.aggregated(core=False) is before
+    before = discovery.aggregated_document(core=False)
+    assert discovery.aggregated_document(core=False) is before
     assert discovery.resource_list("example.com", "v1") is None
     table.add(
         Resource(
@@ -155,7 +155,7 @@ def test_documents_follow_the_table(table: ResourceTable, discovery: Discovery) 
             type_reference="kube.api.types.core_v1:ConfigMap",
         )
     )
-    after = discovery.aggregated(core=False)
+    after = discovery.aggregated_document(core=False)
     assert after.etag != before.etag
     assert json.loads(after.body)["items"][-1]["metadata"]["name"] == "example.com"
     assert [group.name for group in discovery.group_list().groups][-1] == "example.com"

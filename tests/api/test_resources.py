@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from kube.api.resources import BUILTIN, GROUPS, Resource, ResourceTable, builtin_table
-from kube.api.resources.selectable import field_text, field_value, value_at
+from kube.api.resources.selectable import field_value, format_field_value, value_at
 
 
 @pytest.fixture(scope="module")
@@ -73,7 +73,7 @@ def test_discovery_lists_are_sorted(resource: Resource) -> None:
     "resource", [row for row in BUILTIN if row.stored], ids=lambda r: f"{r.api_version}.{r.plural}"
 )
 def test_field_values_of_an_empty_object_are_readable(resource: Resource) -> None:
-    stored = builtin_table({"api/all": True}).storage_of(resource)
+    stored = builtin_table({"api/all": True}).storage_resource_for(resource)
     assert stored is not None
     values = field_set(resource, stored.type())
     assert list(values)[:2] == ["metadata.name", "metadata.namespace"]
@@ -144,10 +144,10 @@ def test_untyped_bodies_are_selected_from_by_the_same_paths() -> None:
         body: dict[str, object]
 
     body = Untyped(msgspec.Raw(b"{}"), {"spec": {"size": 3, "on": False, "gone": None}})
-    assert field_text(value_at(body, "body.spec.size")) == "3"
-    assert field_text(value_at(body, "body.spec.on")) == "false"
-    assert field_text(value_at(body, "body.spec.gone")) == ""
-    assert field_text(value_at(body, "body.spec.size.deeper")) == ""
+    assert format_field_value(value_at(body, "body.spec.size")) == "3"
+    assert format_field_value(value_at(body, "body.spec.on")) == "false"
+    assert format_field_value(value_at(body, "body.spec.gone")) == ""
+    assert format_field_value(value_at(body, "body.spec.size.deeper")) == ""
 
 
 @pytest.mark.parametrize(
@@ -167,9 +167,9 @@ def test_field_labels(table: ResourceTable, kind: str, label: str, accepted: boo
 
 
 def test_unknown_field_labels_are_named_as_upstream_does(table: ResourceTable) -> None:
-    assert row(table, "v1", "Pod").unknown_field_label("x.y") == "field label not supported: x.y"
-    assert row(table, "batch/v1", "Job").unknown_field_label("x") == 'field label "x" not supported for Job'
-    assert row(table, "networking.k8s.io/v1", "Ingress").unknown_field_label("foo.bar") == (
+    assert row(table, "v1", "Pod").field_label_error("x.y") == "field label not supported: x.y"
+    assert row(table, "batch/v1", "Job").field_label_error("x") == 'field label "x" not supported for Job'
+    assert row(table, "networking.k8s.io/v1", "Ingress").field_label_error("foo.bar") == (
         '"foo.bar" is not a known field selector: only "metadata.name", "metadata.namespace"'
     )
 
@@ -206,7 +206,7 @@ def test_storage_keys(table: ResourceTable, api_version: str, kind: str, namespa
 
 
 def test_no_storage_prefix_contains_another(table: ResourceTable) -> None:
-    prefixes = [resource.prefix() for resource in table.storages()]
+    prefixes = [resource.prefix() for resource in table.storage_resources()]
     assert len(prefixes) == len(set(prefixes))
     assert not [(a, b) for a in prefixes for b in prefixes if a != b and b.startswith(a)]
 
@@ -217,7 +217,7 @@ def test_versions_of_one_resource_share_their_storage(table: ResourceTable) -> N
         ("events.k8s.io", "v1", "events"): ("", "v1"),
     }
     for resource in table:
-        home = table.storage_of(resource)
+        home = table.storage_resource_for(resource)
         if not resource.stored:
             assert home is None
         elif resource.gvr in shared:

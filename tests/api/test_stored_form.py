@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import ConfigMap, Node, Pod, Service
@@ -552,17 +552,17 @@ def test_there_are_rows_enough():
 def test_stored_form(cls, text, expected, problems):
     decoded = decode_strict(cls, text.encode())
     assert decoded.problems == problems
-    obj = default(decode(cls, text.encode()))
-    assert obj == default(decoded.object)
+    obj = apply_defaults(decode(cls, text.encode()))
+    assert obj == apply_defaults(decoded.object)
     assert json.loads(encode(obj)) == expected
 
 
 @pytest.mark.parametrize(("cls", "text", "expected", "problems"), ROWS.values(), ids=ROWS)
 def test_what_is_stored_is_read_back_as_it_was(cls, text, expected, problems):
-    obj = default(decode(cls, text.encode()))
+    obj = apply_defaults(decode(cls, text.encode()))
     data = encode(obj)
     again = decode_strict(cls, data)
     assert again.problems == ()
     assert again.object == obj
-    assert default(again.object) is again.object
+    assert apply_defaults(again.object) is again.object
     assert encode(again.object) == data

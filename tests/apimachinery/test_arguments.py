@@ -7,11 +7,13 @@ from typing import Any, Literal
 
 import pytest
 
-from kube.apimachinery.arguments import accepted, checked
+from kube.apimachinery.arguments import check_argument_types, coerce_argument
 
 
 def taken(form: Any, value: Any) -> Any:
-    return accepted("f", inspect.Parameter("a", inspect.Parameter.KEYWORD_ONLY, annotation=form), value, {})
+    return coerce_argument(
+        "f", inspect.Parameter("a", inspect.Parameter.KEYWORD_ONLY, annotation=form), value, {}
+    )
 
 
 @pytest.mark.parametrize(
@@ -55,7 +57,7 @@ def test_a_class_checks_and_converts_for_its_inherited_methods_too() -> None:
         def page(self, name: str = "", *, limit: int = 0) -> tuple[str, int]:
             return name, limit
 
-    @checked(limit=int)
+    @check_argument_types(limit=int)
     class Derived(Base):
         async def wait(self, seconds: float) -> None: ...
 

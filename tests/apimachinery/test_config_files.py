@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 import pytest
 from msgspec import Meta, Struct
 
-from kube.apimachinery.config_files import ConfigFile, ConfigFileError, FieldError, read
+from kube.apimachinery.config_files import ConfigFile, ConfigFileError, FieldError, decode_file
 from kube.apimachinery.field import Path, required
 
 
@@ -30,13 +30,13 @@ class File(Struct, forbid_unknown_fields=True):
 
 
 def test_files_are_read():
-    assert read(b"parts:\n- name: a\n", "f", File).parts == (Part("a"),)
-    assert read(b"# nothing\n", "f", File) == File()
+    assert decode_file(b"parts:\n- name: a\n", "f", File).parts == (Part("a"),)
+    assert decode_file(b"# nothing\n", "f", File) == File()
 
 
 def test_a_field_without_a_value_counts_as_left_out():
-    assert read(b"mode:\nby_name: {}\nparts:\n# - name: a\n", "f", File) == File()
-    assert read(b"parts:\n- name: a\n  run-time:\n", "f", File).parts == (Part("a"),)
+    assert decode_file(b"mode:\nby_name: {}\nparts:\n# - name: a\n", "f", File) == File()
+    assert decode_file(b"parts:\n- name: a\n  run-time:\n", "f", File).parts == (Part("a"),)
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_a_field_without_a_value_counts_as_left_out():
 )  # fmt: skip
 def test_mistakes_are_located(text, message):
     with pytest.raises(ConfigFileError) as caught:
-        read(text.encode(), "f", File)
+        decode_file(text.encode(), "f", File)
     assert str(caught.value) == message
 
 
@@ -101,7 +101,7 @@ def test_python_values_need_no_kind_and_have_no_lines():
 
 def test_all_errors_of_a_validation_get_their_lines():
     file = ConfigFile(HEAD + b"sizes:\n- 1\n- 2\n", "f")
-    file.check([])
+    file.raise_for_errors([])
     with pytest.raises(ConfigFileError) as caught:
-        file.check([required(Path("sizes").index(1), "a"), required(Path("absent"), "b")])
+        file.raise_for_errors([required(Path("sizes").index(1), "a"), required(Path("absent"), "b")])
     assert str(caught.value) == "[f:5: sizes[1]: Required value: a, f:1: absent: Required value: b]"

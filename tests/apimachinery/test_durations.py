@@ -3,11 +3,13 @@
 import pytest
 
 from kube.apimachinery.durations import parse_seconds
-from kube.apiserver.testbench.spans import seconds_of
-from kube.simulation.scenario.inputs.values import seconds
+from kube.apiserver.testbench.spans import parse_positive_duration
+from kube.simulation.scenario.inputs.values import to_seconds
 
 PARSERS = pytest.mark.parametrize(
-    "parse", [parse_seconds, seconds, lambda text: seconds_of(text, "it")], ids=["core", "scenario", "bench"]
+    "parse",
+    [parse_seconds, to_seconds, lambda text: parse_positive_duration(text, "it")],
+    ids=["core", "scenario", "bench"],
 )
 
 

@@ -78,23 +78,33 @@ DEPLOYMENTS = GroupResource("apps", "deployments")
             "NotAcceptable",
             "only the following media types are accepted: application/json",
         ),
-        (errors.generic(404, "GET"), 404, "NotFound", "the server could not find the requested resource"),
-        (errors.generic(409, "POST"), 409, "AlreadyExists", "the server reported a conflict"),
         (
-            errors.generic(409, "PUT", "pods", "x"),
+            errors.generic_server_response(404, "GET"),
+            404,
+            "NotFound",
+            "the server could not find the requested resource",
+        ),
+        (errors.generic_server_response(409, "POST"), 409, "AlreadyExists", "the server reported a conflict"),
+        (
+            errors.generic_server_response(409, "PUT", "pods", "x"),
             409,
             "Conflict",
             "the server reported a conflict (put pods x)",
         ),
-        (errors.generic(403, "GET", "pods", server_message="no"), 403, "Forbidden", "no (get pods)"),
         (
-            errors.generic(502, "GET", server_message="oops"),
+            errors.generic_server_response(403, "GET", "pods", server_message="no"),
+            403,
+            "Forbidden",
+            "no (get pods)",
+        ),
+        (
+            errors.generic_server_response(502, "GET", server_message="oops"),
             502,
             "InternalError",
             'an error on the server ("oops") has prevented the request from succeeding',
         ),
         (
-            errors.generic(418, "GET"),
+            errors.generic_server_response(418, "GET"),
             418,
             "",
             "the server responded with the status code 418 but did not return more information",
@@ -147,7 +157,7 @@ def test_an_error_asks_for_a_delay_only_when_told():
 def test_causes_can_be_asked_for():
     assert errors.too_large_resource_version(2, 1, 1).has_cause(errors.CAUSE_RESOURCE_VERSION_TOO_LARGE)
     assert not errors.bad_request("x").has_cause(errors.CAUSE_RESOURCE_VERSION_TOO_LARGE)
-    unexpected = errors.generic(500, "GET", server_message="<html>", unexpected=True)
+    unexpected = errors.generic_server_response(500, "GET", server_message="<html>", unexpected=True)
     assert unexpected.causes == (StatusCause(reason="UnexpectedServerResponse", message="<html>"),)
 
 

@@ -1,6 +1,6 @@
 import pytest
 
-from kube.apimachinery.gofmt import plain, quote
+from kube.apimachinery.gofmt import format_value, quote
 
 
 @pytest.mark.parametrize(
@@ -32,4 +32,4 @@ def test_quote_is_gos_q(text, quoted):
     ],
 )
 def test_plain_is_gos_v(value, text):
-    assert plain(value) == text
+    assert format_value(value) == text

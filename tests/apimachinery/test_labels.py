@@ -115,7 +115,7 @@ def test_nothing_and_everything():
     assert EVERYTHING.empty
     assert not NOTHING.matches({"a": "b"})
     assert not NOTHING.empty
-    assert NOTHING.add(labels.requirement("a", labels.EXISTS)) is NOTHING
+    assert NOTHING.add(labels.new_requirement("a", labels.EXISTS)) is NOTHING
     assert NOTHING != EVERYTHING
     assert labels.from_label_selector(None) is NOTHING
     assert labels.from_label_selector(LabelSelector()) is EVERYTHING
@@ -191,7 +191,7 @@ def test_malformed_label_selector(selector, message):
 )
 def test_requirement_is_checked(key, operator, values, message):
     with pytest.raises(SelectorError, match=f"^{re.escape(message)}$"):
-        labels.requirement(key, operator, values)
+        labels.new_requirement(key, operator, values)
 
 
 def test_format_label_selector():

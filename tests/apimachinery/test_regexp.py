@@ -7,16 +7,16 @@ from hypothesis import strategies as st
 
 from kube.apimachinery import regexp
 from kube.apimachinery.regexp import RegexpError, compile_regexp
-from kube.base.cache import forget_all
+from kube.base.cache import clear_memoized_caches
 
 
 @pytest.fixture(params=["compiled", "interpreted"])
 def both_ways(request, monkeypatch):
     if request.param == "interpreted":
         monkeypatch.setattr(regexp, "_MAX_LENGTH", 0)
-    forget_all()
+    clear_memoized_caches()
     yield
-    forget_all()
+    clear_memoized_caches()
 
 
 @pytest.mark.usefixtures("both_ways")
@@ -58,7 +58,7 @@ def test_a_unicode_class_takes_few_instructions_for_each_repetition():
 def test_an_expression_that_is_too_large_for_the_cache_is_shared_while_it_is_held():
     text = ".{1000}" * 30
     held = compile_regexp(text)
-    forget_all()
+    clear_memoized_caches()
     assert compile_regexp(text) is held
 
 

@@ -12,7 +12,7 @@ from kube.api import types
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery import serializer
 from kube.apimachinery.json.body_limits import MAX_DEPTH, check_content
-from kube.apimachinery.json.shapes import StructShape, shape_of
+from kube.apimachinery.json.shapes import StructShape, shape_for_type
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
 from kube.apimachinery.quantity import Quantity
@@ -210,7 +210,7 @@ def test_a_hundred_problems_are_named():
 
 
 def test_strict_failure_lists_the_problems():
-    assert serializer.strict_failure(('unknown field "a"', 'duplicate field "b"')) == (
+    assert serializer.strict_decoding_message(('unknown field "a"', 'duplicate field "b"')) == (
         'strict decoding error: unknown field "a", duplicate field "b"'
     )
 
@@ -315,7 +315,7 @@ def test_a_bad_value_is_refused_in_gos_words(body, message):
     ],
 )
 def test_a_body_says_what_it_is(body, api_version, kind):
-    assert serializer.peek(body) == serializer.TypeMeta(api_version, kind)
+    assert serializer.peek_type_meta(body) == serializer.TypeMeta(api_version, kind)
 
 
 @pytest.mark.parametrize(
@@ -333,7 +333,7 @@ def test_a_body_that_cannot_say_it(body, message):
     with pytest.raises(
         DecodeError, match=f"^couldn't get version/kind; json parse error: {re.escape(message)}$"
     ):
-        serializer.peek(body)
+        serializer.peek_type_meta(body)
 
 
 @pytest.mark.parametrize(("opening", "closing"), [(b'{"x":', b"}"), (b"[", b"]")], ids=["objects", "lists"])
@@ -355,15 +355,15 @@ def test_trees_have_their_repeated_keys_named():
 
 
 def test_failures_are_bad_requests():
-    error = serializer.cannot_be_handled("Pod", "v1", "Pod", "why")
+    error = serializer.undecodable_body_error("Pod", "v1", "Pod", "why")
     assert (error.code, error.message) == (400, 'Pod in version "v1" cannot be handled as a Pod: why')
-    assert serializer.is_unrecognized("Pod", "why", b"").message == (
+    assert serializer.unrecognized_body_error("Pod", "why", b"").message == (
         "the object provided is unrecognized (must be of type Pod): why (<empty>)"
     )
-    assert serializer.is_unrecognized("Pod", "why", b'{"a":' + b" " * 30).message.endswith(
+    assert serializer.unrecognized_body_error("Pod", "why", b'{"a":' + b" " * 30).message.endswith(
         f'({{"a":{" " * 25} ...)'
     )
-    assert serializer.is_unrecognized("Pod", "why", b"hello").message.endswith("(68656c6c6f)")
+    assert serializer.unrecognized_body_error("Pod", "why", b"hello").message.endswith("(68656c6c6f)")
 
 
 def _api_modules():
@@ -376,7 +376,7 @@ def test_every_api_type_has_a_shape(module):
     kinds = [kind for kind in vars(loaded).values() if isinstance(kind, type) and issubclass(kind, ApiStruct)]
     assert kinds
     for kind in kinds:
-        shape = shape_of(kind)
+        shape = shape_for_type(kind)
         assert isinstance(shape, StructShape)
         assert set(shape.fields) == {field.encode_name for field in msgspec.structs.fields(kind)}
         empty = decode(kind, b"{}")
@@ -391,7 +391,7 @@ def test_a_null_time_in_a_map_stays():
 
 
 @pytest.mark.parametrize(
-    "use", [lambda kind: decode(kind, b"{}"), serializer.prepared], ids=["decode", "prepared"]
+    "use", [lambda kind: decode(kind, b"{}"), serializer.ensure_decoder], ids=["decode", "prepared"]
 )
 def test_no_thread_uses_a_type_that_another_is_still_preparing(
     use: Callable[[type], object], monkeypatch: pytest.MonkeyPatch

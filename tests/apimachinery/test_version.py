@@ -31,7 +31,7 @@ def test_text_goes_there_and_back(kind, text):
 
 
 def test_names_know_their_parts():
-    kind = GroupVersionKind.of("apps/v1", "Deployment")
+    kind = GroupVersionKind.from_api_version("apps/v1", "Deployment")
     assert (str(kind), kind.api_version) == ("apps/v1, Kind=Deployment", "apps/v1")
 
 

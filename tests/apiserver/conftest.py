@@ -17,16 +17,16 @@ from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.admission.plugins.chain import default_chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry, StatusResult
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import Strategy
-from kube.apiserver.registry.table import install as install_all
-from kube.apiserver.registry.table import serve
+from kube.apiserver.registry.table import install_all_resources as install_all
+from kube.apiserver.registry.table import install_resource
 from kube.apiserver.storage.factory import StorageFactory
 from kube.apiserver.storage.interface import ListResult, StoredEvent
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Options, Request
@@ -67,8 +67,8 @@ class Sink:
 async def store() -> AsyncIterator[LocalStore]:
     """One member, with the host's clock."""
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=Chance(7)) as system:
-        store = LocalStore(StoreConfig(), clock, Chance(8))
+    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+        store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_members(system, store)
         yield store
         await store.aclose()
@@ -110,7 +110,7 @@ class Server:
         self.table = table
         self.clock = clock
         self.registry = Registry(table)
-        self.verbs = Verbs(self.registry, ALLOW_ALL, admission, clock=clock, chance=Chance(3))
+        self.verbs = VerbDispatcher(self.registry, ALLOW_ALL, admission, clock=clock, chance=SeededRandom(3))
         self.client = LocalTransport(self.verbs, ADMIN)
 
     def row(self, plural: str, group: str = "", version: str = "v1") -> Resource:
@@ -123,7 +123,7 @@ class Server:
     ) -> Store:
         """``changes`` are other values for the fields of the resource's row."""
         row = replace(self.row(plural, group, version), **changes)
-        return serve(self.registry, row, self.factory.storage, make(row))
+        return install_resource(self.registry, row, self.factory.storage, make(row))
 
 
 @pytest.fixture
@@ -161,8 +161,8 @@ class Api(Server):
         self.stores = install_all(
             self.registry, factory.storage, reviews=reviews, components=components, guard=guard
         )
-        chain = default_chain(self.stores, ALLOW_ALL, clock=clock, chance=Chance(4))
-        self.verbs = Verbs(self.registry, ALLOW_ALL, chain, clock=clock, chance=Chance(3))
+        chain = default_chain(self.stores, ALLOW_ALL, clock=clock, chance=SeededRandom(4))
+        self.verbs = VerbDispatcher(self.registry, ALLOW_ALL, chain, clock=clock, chance=SeededRandom(3))
         self.warnings: list[str] = []
 
     async def call(

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 POD = {"containers": [{"name": "c", "image": "nginx:1.25"}]}
 ONCE = {**POD, "restartPolicy": "Never"}
@@ -210,7 +210,7 @@ def request(encoding: serialization.Encoding) -> str:
 
 def bundle() -> str:
     """A root certificate."""
-    return CertificateAuthority.create(1_700_000_000.0, Chance(1)).certificate.decode()
+    return CertificateAuthority.create(1_700_000_000.0, SeededRandom(1)).certificate.decode()
 
 
 HEALTH = {"storageHealth": [{"name": "d.example.com"}]}

@@ -6,7 +6,7 @@ import pytest
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apiserver.access import Access
+from kube.apiserver.access import AccessControl
 from kube.apiserver.authentication.configuration import (
     ANYONE,
     AuthenticationConfiguration,
@@ -16,9 +16,9 @@ from kube.apiserver.authentication.configuration import (
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.options import AuthorizationOptions
-from kube.apiserver.followed_file import changes_of
-from kube.apiserver.pki import token_key
-from kube.base.chance import Chance
+from kube.apiserver.followed_file import make_file_poller
+from kube.apiserver.pki import generate_token_key
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
 
@@ -38,20 +38,20 @@ class Followed:
                 raise ConfigurationError("a mistake")
             return options[text]
 
-        changes = changes_of(path, b"", read)
+        changes = make_file_poller(path, b"", read)
         is_authorization = isinstance(next(iter(options.values())), AuthorizationOptions)
-        self.access = Access(
+        self.access = AccessControl(
             authentication=AuthenticationOptions(changes=None if is_authorization else changes),
             authorization=AuthorizationOptions(
                 modes=("AlwaysDeny",), changes=changes if is_authorization else None
             ),
             tokens={},
-            service_account_key=token_key(Chance(1)),
+            service_account_key=generate_token_key(SeededRandom(1)),
             client=None,
             clock=self._clock,
             metrics=self.metrics,
         )
-        self.access.follow_files(tasks)
+        self.access.watch_config_files(tasks)
 
     async def write(self, text):
         self._path.write_text(text)

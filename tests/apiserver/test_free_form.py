@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 from kube import Cluster
-from kube.api.protobuf import has_message, json_to_protobuf, protobuf_to_json
+from kube.api.protobuf import json_to_protobuf, protobuf_to_json, supports_protobuf
 from kube.api.resources import builtin_table
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
@@ -169,7 +169,7 @@ class Written:
         scope = "" if place.kind in ("DeviceClass", "CustomResourceDefinition") else "/namespaces/default"
         self.collection = f"/apis/{place.api_version}{scope}/{self.plural}"
         self.url = f"{self.collection}/{self.name}"
-        self.has_protobuf = has_message(place.api_version, place.kind)
+        self.has_protobuf = supports_protobuf(place.api_version, place.kind)
         head = {"apiVersion": place.api_version, "kind": place.kind, "metadata": {"name": self.name}}
         self.tree = head | place.body(self.value, self.name)
 
@@ -319,7 +319,7 @@ def test_the_resource_version_goes_into_the_metadata_of_an_object_without_uid():
     value = encode({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": "a", "labels": labels}})
     obj, _ = Codec(builtin_table().get("", "v1", "configmaps").objects).decode(value)
     entry = Entry(b"", 0, obj, value)
-    entry.seal(7)
+    entry.set_revision(7)
     assert json.loads(entry.encoded)["metadata"] == {"name": "a", "resourceVersion": "7", "labels": labels}
 
 

@@ -4,28 +4,28 @@ import asyncio
 
 import pytest
 
-from kube.api.helpers.legacy_tokens import TRACKING, day_of
+from kube.api.helpers.legacy_tokens import TRACKING, format_date
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap, Service
 from kube.apiserver.authentication.interface import MASTERS
 from kube.apiserver.instance import Instance
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.cause import Causes
-from kube.base.chance import Chance
+from kube.base.cause import CauseFactory
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from kube.client.typed import TypedClient
 
 
 def make(store, clock, tasks, options=None):
-    chance = Chance(1)
+    chance = SeededRandom(1)
     return Instance(
         store,
         options or ServerOptions(),
         CertificateAuthority.create(clock.now(), chance),
         clock=clock,
         chance=chance,
-        causes=Causes(),
+        causes=CauseFactory(),
         metrics=Metrics(),
         tasks=tasks,
     )
@@ -52,19 +52,19 @@ async def test_the_start_notes_since_when_the_use_of_old_tokens_is_tracked(store
     instance = make(store, clock, tasks)
     await instance.start()
     try:
-        await instance.wait_written()
+        await instance.wait_for_bootstrap()
         client = TypedClient(instance.transport(UserInfo(username="admin", groups=(MASTERS,))))
         tracking = await client.get(ConfigMap, TRACKING, namespace="kube-system")
     finally:
         await instance.stop()
-    assert tracking.data == {"since": day_of(clock.now())}
+    assert tracking.data == {"since": format_date(clock.now())}
 
 
 async def test_a_scrape_shows_the_version_and_what_is_available(store, clock, tasks):
     instance = make(store, clock, tasks)
     await instance.start()
     try:
-        await instance.wait_written()
+        await instance.wait_for_bootstrap()
         text = instance.metrics.render().decode()
     finally:
         await instance.stop()

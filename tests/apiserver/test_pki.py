@@ -8,16 +8,16 @@ import pytest
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority, KeyPair, write_private
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 NOW = 1_800_000_000.0
 
 
 @pytest.fixture
 def authority():
-    return CertificateAuthority.create(NOW, Chance(1))
+    return CertificateAuthority.create(NOW, SeededRandom(1))
 
 
 def subject(pair: KeyPair):
@@ -67,26 +67,28 @@ def test_server_certificate_covers_every_name_of_the_api(authority):
 
 
 def test_validity_and_serial_come_from_the_context(authority):
-    again = CertificateAuthority.create(NOW, Chance(1))
+    again = CertificateAuthority.create(NOW, SeededRandom(1))
     first = x509.load_pem_x509_certificate(authority.certificate)
     second = x509.load_pem_x509_certificate(again.certificate)
     assert first.serial_number == second.serial_number
     assert again.pair == authority.pair
     assert first.public_key().public_numbers() == second.public_key().public_numbers()
     assert (first.not_valid_before_utc.year, first.not_valid_after_utc.year) == (1970, 9999)
-    other = x509.load_pem_x509_certificate(CertificateAuthority.create(NOW, Chance(2)).certificate)
+    other = x509.load_pem_x509_certificate(CertificateAuthority.create(NOW, SeededRandom(2)).certificate)
     assert other.serial_number != first.serial_number
 
 
 def test_an_authority_goes_on_from_its_files(authority):
-    restored = CertificateAuthority(authority.pair, Chance(9))
+    restored = CertificateAuthority(authority.pair, SeededRandom(9))
     issuer = x509.load_pem_x509_certificate(authority.certificate)
-    x509.load_pem_x509_certificate(restored.admin(NOW).certificate).verify_directly_issued_by(issuer)
+    x509.load_pem_x509_certificate(restored.issue_admin_cert(NOW).certificate).verify_directly_issued_by(
+        issuer
+    )
 
 
 def test_a_key_that_does_not_fit_is_refused(authority):
     with pytest.raises(ValueError, match="PEM"):
-        CertificateAuthority(KeyPair(authority.certificate, b"no key"), Chance(1))
+        CertificateAuthority(KeyPair(authority.certificate, b"no key"), SeededRandom(1))
 
 
 def test_key_files_are_private_and_replaced_whole(tmp_path, authority):
@@ -107,7 +109,7 @@ def test_a_key_pair_does_not_print_its_key(authority):
 
 def test_a_server_takes_the_authority_of_every_kubeconfig_that_its_client_takes(authority):
     commented = "# Prüfstelle\n".encode("latin-1") + authority.certificate
-    assert len(server_context(None, commented).get_ca_certs()) == 1
+    assert len(create_server_context(None, commented).get_ca_certs()) == 1
 
 
 async def test_both_sides_verify_each_other(tmp_path):
@@ -115,9 +117,9 @@ async def test_both_sides_verify_each_other(tmp_path):
     import time
 
     now = time.time()
-    authority = CertificateAuthority.create(now, Chance(1))
-    authority.server(now).write(tmp_path, "server")
-    authority.node("n1", now).write(tmp_path, "client")
+    authority = CertificateAuthority.create(now, SeededRandom(1))
+    authority.issue_server_cert(now).write(tmp_path, "server")
+    authority.issue_node_cert("n1", now).write(tmp_path, "client")
     server_context = ssl.create_default_context(
         ssl.Purpose.CLIENT_AUTH, cadata=authority.certificate.decode()
     )

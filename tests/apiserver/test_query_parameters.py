@@ -18,7 +18,7 @@ import pytest
 from kube.apimachinery.patch.merge import merge
 from kube.apiserver.http import tls
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from tests.apiserver.every_resource import TABLE_OF_ROWS, definition
 from tests.apiserver.test_free_form import ANYTHING, APPLY, THINGS, started
@@ -284,7 +284,9 @@ PROBES: dict[str, Callable[[Call], None]] = {
 def node(rest: Rest, name: str, authority: CertificateAuthority) -> Iterator[None]:
     """A node with a pod of the same name, and a kubelet whose certificate is from ``authority``."""
     with HTTPServer(("127.0.0.1", 0), Kubelet) as server:
-        context = tls.server_context(authority.server(SystemClock().now(), ("127.0.0.1",)), b"")
+        context = tls.create_server_context(
+            authority.issue_server_cert(SystemClock().now(), ("127.0.0.1",)), b""
+        )
         server.socket = context.wrap_socket(server.socket, server_side=True)
         status = {
             "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
@@ -356,7 +358,7 @@ def probe_all(rest: Rest) -> None:
 async def test_each_published_parameter_has_its_effect(tmp_path: Path):
     def run(rest: Rest, own: CertificateAuthority) -> None:
         rest.create("/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
-        other = CertificateAuthority.create(SystemClock().now(), Chance(1))
+        other = CertificateAuthority.create(SystemClock().now(), SeededRandom(1))
         with node(rest, "far", own), node(rest, "stranger", other):
             probe_all(rest)
 

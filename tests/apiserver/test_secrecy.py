@@ -20,7 +20,7 @@ from kube.apiserver.audit.policy import Policy, PolicyRule
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.apiserver.webhook.target import Target
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 from tests.apiserver.webhook.servers import HTTPSServer, Received, answer, serve
 
 CANARY: Final = "canary-7f3a-fell-silent"
@@ -159,7 +159,7 @@ async def client(caplog: pytest.LogCaptureFixture, tmp_path: Path) -> AsyncItera
     log = tmp_path / "audit.log"
     metadata = Policy(rules=(PolicyRule(level="Metadata"),))
     async with serve(hostile) as server:
-        reviews = ReviewWebhook(target=Target(url=server.url, trust=Trust(ca=server.ca)))
+        reviews = ReviewWebhook(target=Target(url=server.url, trust=TlsConfig(ca=server.ca)))
         cluster = Cluster(
             nodes=1,
             listen=("127.0.0.1", 0),

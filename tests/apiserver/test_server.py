@@ -12,13 +12,13 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.http import messages
-from kube.apiserver.http.compression import takes_gzip
+from kube.apiserver.http.compression import accepts_gzip
 from kube.apiserver.http.forward import forward
 from kube.apiserver.http.messages import HttpResponse, HttpStream
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
 from kube.apiserver.server import ListenError, Server
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.store.servers import free_port
 from tests.store.waiting import slept
 
@@ -142,7 +142,7 @@ async def test_a_request_may_come_in_pieces_and_others_right_behind(serve):
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "TLS"])
 async def test_requests_with_and_without_chunks_share_a_connection(serve, authority, tls):
-    context = server_context(authority.server(time.time()), authority.certificate) if tls else None
+    context = create_server_context(authority.server(time.time()), authority.certificate) if tls else None
     server = await serve(tls=context)
     asking = client_context(authority) if tls else None
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=asking)
@@ -288,7 +288,7 @@ async def test_a_connection_can_change_to_any_protocol(serve):
 
     server = await serve(lambda request: asyncio.sleep(0, HttpStream(Ticker(), websocket=True)))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("kube.apiserver.http.websocket.carry", upgrading)
+        patch.setattr("kube.apiserver.http.websocket.stream_over_websocket", upgrading)
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
         writer.write(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
         assert await reader.readexactly(6) == b"HELLO "
@@ -315,7 +315,7 @@ async def test_a_client_that_waits_for_it_is_asked_for_its_body(serve):
     [("gzip", True), ("deflate, gzip;q=0.5", True), ("*", True), ("", False), ("identity", False), ("gzip;q=0", False), ("gzip; q=0.0", False), ("xgzip", False)],
 )  # fmt: skip
 def test_who_takes_gzip(header, expected):
-    assert takes_gzip(header) is expected
+    assert accepts_gzip(header) is expected
 
 
 async def test_an_answer_in_pieces(serve):
@@ -340,7 +340,7 @@ async def test_an_answer_in_pieces(serve):
 async def test_who_dials_while_it_stops_is_hung_up_on(serve, authority, secure, turns):
     """The clients connect in different turns of the loop, and their handshakes are in different states."""
     server = await serve(
-        tls=server_context(authority.server(time.time()), authority.certificate) if secure else None
+        tls=create_server_context(authority.server(time.time()), authority.certificate) if secure else None
     )
     address = ("127.0.0.1", server.port)
     clients = [socket.socket() for _ in range(40)]
@@ -369,7 +369,7 @@ async def test_who_dials_while_it_stops_is_hung_up_on(serve, authority, secure, 
 
 @pytest.fixture
 def authority():
-    return CertificateAuthority.create(time.time(), Chance(1))
+    return CertificateAuthority.create(time.time(), SeededRandom(1))
 
 
 def client_context(authority, pair=None, tmp_path=None):
@@ -390,14 +390,14 @@ async def ask(server, context, host="127.0.0.1"):
 
 async def test_client_certificates_are_optional_and_verified(serve, authority, tmp_path):
     now = time.time()
-    server = await serve(tls=server_context(authority.server(now), authority.certificate))
+    server = await serve(tls=create_server_context(authority.server(now), authority.certificate))
     assert server.url == f"https://127.0.0.1:{server.port}"
     assert (await ask(server, client_context(authority)))["certificate"] is False
     assert (await ask(server, client_context(authority), "localhost"))["certificate"] is False
     assert (await ask(server, client_context(authority, authority.admin(now), tmp_path)))[
         "certificate"
     ] is True
-    stranger = CertificateAuthority.create(now, Chance(2)).admin(now)
+    stranger = CertificateAuthority.create(now, SeededRandom(2)).issue_admin_cert(now)
     with pytest.raises((aiohttp.ClientError, ssl.SSLError, ConnectionError)):
         await ask(server, client_context(authority, stranger, tmp_path))
     serving = authority.server(now)
@@ -407,7 +407,7 @@ async def test_client_certificates_are_optional_and_verified(serve, authority, t
 
 def test_no_key_is_left_on_disk(authority, tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    server_context(authority.server(time.time()), authority.certificate)
+    create_server_context(authority.server(time.time()), authority.certificate)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -424,14 +424,14 @@ class Ticker:
         self.opened_ = asyncio.Event()
         self.resumptions = asyncio.Event()
 
-    def opened(self, writer, finish):
+    def on_opened(self, writer, finish):
         self.writer, self.finish = writer, finish
         self.opened_.set()
 
-    def resumed(self):
+    def on_resumed(self):
         self.resumptions.set()
 
-    def lost(self):
+    def on_lost(self):
         self.is_lost = True
 
 

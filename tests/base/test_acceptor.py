@@ -10,14 +10,14 @@ import time
 
 import pytest
 
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.acceptor import Acceptor
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.descriptors import are_scarce
 
-AUTHORITY = CertificateAuthority.create(time.time(), Chance(1))
-PAIR = AUTHORITY.server(time.time(), ["127.0.0.1"])
+AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
+PAIR = AUTHORITY.issue_server_cert(time.time(), ["127.0.0.1"])
 CLIENTS = 40
 
 
@@ -57,7 +57,7 @@ class Listening:
         self.client_context = (
             ssl.create_default_context(cadata=AUTHORITY.certificate.decode()) if tls else None
         )
-        context = server_context(PAIR, AUTHORITY.certificate) if tls else None
+        context = create_server_context(PAIR, AUTHORITY.certificate) if tls else None
         self.acceptor = Acceptor(lambda: Recorder(self.made, self.come), context, **options)
 
     async def __aenter__(self):
@@ -209,7 +209,7 @@ def refused_handshake(port):
 
 
 async def test_refused_certificates_are_one_line_in_the_log(caplog):
-    context = server_context(PAIR, AUTHORITY.certificate)
+    context = create_server_context(PAIR, AUTHORITY.certificate)
     context.verify_mode = ssl.CERT_REQUIRED
     acceptor = Acceptor(asyncio.Protocol, context)
     await acceptor.listen("127.0.0.1", 0)

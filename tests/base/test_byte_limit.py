@@ -1,4 +1,4 @@
-from kube.base.byte_limit import FEW, MAX_BYTES, ByteLimit
+from kube.base.byte_limit import MAX_BYTES, UNMEASURED_QUEUE_LENGTH, ByteLimit
 
 QUARTER = MAX_BYTES // 4
 
@@ -11,9 +11,9 @@ def test_what_joins_a_short_queue_may_have_any_size():
 
 def test_items_count_until_they_are_read():
     limit = ByteLimit(int)
-    assert not limit.is_exceeded(100, [QUARTER] * 4 + [0] * FEW)
-    assert not limit.is_exceeded(FEW + 3, [QUARTER])
-    assert limit.is_exceeded(FEW + 4, [1])
+    assert not limit.is_exceeded(100, [QUARTER] * 4 + [0] * UNMEASURED_QUEUE_LENGTH)
+    assert not limit.is_exceeded(UNMEASURED_QUEUE_LENGTH + 3, [QUARTER])
+    assert limit.is_exceeded(UNMEASURED_QUEUE_LENGTH + 4, [1])
 
 
 def test_a_reader_that_has_caught_up_begins_anew():

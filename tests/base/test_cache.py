@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from kube.base.cache import LruCache, forget_all, memoize, once_for_equals
+from kube.base.cache import LruCache, clear_memoized_caches, memoize, memoize_recent_calls
 
 
 def test_the_entry_that_was_not_set_or_renewed_for_the_longest_time_goes():
@@ -56,7 +56,7 @@ def test_what_is_computed_again():
 def test_equal_values_are_computed_once_while_they_are_recent():
     asked = []
 
-    @once_for_equals
+    @memoize_recent_calls
     def total(items: dict[str, int], more: int) -> int:
         asked.append(more)
         return sum(items.values()) + more
@@ -97,13 +97,13 @@ def test_a_result_can_count_for_the_limit():
 @pytest.mark.parametrize(
     "argument", ["\ud800", ("\ud800",), 1 << 100, int, frozenset({(object(),)})], ids=type
 )
-@pytest.mark.parametrize("memoize", [memoize(10), once_for_equals], ids=["memoize", "once_for_equals"])
+@pytest.mark.parametrize("memoize", [memoize(10), memoize_recent_calls], ids=["memoize", "once_for_equals"])
 def test_results_for_any_argument_are_kept_until_all_are_forgotten(memoize, argument):
     asked = []
     note = memoize(lambda value: asked.append(value))  # noqa: PLW0108  # a function of Python
     note(argument)
     note(argument)
-    forget_all()
+    clear_memoized_caches()
     note(argument)
     assert asked == [argument, argument]
 

@@ -1,6 +1,6 @@
 import uuid
 
-from kube.base.chance import SAFE_ALPHABET, Chance
+from kube.base.chance import SAFE_ALPHABET, SeededRandom
 
 
 def drawn(chance):
@@ -8,12 +8,12 @@ def drawn(chance):
 
 
 def test_one_seed_gives_one_run():
-    assert drawn(Chance(7)) == drawn(Chance(7))
-    assert drawn(Chance(7)) != drawn(Chance(8))
+    assert drawn(SeededRandom(7)) == drawn(SeededRandom(7))
+    assert drawn(SeededRandom(7)) != drawn(SeededRandom(8))
 
 
 def test_uids_are_random_uuids_of_version_4():
-    chance = Chance(1)
+    chance = SeededRandom(1)
     uids = [chance.uid() for _ in range(1000)]
     assert len(set(uids)) == 1000
     for uid in uids:
@@ -22,31 +22,31 @@ def test_uids_are_random_uuids_of_version_4():
 
 
 def test_suffixes_use_the_safe_alphabet_alone():
-    chance = Chance(1)
+    chance = SeededRandom(1)
     text = chance.suffix(5000)
     assert len(chance.suffix()) == 5
     assert sorted(set(text)) == sorted(SAFE_ALPHABET)
 
 
 def test_a_fork_depends_on_the_seed_and_its_name_and_not_on_what_was_drawn():
-    parent = Chance(3)
+    parent = SeededRandom(3)
     before = drawn(parent.fork("scheduler"))
     parent.random()
     parent.token()
     assert drawn(parent.fork("scheduler")) == before
     assert drawn(parent.fork("kubelet")) != before
-    assert drawn(Chance(4).fork("scheduler")) != before
+    assert drawn(SeededRandom(4).fork("scheduler")) != before
 
 
 def test_tokens_are_no_part_of_the_public_sequence():
-    chance, other = Chance(5), Chance(5)
+    chance, other = SeededRandom(5), SeededRandom(5)
     chance.token()
     assert chance.uid() == other.uid()
     assert chance.token() != other.token()
 
 
 def test_the_systems_chance_has_no_seed_to_repeat():
-    assert drawn(Chance.system()) != drawn(Chance.system())
-    first, second = Chance.system(), Chance.system()
+    assert drawn(SeededRandom.system()) != drawn(SeededRandom.system())
+    first, second = SeededRandom.system(), SeededRandom.system()
     assert first.fork("a").token() != second.fork("a").token()
     assert len(first.token(48)) == 48

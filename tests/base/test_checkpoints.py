@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube.base.checkpoints import STEP, Queue, batches, checkpoint, loop_scheduler
-from kube.base.cost import SHORT, SLICE, spend
+from kube.base.cost import LOOP_BUDGET, SLICE, spend
 from kube.base.offload import offload
 from kube.simulation.loop import run
 
@@ -54,7 +54,7 @@ def test_checks_that_stay_on_the_loop_use_up_the_slice():
 
     async def work() -> None:
         for number in range(6):
-            await offload(spend, SHORT // 3)
+            await offload(spend, LOOP_BUDGET // 3)
             done.append(number)
 
     assert run(iterations(done, [work()])) == [[0, 1], [2, 3], [4, 5]]

@@ -15,7 +15,7 @@ if sys.platform == "win32":
 
 import uvloop
 
-from kube.base.child_process import _UvloopPipe, output_of, start_process
+from kube.base.child_process import _UvloopPipe, communicate_or_kill, start_process
 
 
 @pytest.mark.parametrize("has_pidfd", [True, False])
@@ -40,7 +40,7 @@ async def test_a_program_without_pipes(tmp_path):
 async def test_a_program_whose_output_is_no_longer_wanted_is_killed(start):
     process = await start("sh", "-c", "echo begun; exec sleep 600", stdout=PIPE)
     await process.stdout.readline()
-    asking = asyncio.create_task(output_of(process))
+    asking = asyncio.create_task(communicate_or_kill(process))
     await asyncio.sleep(0)
     asking.cancel()
     with pytest.raises(asyncio.CancelledError):

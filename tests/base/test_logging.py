@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from kube.base.cause import Causes, because
+from kube.base.cause import CauseFactory, because
 from kube.base.logging import configure, get_logger, unconfigure
 
 
@@ -63,9 +63,9 @@ def test_all_loggers_are_below_kube(caplog, name, full):
 
 
 def test_the_cause_is_bound_into_every_line(caplog):
-    causes = Causes()
+    causes = CauseFactory()
     with caplog.at_level(logging.INFO, logger="kube"):
-        with because(causes.root("apply")), because(causes.new("PodBound")):
+        with because(causes.new_root("apply")), because(causes.new("PodBound")):
             get_logger("kubelet").info("starts")
         get_logger("kubelet").info("idles")
     assert [record.fields.get("cause") for record in caplog.records] == ["PodBound[c2] < apply[c1]", None]

@@ -27,8 +27,8 @@ def test_what_was_counted_is_what_is_scraped():
     depth.inc(5)
     depth.dec()
     metrics.gauge("up", "Up").child().set(1)
-    metrics.reading("nodes", "Nodes", lambda: [(("ready",), 3)], labels=["state"])
-    metrics.reading("turns_total", "Turns", lambda: [((), 9)], kind="counter")
+    metrics.register_callback("nodes", "Nodes", lambda: [(("ready",), 3)], labels=["state"])
+    metrics.register_callback("turns_total", "Turns", lambda: [((), 9)], kind="counter")
     assert samples(metrics) == {
         ("apiserver_request_total", (("code", "200"), ("verb", "GET"))): 3,
         ("apiserver_request_total", (("code", "201"), ("verb", "POST"))): 1,
@@ -41,7 +41,9 @@ def test_what_was_counted_is_what_is_scraped():
 
 def test_a_reading_may_say_when_it_was_measured():
     metrics = Metrics()
-    metrics.reading("used", "Used", lambda: [(("a",), 2, 1700000000.25), (("b",), 3)], labels=["pod"])
+    metrics.register_callback(
+        "used", "Used", lambda: [(("a",), 2, 1700000000.25), (("b",), 3)], labels=["pod"]
+    )
     lines = metrics.render().decode().splitlines()
     assert lines[2:] == ['used{pod="a"} 2.0 1700000000250', 'used{pod="b"} 3.0']
 
@@ -87,7 +89,7 @@ def test_a_name_is_one_family():
     with pytest.raises(ValueError, match="already"):
         metrics.gauge("a_total", "A", ["x"])
     with pytest.raises(ValueError, match="already"):
-        metrics.reading("a_total", "A", list)
+        metrics.register_callback("a_total", "A", list)
     with pytest.raises(ValueError, match="labels"):
         family.child("1", "2")
 
@@ -96,7 +98,7 @@ def test_a_gauge_may_be_read_when_it_is_scraped():
     metrics = Metrics()
     depth = metrics.gauge("depth", "Depth", ["name"])
     items = []
-    depth.read_from(lambda: len(items), "jobs")
+    depth.set_function(lambda: len(items), "jobs")
     items.append(1)
     assert samples(metrics) == {("depth", (("name", "jobs"),)): 1}
     items.append(2)
@@ -144,8 +146,8 @@ def test_a_subject_is_forgotten_in_all_metrics_that_have_its_labels():
     for labels in (("GET", "a", "x"), ("PUT", "a", "x"), ("GET", "a", "y")):
         requests.child(*labels).inc()
     metrics.gauge("groups", "Groups", ["group"]).child("x").set(1)
-    metrics.on_forget("test", lambda: dropped.append(True))
-    metrics.forget(group="x", resource="a")
+    metrics.on_series_removed("test", lambda: dropped.append(True))
+    metrics.remove_series(group="x", resource="a")
     assert set(samples(metrics)) == {
         ("requests_total", (("group", "y"), ("resource", "a"), ("verb", "GET"))),
         ("groups", (("group", "x"),)),

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube.base.cost import IS_LENGTHY, SHORT, allowance, in_order, load, spend
+from kube.base.cost import IS_LENGTHY, LOOP_BUDGET, import_off_loop, remaining_budget, sort_in_chunks, spend
 from kube.base.offload import offload
 from kube.simulation.loop import run
 
@@ -25,17 +25,17 @@ def check(*work):
 
 
 async def test_a_short_check_stays_on_the_loop():
-    assert await offload(check(SHORT // 2)) == [threading.get_ident()]
-    assert allowance() is None
+    assert await offload(check(LOOP_BUDGET // 2)) == [threading.get_ident()]
+    assert remaining_budget() is None
 
 
 async def test_a_long_check_is_repeated_elsewhere():
-    first, second = await offload(check(SHORT // 2, SHORT))
+    first, second = await offload(check(LOOP_BUDGET // 2, LOOP_BUDGET))
     assert first == threading.get_ident() != second
 
 
 async def test_the_next_checks_of_a_long_request_do_not_begin_on_the_loop():
-    await offload(check(SHORT))
+    await offload(check(LOOP_BUDGET))
     assert threading.get_ident() not in await offload(check(0))
     IS_LENGTHY.set(False)
     assert await offload(check(0)) == [threading.get_ident()]
@@ -44,7 +44,7 @@ async def test_the_next_checks_of_a_long_request_do_not_begin_on_the_loop():
 @pytest.mark.parametrize("key", [None, str])
 def test_many_items_are_sorted_in_steps(key: Any):
     items = [number * 7919 % 25_000 for number in range(25_000)]
-    assert in_order(items, key) == sorted(items, key=key)
+    assert sort_in_chunks(items, key) == sorted(items, key=key)
 
 
 async def test_long_checks_take_turns_and_the_loop_goes_on():
@@ -52,7 +52,7 @@ async def test_long_checks_take_turns_and_the_loop_goes_on():
     loop = asyncio.get_running_loop()
 
     def busy():
-        spend(SHORT)
+        spend(LOOP_BUDGET)
         running.append(1)
         at_once = asyncio.run_coroutine_threadsafe(count(), loop).result(timeout=60)
         running.pop()
@@ -67,7 +67,7 @@ async def test_long_checks_take_turns_and_the_loop_goes_on():
 
 async def test_errors_are_those_of_the_check():
     def fails():
-        spend(SHORT)
+        spend(LOOP_BUDGET)
         raise KeyError("a")
 
     with pytest.raises(KeyError):
@@ -76,7 +76,7 @@ async def test_errors_are_those_of_the_check():
 
 def test_a_simulation_has_no_threads():
     async def main():
-        return await offload(check(SHORT))
+        return await offload(check(LOOP_BUDGET))
 
     assert run(main()) == [threading.get_ident()] * 2
 
@@ -87,7 +87,7 @@ async def test_large_modules_are_imported_in_a_thread(monkeypatch: pytest.Monkey
 
     def check():
         threads.append(threading.get_ident())
-        load("colorsys")
+        import_off_loop("colorsys")
 
     await offload(check)
     IS_LENGTHY.set(False)

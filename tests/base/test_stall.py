@@ -27,7 +27,7 @@ def test_a_block_of_60_s_counts_as_one():
         asyncio.get_running_loop().block(60)
         assert guard.monotonic() - begin == 1.0
         await asyncio.sleep(0.25)
-        assert (guard.monotonic() - begin, guard.lost) == (1.25, 59)
+        assert (guard.monotonic() - begin, guard.stalled_seconds) == (1.25, 59)
         guard.stop()
 
     run(scenario)
@@ -83,7 +83,7 @@ def test_without_stalls_it_runs_as_its_clock_does():
         guard.start()
         guard.start()
         await asyncio.sleep(3)
-        assert (guard.monotonic(), guard.lost) == (pytest.approx(3), 0)
+        assert (guard.monotonic(), guard.stalled_seconds) == (pytest.approx(3), 0)
         guard.stop()
 
     run(scenario)

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from kube.base.tasks import TaskOwner, ended, lenient_timeout
+from kube.base.tasks import TaskOwner, lenient_timeout, wait_for_task
 
 
 async def forever(log=None, name=None):
@@ -165,7 +165,7 @@ async def test_a_blocked_loop_does_not_use_up_the_patience():
             await asyncio.sleep(0)
 
     owner = TaskOwner("owner")
-    assert await ended(owner.start(slow(), name="first"), 0.02)
+    assert await wait_for_task(owner.start(slow(), name="first"), 0.02)
     async with lenient_timeout(0.02):
         await slow()
     with pytest.raises(TimeoutError):

@@ -1,6 +1,6 @@
 import asyncio
 
-from kube.base.cause import CURRENT, Causes, because
+from kube.base.cause import CURRENT, CauseFactory, because
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timers
@@ -18,7 +18,7 @@ async def test_calls_are_made_in_the_order_of_their_deadlines_then_of_their_armi
         timers = Timers(clock, owner)
         log = []
         for seconds, name in ((3, "c"), (1, "a"), (2, "b1"), (2, "b2"), (5, "never")):
-            timers.after(seconds, log.append, name)
+            timers.call_later(seconds, log.append, name)
         await settle()
         clock.advance(1)
         await settle()
@@ -34,8 +34,8 @@ async def test_a_cancelled_timer_does_not_ring():
     async with TaskOwner("t") as owner:
         timers = Timers(clock, owner)
         log = []
-        timer = timers.after(1, log.append, "no")
-        timers.after(2, log.append, "yes")
+        timer = timers.call_later(1, log.append, "no")
+        timers.call_later(2, log.append, "yes")
         await settle()
         timer.cancel()
         timer.cancel()
@@ -51,9 +51,9 @@ async def test_many_cancelled_timers_do_not_stay():
     async with TaskOwner("t") as owner:
         timers = Timers(FakeClock(), owner)
         log = []
-        kept = timers.after(50, log.append, "kept")
+        kept = timers.call_later(50, log.append, "kept")
         for _ in range(1000):
-            timers.after(100, log.append, "gone").cancel()
+            timers.call_later(100, log.append, "gone").cancel()
         assert len(timers) == 1
         assert len(timers._heap) < 200
         assert kept.active
@@ -64,9 +64,9 @@ async def test_an_earlier_timer_wakes_the_sleeper():
     async with TaskOwner("t") as owner:
         timers = Timers(clock, owner)
         log = []
-        timers.after(100, log.append, "late")
+        timers.call_later(100, log.append, "late")
         await settle()
-        timers.after(1, log.append, "early")
+        timers.call_later(1, log.append, "early")
         await settle()
         clock.advance(1)
         await settle()
@@ -80,9 +80,9 @@ async def test_calls_that_rearm_themselves_at_once_leave_the_loop_its_turns():
 
         def ring():
             rings.append(1)
-            timers.after(0, ring)
+            timers.call_later(0, ring)
 
-        timers.after(0, ring)
+        timers.call_later(0, ring)
         for _ in range(50):
             await asyncio.sleep(0)
         assert 1 < len(rings) < 50
@@ -98,9 +98,9 @@ async def test_a_call_that_raises_is_heard_and_stops_no_other():
         def broken():
             raise ValueError("broken")
 
-        timers.after(1, broken)
-        timers.after(1, log.append, "same time")
-        timers.after(2, log.append, "later")
+        timers.call_later(1, broken)
+        timers.call_later(1, log.append, "same time")
+        timers.call_later(2, log.append, "later")
         await settle()
         clock.advance(1)
         await settle()
@@ -115,9 +115,9 @@ async def test_a_call_has_the_cause_of_whoever_armed_it():
     async with TaskOwner("t") as owner:
         timers = Timers(clock, owner)
         seen = []
-        timers.after(1, lambda: seen.append(CURRENT.get()))
-        with because(Causes().root("apply")) as cause:
-            timers.after(2, lambda: seen.append(CURRENT.get()))
+        timers.call_later(1, lambda: seen.append(CURRENT.get()))
+        with because(CauseFactory().new_root("apply")) as cause:
+            timers.call_later(2, lambda: seen.append(CURRENT.get()))
         await settle()
         clock.advance(2)
         await settle()
@@ -130,7 +130,7 @@ async def test_it_can_be_armed_again_after_all_have_rung():
         timers = Timers(clock, owner)
         log = []
         for number in range(3):
-            timers.after(1, log.append, number)
+            timers.call_later(1, log.append, number)
             await settle()
             clock.advance(1)
             await settle()
@@ -142,8 +142,8 @@ async def test_a_turn_comes_at_its_moment_or_up_to_a_period_later_for_all_togeth
     clock = FakeClock()
     async with TaskOwner("t") as owner:
         timers = Timers(clock, owner)
-        first, second, third = [timers.turn(moment, 2.0) for moment in (0.5, 2.0, 2.1)]
-        cancelled = timers.turn(1.0, 2.0)
+        first, second, third = [timers.wait_coalesced(moment, 2.0) for moment in (0.5, 2.0, 2.1)]
+        cancelled = timers.wait_coalesced(1.0, 2.0)
         cancelled.cancel()
         assert len(timers) == 2
         await settle()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.base.cost import ON_LOOP, LengthyError, Work
+from kube.base.cost import ON_LOOP, TooSlowForLoopError, WorkBudget
 from kube.base.offload import offload
 from kube.cel.environment import Environment
 from kube.cel.errors import CostExceeded
@@ -13,7 +13,7 @@ LONG = Environment({"a": DYN}).compile("a.all(x, a.all(y, y >= 0))")
 
 @pytest.fixture
 def work():
-    token = ON_LOOP.set(Work())
+    token = ON_LOOP.set(WorkBudget())
     yield ON_LOOP.get()
     ON_LOOP.reset(token)
 
@@ -21,20 +21,20 @@ def work():
 def test_what_an_evaluation_costs_counts_on_the_loop(work):
     value, cost = LONG.evaluate({"a": [1, 2]})
     assert value is True
-    assert work.left == Work().left - cost
+    assert work.left == WorkBudget().left - cost
 
 
 @pytest.mark.parametrize(
     "source", ["a.all(x, a.all(y, y >= 0))", "a.exists(x, x < 0) || a.all(x, a.all(y, y >= 0))"]
 )
 def test_a_long_evaluation_stops(work, source):
-    with pytest.raises(LengthyError):
+    with pytest.raises(TooSlowForLoopError):
         Environment({"a": DYN}).compile(source).evaluate({"a": list(range(300))})
 
 
 async def test_elsewhere_the_whole_budget_counts():
     value, cost = await offload(lambda: LONG.evaluate({"a": list(range(300))}))
     assert value is True
-    assert cost > Work().left
+    assert cost > WorkBudget().left
     with pytest.raises(CostExceeded):
         await offload(lambda: LONG.evaluate({"a": list(range(300))}, cost - 1))

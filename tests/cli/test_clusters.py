@@ -21,8 +21,8 @@ import pytest
 
 from kube import Client
 from kube.api.types.core_v1 import Namespace
-from kube.base.processes import process_mark
-from kube.cli.clusters import NamedCluster, take
+from kube.base.processes import process_identity
+from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.up import process as up_process
 from kube.client.kubeconfig import kubeconfig
 from tests.e2e.harness import READY, interrupt, kube, said
@@ -64,7 +64,7 @@ def listed(run: Run) -> dict[str, str]:
 
 def kill(pid: int) -> None:
     os.kill(pid, signal.SIGKILL)
-    while process_mark(pid):
+    while process_identity(pid):
         time.sleep(0.01)
 
 
@@ -85,7 +85,7 @@ def test_two_clusters_have_their_own_names_and_kubeconfigs(run: Run, tmp_path: P
 
     assert run("down").stdout == 'Stopped the cluster "default".\n'
     assert listed(run) == {"default-2": "running"}
-    assert process_mark(first["pid"]) == ""
+    assert process_identity(first["pid"]) == ""
 
 
 def test_the_flag_for_the_test_bench_turns_its_commands_on(run: Run) -> None:
@@ -180,7 +180,7 @@ def test_no_process_but_the_clusters_own_is_ended(run: Run, tmp_path: Path) -> N
     try:
         said(process, "taken")
         folder = tmp_path / ".kube" / "kube-actors"
-        facts = {"name": "dev", "pid": process.pid, "process": process_mark(process.pid)}
+        facts = {"name": "dev", "pid": process.pid, "process": process_identity(process.pid)}
         (folder / "dev").mkdir()
         (folder / "dev" / "cluster.json").write_text(json.dumps(facts))
         assert run("down", "dev").stdout == 'The cluster "dev" had already stopped.\n'
@@ -264,13 +264,13 @@ def test_a_name_can_be_taken_while_another_command_checks_it(
 
     def check() -> None:
         while not done.wait(0.0001):
-            NamedCluster("dev").runs({"pid": 0})
+            NamedCluster("dev").is_running({"pid": 0})
 
     with ThreadPoolExecutor() as pool:
         checking = pool.submit(check)
         try:
             for _ in range(300):
-                take("dev").leave()
+                reserve_cluster_name("dev").release_name()
         finally:
             done.set()
         checking.result()
@@ -278,12 +278,14 @@ def test_a_name_can_be_taken_while_another_command_checks_it(
 
 async def test_without_a_chosen_port_a_busy_one_is_avoided(monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.create_server(("127.0.0.1", 0)) as busy:
-        monkeypatch.setattr(up_process, "USUAL_PORT", busy.getsockname()[1])
-        cluster = await up_process._start({"nodes": 0, "listen": ("127.0.0.1", None)}, asyncio.Event())
+        monkeypatch.setattr(up_process, "DEFAULT_PORT", busy.getsockname()[1])
+        cluster = await up_process._start_cluster(
+            {"nodes": 0, "listen": ("127.0.0.1", None)}, asyncio.Event()
+        )
         assert cluster is not None
         url = cluster.url
         await cluster.stop()
-        assert not url.endswith(f":{up_process.USUAL_PORT}")
+        assert not url.endswith(f":{up_process.DEFAULT_PORT}")
 
 
 @pytest.mark.parametrize(
@@ -303,13 +305,13 @@ def test_a_merged_entry_that_is_not_renewed_is_reported(
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr("kube.client.kubeconfig.writer.LOCK_SECONDS", 0.1)
-    kubeconfig.write(tmp_path / ".kube/config", kubeconfig.for_cluster("kube-actors", server, ca=b"old"))
+    kubeconfig.write(tmp_path / ".kube/config", kubeconfig.build_kubeconfig("kube-actors", server, ca=b"old"))
     if is_locked:
         (tmp_path / ".kube/config.lock").touch()
-    cluster = take("default")
-    new = kubeconfig.for_cluster("kube-actors", "https://127.0.0.1:1", ca=b"new")
+    cluster = reserve_cluster_name("default")
+    new = kubeconfig.build_kubeconfig("kube-actors", "https://127.0.0.1:1", ca=b"new")
     up_process._write_kubeconfigs(new, tmp_path / "own", cluster, merge=False)
-    cluster.leave()
+    cluster.release_name()
     warning = capsys.readouterr().err
     assert warning.startswith("Warning: the context kube-actors in ~/.kube/config is out of date")
     assert why in warning

@@ -25,7 +25,7 @@ print(before, resident())
 """
 
 
-@pytest.mark.skipif(heap.trimmer() is None, reason="the C library has no malloc_trim")
+@pytest.mark.skipif(heap.find_malloc_trim() is None, reason="the C library has no malloc_trim")
 def test_free_memory_between_objects_is_given_back():
     printed = subprocess.run([sys.executable, "-c", FRAGMENTED], capture_output=True, text=True, check=True)
     before, after = map(int, re.findall(r"\d+", printed.stdout))
@@ -35,8 +35,8 @@ def test_free_memory_between_objects_is_given_back():
 async def test_trimming_continues_until_cancelled(monkeypatch):
     trimmed = asyncio.Queue()
     monkeypatch.setattr(heap, "TRIM_SECONDS", 0.0)
-    monkeypatch.setattr(heap, "trimmer", lambda: trimmed.put_nowait)
-    task = asyncio.create_task(heap.tend_heap())
+    monkeypatch.setattr(heap, "find_malloc_trim", lambda: trimmed.put_nowait)
+    task = asyncio.create_task(heap.trim_heap_periodically())
     assert [await trimmed.get() for _ in range(3)] == [0, 0, 0]
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -45,5 +45,5 @@ async def test_trimming_continues_until_cancelled(monkeypatch):
 
 async def test_trimming_ends_at_once_without_malloc_trim(monkeypatch):
     monkeypatch.setattr(heap, "TRIM_SECONDS", 0.0)
-    monkeypatch.setattr(heap, "trimmer", lambda: None)
-    await heap.tend_heap()
+    monkeypatch.setattr(heap, "find_malloc_trim", lambda: None)
+    await heap.trim_heap_periodically()

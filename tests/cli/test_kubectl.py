@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from kube.cli.clusters import take
+from kube.cli.clusters import reserve_cluster_name
 from kube.cli.main import kube
 
 
@@ -33,13 +33,13 @@ def test_without_a_cluster_one_is_started_first() -> None:
 
 
 def test_the_line_names_the_running_cluster() -> None:
-    cluster = take("dev")
+    cluster = reserve_cluster_name("dev")
     try:
-        with cluster.listed({"name": "dev", "pid": os.getpid(), "kubeconfig": "dev.yaml"}):
+        with cluster.register({"name": "dev", "pid": os.getpid(), "kubeconfig": "dev.yaml"}):
             assert answer("-n", "a", "logs", "web")[1] == "  kubectl --kubeconfig dev.yaml -n a logs web"
             assert answer("get", "no", "--kubeconfig=x")[1] == "  kubectl get no --kubeconfig=x"
     finally:
-        cluster.leave()
+        cluster.release_name()
 
 
 def test_other_mistakes_are_not_blamed_on_kubectl() -> None:

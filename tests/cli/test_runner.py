@@ -4,15 +4,15 @@ import asyncio
 
 import pytest
 
-from kube.actors.runtime.errors import HopelessError, RestartIntensityError, StopTimeoutError
+from kube.actors.runtime.errors import RestartIntensityError, StopTimeoutError, UnrecoverableError
 from kube.cli.errors import CommandError
-from kube.cli.runner import run, until
+from kube.cli.runner import run, run_until_stopped
 
 
 @pytest.mark.parametrize(
     ("error", "said"),
     [
-        (HopelessError("the directory is gone"), "^the directory is gone$"),
+        (UnrecoverableError("the directory is gone"), "^the directory is gone$"),
         (RestartIntensityError("/store-1", 5, 60, OSError("no")), "^/store-1 failed more than 5 times"),
     ],
 )
@@ -21,7 +21,7 @@ async def test_actors_that_failed_for_good_are_reported_in_one_line(error: Excep
         raise error
 
     with pytest.raises(CommandError, match=said) as refused:
-        await until(asyncio.Event(), running())
+        await run_until_stopped(asyncio.Event(), running())
     assert refused.value.exit_code == 1
     assert refused.value.__suppress_context__
 
@@ -31,7 +31,7 @@ async def test_other_errors_are_raised_unchanged() -> None:
         raise ValueError("a bug")
 
     with pytest.raises(ValueError, match="a bug"):
-        await until(asyncio.Event(), running())
+        await run_until_stopped(asyncio.Event(), running())
 
 
 def test_an_actor_that_does_not_stop_is_reported_in_one_line() -> None:

@@ -11,8 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
-from kube.cli.clusters import take
+from kube.base.chance import SeededRandom
+from kube.cli.clusters import reserve_cluster_name
 from kube.cli.main import kube
 from kube.client.kubeconfig import kubeconfig
 from tests.cli.commands import leaf_commands
@@ -38,7 +38,7 @@ OTHERS = {"up", "simulate", "scheduler", "controller-manager", "kubelet", "proxy
 """They write the file of --kubeconfig, or require the flag."""
 CREDENTIALS = ("env", "kubeconfig", "token create", "token delete", "token list")
 
-CA = CertificateAuthority.create(time.time(), Chance(1)).certificate
+CA = CertificateAuthority.create(time.time(), SeededRandom(1)).certificate
 
 Start = Callable[..., tuple[Path, str]]
 
@@ -54,13 +54,13 @@ def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
         """With a context, the cluster is not listed."""
         path, address = tmp_path / f"{name}.yaml", f"127.0.0.1:{free_port()}"
         server = f"https://{address}"
-        config = kubeconfig.for_cluster(context or f"kube-actors-{name}", server, ca=CA, token="t")
+        config = kubeconfig.build_kubeconfig(context or f"kube-actors-{name}", server, ca=CA, token="t")
         kubeconfig.write(path, config)
         if not context:
-            cluster = take(name)
-            stack.callback(cluster.leave)
+            cluster = reserve_cluster_name(name)
+            stack.callback(cluster.release_name)
             facts = {"name": name, "pid": os.getpid(), "kubeconfig": str(path), "server": server}
-            stack.enter_context(cluster.listed(facts))
+            stack.enter_context(cluster.register(facts))
         return path, address
 
     with ExitStack() as stack:

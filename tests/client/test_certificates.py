@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client import certificates
-from kube.client.certificates import keep_valid
+from kube.client.certificates import rotate_certificate
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.exec_credential import Credential
 from tests.clock import FakeClock
@@ -23,7 +23,7 @@ class UsedError(Exception):
 
 
 async def test_failures_are_followed_by_other_requests(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(certificates, "DECISION_SECONDS", 0.01)
+    monkeypatch.setattr(certificates, "CSR_TIMEOUT_SECONDS", 0.01)
     requests = 0
 
     async def request() -> Credential:
@@ -39,7 +39,7 @@ async def test_failures_are_followed_by_other_requests(monkeypatch: pytest.Monke
         raise UsedError
 
     with pytest.raises(UsedError):
-        await keep_valid(None, request, use, clock=Clock(), chance=Chance(1))
+        await rotate_certificate(None, request, use, clock=Clock(), chance=SeededRandom(1))
     assert requests == 3
 
 
@@ -55,8 +55,8 @@ async def test_a_clock_that_is_set_causes_a_renewal_within_a_minute(days: int) -
 
     clock = SetClock()
     start = clock.now()
-    pair = CertificateAuthority.create(start, Chance(1)).node("a", start)
+    pair = CertificateAuthority.create(start, SeededRandom(1)).issue_node_cert("a", start)
     current = Credential(client_certificate_data=pair.certificate.decode())
     with pytest.raises(UsedError):
-        await keep_valid(current, request, print, clock=clock, chance=Chance(1))
+        await rotate_certificate(current, request, print, clock=clock, chance=SeededRandom(1))
     assert 0 < clock.monotonic() <= 60

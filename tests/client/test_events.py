@@ -9,20 +9,25 @@ from memory_api import MemoryApi
 from kube.api.types.core_v1 import Event, EventSource, Node, ObjectReference, Pod
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.checkpoints import checkpoint
 from kube.base.cost import SLICE
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError
-from kube.client.event_broadcaster import CALM, CONCURRENT_WRITES, EventBroadcaster, UnwantedError
+from kube.client.event_broadcaster import (
+    CONCURRENT_WRITES,
+    WRITES_BEFORE_CONCURRENCY,
+    EventBroadcaster,
+    EventsDisabledError,
+)
 from kube.client.events import (
     EventCorrelator,
-    EventNames,
+    EventNameGenerator,
+    build_repeat_patch,
     event_template,
     is_repeated,
     make_event,
     reference_to,
-    repetition,
 )
 from kube.sdk.client import Client
 from tests.clock import FakeClock
@@ -95,7 +100,9 @@ def test_events_with_an_action_are_counted_in_a_series():
     assert first.event_time == second.event_time == "1970-01-01T00:00:10.250000Z"
     assert (first.series, is_repeated(first), is_repeated(second)) == (None, False, True)
     assert second.metadata.name == first.metadata.name
-    assert repetition(second) == {"series": {"count": 2, "lastObservedTime": "1970-01-01T00:00:20.500000Z"}}
+    assert build_repeat_patch(second) == {
+        "series": {"count": 2, "lastObservedTime": "1970-01-01T00:00:20.500000Z"}
+    }
 
 
 @pytest.mark.parametrize(
@@ -153,17 +160,19 @@ def test_an_event_is_counted_however_long_ago_the_last_equal_one_was():
 
 
 def test_names_of_events_are_in_the_order_of_the_events_even_if_the_clock_is_set_back():
-    names = EventNames(Chance(1))
+    names = EventNameGenerator(SeededRandom(1))
     made = [names.next("a", moment) for moment in (5.0, 5.0, 3.0, 7.0)]
     assert made == sorted(set(made))
 
 
 def test_two_components_name_events_of_one_moment_differently():
-    assert EventNames(Chance(1)).next("a", 5.0) != EventNames(Chance(2)).next("a", 5.0)
+    assert EventNameGenerator(SeededRandom(1)).next("a", 5.0) != EventNameGenerator(SeededRandom(2)).next(
+        "a", 5.0
+    )
 
 
 def test_an_object_whose_name_is_no_dns_name_gets_a_uid():
-    assert EventNames(Chance(1)).next("system:node", 5.0).count("-") == 4
+    assert EventNameGenerator(SeededRandom(1)).next("system:node", 5.0).count("-") == 4
 
 
 class World:
@@ -172,7 +181,9 @@ class World:
         self.clock = FakeClock()
         self.metrics = Metrics()
         client = Client(self.api.transport(), resources=self.api.resources)
-        self.broadcaster = EventBroadcaster(client, self.clock, Chance(3), metrics=self.metrics, **options)
+        self.broadcaster = EventBroadcaster(
+            client, self.clock, SeededRandom(3), metrics=self.metrics, **options
+        )
         self.recorder = self.broadcaster.recorder("kubelet", "n1")
 
     def events(self) -> list[tuple[str, int]]:
@@ -258,7 +269,7 @@ async def test_nodes_whose_requests_get_no_answer_hold_up_no_other(world):
 async def test_a_writer_that_waits_for_its_turn_gets_no_helpers(world):
     pods = [asyncio.create_task(checkpoint(SLICE, "pods")) for _ in range(1000)]  # one in each iteration
     client = Client(world.api.transport(), resources=world.api.resources)
-    broadcaster = EventBroadcaster(client, world.clock, Chance(1))
+    broadcaster = EventBroadcaster(client, world.clock, SeededRandom(1))
     for number in range(5):
         broadcaster.recorder("kubelet", "n1", client).event(pod(f"p{number}"), "Normal", "R", "m")
     for _ in range(3):
@@ -281,7 +292,7 @@ async def test_events_are_written_one_at_a_time_until_no_more_are_recorded(world
     await settle()
     assert len(world.api.requests) == 1
     gate.set()
-    for _ in range(CALM):
+    for _ in range(WRITES_BEFORE_CONCURRENCY):
         await asyncio.sleep(0)
     gate = world.api.hold()
     await settle()
@@ -388,7 +399,7 @@ async def test_no_more_events_are_recorded_for_a_cluster_in_which_nothing_reads_
 
     async def refuse(_, event):
         calls.append(event)
-        raise UnwantedError
+        raise EventsDisabledError
 
     monkeypatch.setattr(Client, "create", refuse)
     for name in "ab":

@@ -7,9 +7,9 @@ from unittest.mock import Mock
 from kube.api.resources import Resource
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
 from kube.apimachinery.meta.v1 import APIResource, APIResourceList
-from kube.apiserver.registry.api_services import LOCAL, with_outcome
-from kube.base.chance import Chance
-from kube.client.extension_kinds import extension_kinds
+from kube.apiserver.registry.api_services import LOCAL, with_available_condition
+from kube.base.chance import SeededRandom
+from kube.client.extension_kinds import discover_extension_resources
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.simulated.runtime import SimulatedRuntime
 from tests.clock import FakeClock
@@ -21,7 +21,7 @@ FLUNDERS = APIResource(name="flunders", kind="Flunder", namespaced=True, verbs=(
 async def played() -> str:
     """What the API server says of a simulated pod without a program."""
     try:
-        await SimulatedRuntime(FakeClock(), Mock(), Chance(1)).port_address("", 443)
+        await SimulatedRuntime(FakeClock(), Mock(), SeededRandom(1)).port_address("", 443)
     except RuntimeServiceError as error:
         return str(error)
     raise AssertionError
@@ -33,8 +33,15 @@ class Api:
             APIService(spec=APIServiceSpec(group=group, version="v1", service=service))
             for group, service in (("apps", None), ("sea.io", SERVER), ("ill.io", SERVER), ("toy.io", SERVER))
         )
-        simulated = with_outcome(toy, ("False", "FailedDiscoveryCheck", f"no response: {await played()}"), 0)
-        items = [with_outcome(own, LOCAL, 0), with_outcome(remote, LOCAL, 0), ill, simulated]
+        simulated = with_available_condition(
+            toy, ("False", "FailedDiscoveryCheck", f"no response: {await played()}"), 0
+        )
+        items = [
+            with_available_condition(own, LOCAL, 0),
+            with_available_condition(remote, LOCAL, 0),
+            ill,
+            simulated,
+        ]
         return SimpleNamespace(items=items)
 
     async def get(self, _: Resource, version: str, *, namespace: str) -> APIResourceList:
@@ -45,7 +52,7 @@ class Api:
 
 async def test_only_servers_that_are_available_are_asked() -> None:
     api: Any = Api()
-    [row], unknown = await extension_kinds(api)
+    [row], unknown = await discover_extension_resources(api)
     assert unknown == ["ill.io/v1"]
     assert (row.gvr, row.kind, row.namespaced) == (("sea.io", "v1", "flunders"), "Flunder", True)
     assert row.path("a", "b") == "/apis/sea.io/v1/namespaces/a/flunders/b"

@@ -11,7 +11,7 @@ from proxies import HTTPProxy, SOCKS5Proxy
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.connection import Connection
@@ -23,7 +23,7 @@ POD = Pod(metadata=ObjectMeta(name="a", namespace="default"))
 
 @pytest.fixture(scope="module")
 def authority():
-    return CertificateAuthority.create(time.time(), Chance(1))
+    return CertificateAuthority.create(time.time(), SeededRandom(1))
 
 
 @pytest.fixture

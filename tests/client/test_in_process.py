@@ -23,13 +23,13 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.strategy import Strategy
-from kube.apiserver.registry.table import serve
+from kube.apiserver.registry.table import install_resource
 from kube.apiserver.storage.factory import StorageFactory
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.client.cache.informer import Informer
 from kube.client.cache.mutation_detector import MutationDetector
@@ -44,7 +44,7 @@ SERVED = (("", "pods"), ("", "configmaps"), ("", "events"), ("coordination.k8s.i
 
 
 class World:
-    def __init__(self, system: ActorSystem, verbs: Verbs, resources: Any) -> None:
+    def __init__(self, system: ActorSystem, verbs: VerbDispatcher, resources: Any) -> None:
         self.system = system
         self.verbs = verbs
         self.resources = resources
@@ -55,8 +55,11 @@ class World:
 @pytest.fixture
 async def world() -> AsyncIterator[World]:
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=Chance(7)) as system, ActorSystem(clock=HastyClock()) as hasty:
-        store = LocalStore(StoreConfig(), clock, Chance(8))
+    async with (
+        ActorSystem(clock=clock, chance=SeededRandom(7)) as system,
+        ActorSystem(clock=HastyClock()) as hasty,
+    ):
+        store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_members(system, store)
         factory = StorageFactory(store, clock)
         table = builtin_table()
@@ -64,8 +67,8 @@ async def world() -> AsyncIterator[World]:
         for group, plural in SERVED:
             row = table.get(group, "v1", plural)
             assert row is not None
-            serve(registry, row, factory.storage, Strategy(row))
-        verbs = Verbs(registry, ALLOW_ALL, Chain(), clock=clock, chance=Chance(3))
+            install_resource(registry, row, factory.storage, Strategy(row))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=SeededRandom(3))
         made = World(hasty, verbs, table)
         yield made
         await made.client.aclose()
@@ -219,7 +222,7 @@ async def test_whatever_happens_the_caches_become_the_servers_state_and_handlers
         return [(ref, key)]
 
     informer.add_handler("follow", follow)
-    async with Informer(world.client, ConfigMap, clock=HastyClock(), chance=Chance(seed)) as program:
+    async with Informer(world.client, ConfigMap, clock=HastyClock(), chance=SeededRandom(seed)) as program:
         for step in range(150):
             name = chance.choice("abcdefgh")
             with tolerated():
@@ -249,7 +252,7 @@ async def test_whatever_happens_the_caches_become_the_servers_state_and_handlers
 
 
 async def test_events_are_written_and_counted(world):
-    broadcaster = EventBroadcaster(world.client, SystemClock(), Chance(1))
+    broadcaster = EventBroadcaster(world.client, SystemClock(), SeededRandom(1))
     say = broadcaster.recorder("kubelet", "n1")
     of = await world.client.create(pod("a"))
     say.event(of, "Normal", "Pulled", "one")
@@ -266,7 +269,7 @@ async def test_one_of_two_leads(world):
     leading: list[str] = []
     tasks = []
     for name in "ab":
-        elector = LeaderElector(world.client, SystemClock(), Chance(1), name="x", identity=name)
+        elector = LeaderElector(world.client, SystemClock(), SeededRandom(1), name="x", identity=name)
 
         async def lead(name: str = name) -> None:
             leading.append(name)

@@ -8,7 +8,7 @@ import kube
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements, Secret
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta
 from kube.client.interface import ObjectList
-from kube.client.mistakes import refusal
+from kube.client.mistakes import explain_invalid_object
 
 
 def pod(**fields):
@@ -43,7 +43,7 @@ def test_yaml_and_repr_leave_out_what_nobody_reads():
     ],
 )
 def test_a_wrong_value_is_named_by_its_path(obj, message):
-    assert message in refusal(obj, type(obj)).message
+    assert message in explain_invalid_object(obj, type(obj)).message
 
 
 def test_an_unknown_field_names_the_nearest():

@@ -1,6 +1,6 @@
 """The streams of pods. ``test_front_door.py`` uses them with a cluster."""
 
-from kube.client.pods.streams import lines
+from kube.client.pods.streams import iter_lines
 
 
 async def test_lines_and_characters_may_be_split_between_pieces():
@@ -8,4 +8,4 @@ async def test_lines_and_characters_may_be_split_between_pieces():
         for byte in "één\n\ntwee".encode():
             yield bytes((byte,))
 
-    assert [line async for line in lines(pieces())] == ["één", "", "twee"]
+    assert [line async for line in iter_lines(pieces())] == ["één", "", "twee"]

@@ -12,7 +12,7 @@ from kube.api.types.authorization_v1 import NonResourceAttributes, SubjectAccess
 from kube.apimachinery.serializer import encode
 from kube.apiserver.http.messages import HttpRequest
 from kube.base.metrics import Metrics
-from kube.client.reviews import ALLOWED_SECONDS, REFUSED_SECONDS, USER_SECONDS, Reviews
+from kube.client.reviews import AUTHENTICATED_TTL, AUTHORIZED_TTL, UNAUTHORIZED_TTL, DelegatingAuth
 from tests.clock import FakeClock
 
 JANE = UserInfo(username="jane")
@@ -40,21 +40,21 @@ def server() -> Server:
 
 async def test_answers_count_for_a_while(server: Any) -> None:
     clock = FakeClock()
-    reviews = Reviews(server, clock)
+    reviews = DelegatingAuth(server, clock)
     allowed, refused = (NonResourceAttributes(path=path, verb="get") for path in ("/metrics", "/x"))
-    for seconds, questions in ((0, 4), (REFUSED_SECONDS, 5), (USER_SECONDS, 8), (ALLOWED_SECONDS, 12)):
+    for seconds, questions in ((0, 4), (UNAUTHORIZED_TTL, 5), (AUTHENTICATED_TTL, 8), (AUTHORIZED_TTL, 12)):
         for _ in range(2):
-            assert await reviews.user("good") == JANE
-            assert await reviews.user("bad") is None
-            assert await reviews.may(JANE, allowed)
-            assert not await reviews.may(JANE, refused)
+            assert await reviews.authenticate("good") == JANE
+            assert await reviews.authenticate("bad") is None
+            assert await reviews.authorize(JANE, allowed)
+            assert not await reviews.authorize(JANE, refused)
         assert (seconds, len(server.asked)) == (seconds, questions)
-        clock.advance({0: REFUSED_SECONDS, REFUSED_SECONDS: USER_SECONDS}.get(seconds, ALLOWED_SECONDS))
+        clock.advance({0: UNAUTHORIZED_TTL, UNAUTHORIZED_TTL: AUTHENTICATED_TTL}.get(seconds, AUTHORIZED_TTL))
 
 
 async def test_a_long_token_is_not_kept(server: Any) -> None:
-    reviews = Reviews(server, FakeClock())
-    assert await reviews.user("x" * 1_000_000) is None
+    reviews = DelegatingAuth(server, FakeClock())
+    assert await reviews.authenticate("x" * 1_000_000) is None
     assert [len(key) for key in reviews._users] == [32]
 
 

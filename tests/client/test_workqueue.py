@@ -72,15 +72,15 @@ def test_a_delayed_item_comes_when_its_time_has_come(queue, clock):
     queue.add_after("early", 5)
     queue.add_after("now", 0)
     assert drain(queue) == ["now"]
-    assert queue.next_ready() == 5
+    assert queue.seconds_until_ready() == 5
     clock.advance(5)
-    assert queue.next_ready() == 0
+    assert queue.seconds_until_ready() == 0
     assert drain(queue) == ["early"]
     clock.advance(5)
     queue.release()
     assert len(queue) == 1
     assert drain(queue) == ["late"]
-    assert queue.next_ready() is None
+    assert queue.seconds_until_ready() is None
 
 
 @pytest.mark.parametrize(
@@ -91,12 +91,12 @@ def test_a_delayed_item_comes_when_its_time_has_come(queue, clock):
 def test_of_several_delays_the_earliest_counts(queue, clock, delays, ready):
     for delay in delays:
         queue.add_after("a", delay)
-    assert queue.next_ready() == ready
+    assert queue.seconds_until_ready() == ready
     clock.advance(ready)
     assert drain(queue) == ["a"]
     clock.advance(100)
     assert drain(queue) == []
-    assert queue.next_ready() is None
+    assert queue.seconds_until_ready() is None
 
 
 def test_adding_at_once_leaves_the_delayed_add_standing(queue, clock):
@@ -131,7 +131,7 @@ def test_who_is_early_and_waits_for_the_rest_waits_for_the_clock(queue, clock):
     assert drain(queue) == ["a"]
     queue.add_after("a", 5e-7)
     assert drain(queue) == []
-    clock.advance(queue.next_ready())
+    clock.advance(queue.seconds_until_ready())
     assert drain(queue) == ["a"]
 
 
@@ -159,8 +159,8 @@ def test_an_items_delay_doubles_with_its_failures_until_it_is_forgotten(queue, c
     delays = []
     for _ in range(4):
         queue.add_rate_limited("a")
-        delays.append(round(queue.next_ready(), 6))
-        clock.advance(queue.next_ready())
+        delays.append(round(queue.seconds_until_ready(), 6))
+        clock.advance(queue.seconds_until_ready())
         drain(queue)
     assert delays == [0.005, 0.01, 0.02, 0.04]
     assert queue.num_requeues("a") == 4
@@ -168,7 +168,7 @@ def test_an_items_delay_doubles_with_its_failures_until_it_is_forgotten(queue, c
     queue.forget("a")
     queue.add_rate_limited("a")
     assert queue.num_requeues("a") == 1
-    assert queue.next_ready() == pytest.approx(0.005)
+    assert queue.seconds_until_ready() == pytest.approx(0.005)
 
 
 def test_an_items_delay_has_a_limit():
@@ -322,10 +322,10 @@ class Queue(RuleBasedStateMachine):
 
     @invariant()
     def counts_agree(self):
-        self.queue.release()
+        self.queue.enqueue_due_items()
         assert self.queue.depth == len(self.needs)
         assert len(self.queue) == len([item for item in self.needs if item not in self.working])
-        ready = self.queue.next_ready()
+        ready = self.queue.seconds_until_ready()
         assert (ready is None) == (not self.times)
         if ready is not None:
             assert ready == min(self.times.values()) - self.clock.monotonic()

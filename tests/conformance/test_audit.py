@@ -8,7 +8,7 @@ import pytest
 from kube.api.protobuf import json_to_protobuf
 from kube.apiserver.audit.log import LogOptions
 from kube.apiserver.audit.options import AuditOptions
-from kube.apiserver.audit.policy import read
+from kube.apiserver.audit.policy import load_policy
 from kube.testing.thread import cluster_in_thread
 from tests.conformance.rest import Rest
 
@@ -31,7 +31,7 @@ def served(tmp_path_factory):
     """A client, and functions that read the events of clients and of this process's components."""
     folder = tmp_path_factory.mktemp("audit")
     log = folder / "audit.log"
-    options = AuditOptions(policy=read(POLICY), log=LogOptions(path=str(log)))
+    options = AuditOptions(policy=load_policy(POLICY), log=LogOptions(path=str(log)))
     with cluster_in_thread(folder / "kubeconfig", nodes=1, audit=options):
         rest = Rest(folder / "kubeconfig")
 

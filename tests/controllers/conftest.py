@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.actors.controller_manager import Compare, ControllerManager
+from kube.actors.controller_manager import CheckConsistency, ControllerManager
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
@@ -35,12 +35,12 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.table import install
+from kube.apiserver.registry.table import install_all_resources
 from kube.apiserver.storage.factory import StorageFactory
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
 from kube.controllers.initializers import INITIALIZERS
@@ -98,7 +98,7 @@ class Cluster:
             nonlocal found
             found = {}
             for manager in self.managers:
-                found |= await manager.ask(Compare(), timeout=10)
+                found |= await manager.ask(CheckConsistency(), timeout=10)
             return not found
 
         try:
@@ -191,15 +191,15 @@ def virtual(test: Callable[[Cluster], Awaitable[None]]) -> Callable[[], None]:
 
 @asynccontextmanager
 async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
-    chance = Chance(7)
+    chance = SeededRandom(7)
     async with ActorSystem(clock=clock, chance=chance) as system:
         store = LocalStore(StoreConfig(), clock, chance.fork("store"))
         await start_members(system, store)
         factory = StorageFactory(store, clock)
         table = builtin_table()
         registry = Registry(table)
-        install(registry, factory.storage, reviews=REVIEWS)
-        verbs = Verbs(registry, ALLOW_ALL, Chain(), clock=clock, chance=chance.fork("api"))
+        install_all_resources(registry, factory.storage, reviews=REVIEWS)
+        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=chance.fork("api"))
         transport = LocalTransport(verbs, UserInfo(username="admin", groups=("system:masters",)))
         client = TypedClient(transport)
         await client.create(Namespace(metadata=ObjectMeta(name="default")))

@@ -10,11 +10,11 @@ from kube.api.types.core_v1 import Node
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import micro_from_seconds
 from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig
-from kube.controllers.nodelifecycle.zones import Rates
+from kube.controllers.nodelifecycle.zones import EvictionRates
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 QUICK = NodeLifecycleConfig(
-    monitor_period=0.1, monitor_grace_period=0.6, startup_grace_period=0.6, rates=Rates(normal=100.0)
+    monitor_period=0.1, monitor_grace_period=0.6, startup_grace_period=0.6, rates=EvictionRates(normal=100.0)
 )
 
 

@@ -5,7 +5,7 @@ from running import held
 from kube.api.helpers.bootstrap_tokens import TYPE
 from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.controllers.bootstrap_tokens import signature
+from kube.controllers.bootstrap_tokens import compute_detached_jws
 
 
 def token(token_id, **data):
@@ -25,7 +25,7 @@ def test_the_signature_is_upstreams():
     """The values are those of k8s.io/cluster-bootstrap/token/jws."""
     content = "Hello from the other side. I must have called a thousand times."
     assert (
-        signature(content, "joshua", "my voice is my passcode")
+        compute_detached_jws(content, "joshua", "my voice is my passcode")
         == "eyJhbGciOiJIUzI1NiIsImtpZCI6Impvc2h1YSJ9..VShe2taLd-YTrmWuRkcL_8QTNDHYxQIEBsAYYiIj1_8"
     )
 

@@ -7,7 +7,7 @@ from running import held, start
 
 from kube.api.types.rbac_v1 import AggregationRule, ClusterRole, PolicyRule
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
-from kube.controllers.clusterrole_aggregation import ClusterRoleAggregationController, gathered
+from kube.controllers.clusterrole_aggregation import ClusterRoleAggregationController, aggregate_rules
 
 VIEW = {"to-view": "true"}
 
@@ -28,7 +28,7 @@ def resources(found):
 def test_rules_come_by_selector_and_name_and_only_once():
     view = role("view", a={"x": "2"}, b=VIEW)
     others = [role("c", "pods", labels=VIEW), role("b", "nodes", "pods", labels=VIEW), role("z", "jobs", labels={"x": "2"}), role("n", "secrets")]  # fmt: skip
-    assert resources(gathered(view, [view, *others])) == ["jobs", "nodes", "pods"]
+    assert resources(aggregate_rules(view, [view, *others])) == ["jobs", "nodes", "pods"]
 
 
 async def test_a_role_follows_what_it_gathers(cluster):

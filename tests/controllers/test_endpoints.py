@@ -26,9 +26,9 @@ from kube.controllers.endpoints import (
     OVER_CAPACITY,
     TRIGGER_TIME,
     EndpointController,
-    subsets_of,
-    truncated,
-    wanted_endpoints,
+    build_desired_endpoints,
+    build_subsets,
+    truncate_subsets,
 )
 
 METRICS = ServicePort(name="metrics", port=9, target_port=9, protocol="TCP")
@@ -80,8 +80,8 @@ def shown(subsets):
     ],
 )
 def test_subsets(web, pods, expected):
-    assert shown(subsets_of(web, pods)) == expected
-    assert subsets_of(web, reversed(pods)) == subsets_of(web, pods)
+    assert shown(build_subsets(web, pods)) == expected
+    assert build_subsets(web, reversed(pods)) == build_subsets(web, pods)
 
 
 def subset(ready, not_ready, port=80):
@@ -98,7 +98,7 @@ def subset(ready, not_ready, port=80):
 )
 def test_truncation_prefers_what_is_ready(sizes, most):
     subsets = tuple(subset(*size) for size in sizes)
-    kept, over = truncated(subsets, most)
+    kept, over = truncate_subsets(subsets, most)
     ready = sum(size[0] for size in sizes)
     total = ready + sum(size[1] for size in sizes)
     kept_ready = sum(len(each.addresses) for each in kept)
@@ -109,23 +109,23 @@ def test_truncation_prefers_what_is_ready(sizes, most):
 
 def test_over_capacity_is_said_and_taken_back():
     pods = [pod(f"p{n}", f"10.0.{n // 250}.{n % 250}") for n in range(MAX_CAPACITY + 1)]
-    held = wanted_endpoints(service(), pods, None, "2026-01-01T00:00:00Z")
+    held = build_desired_endpoints(service(), pods, None, "2026-01-01T00:00:00Z")
     assert held.metadata.annotations == {OVER_CAPACITY: "truncated", TRIGGER_TIME: "2026-01-01T00:00:00Z"}
-    assert wanted_endpoints(service(), pods, held, "") is None
-    fewer = wanted_endpoints(service(), pods[:5], held, "")
+    assert build_desired_endpoints(service(), pods, held, "") is None
+    fewer = build_desired_endpoints(service(), pods[:5], held, "")
     assert fewer.metadata.annotations == {}
 
 
 def test_labels():
-    assert wanted_endpoints(service(cluster_ip="None"), [], None, "").metadata.labels == {
+    assert build_desired_endpoints(service(cluster_ip="None"), [], None, "").metadata.labels == {
         "tier": "front",
         MANAGED_BY: CONTROLLER,
         HEADLESS: "",
     }
-    held = wanted_endpoints(service(), [], None, "")
+    held = build_desired_endpoints(service(), [], None, "")
     assert held.metadata.labels == {"tier": "front", MANAGED_BY: CONTROLLER}
     foreign = replace(held, metadata=replace(held.metadata, labels={}))
-    assert wanted_endpoints(service(), [], foreign, "").metadata.labels == held.metadata.labels
+    assert build_desired_endpoints(service(), [], foreign, "").metadata.labels == held.metadata.labels
 
 
 async def test_endpoints_follow_the_service_and_its_pods(cluster):

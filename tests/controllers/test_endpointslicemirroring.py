@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import (
     ServiceSpec,
 )
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.controllers.endpointslicemirroring import MOST, mirror
+from kube.controllers.endpointslicemirroring import MAX_ADDRESSES, mirror_subsets
 
 
 def subset(*ips, port=80, ill=()):
@@ -25,14 +25,18 @@ def subset(*ips, port=80, ill=()):
 
 
 def test_addresses_are_sorted_by_type_and_ports():
-    found = mirror([subset("10.0.0.1", "fd00::1", "bad", ill=("10.0.0.2",)), subset("10.0.0.3", port=81)])
+    found = mirror_subsets(
+        [subset("10.0.0.1", "fd00::1", "bad", ill=("10.0.0.2",)), subset("10.0.0.3", port=81)]
+    )
     assert {(kind, ports[0].port): len(each) for (kind, ports), each in found.endpoints.items()} == {
         ("IPv4", 80): 2,
         ("IPv6", 80): 1,
         ("IPv4", 81): 1,
     }
     assert found.invalid == 1
-    many = mirror([subset(*(f"10.1.{number // 250}.{number % 250}" for number in range(MOST + 5)))])
+    many = mirror_subsets(
+        [subset(*(f"10.1.{number // 250}.{number % 250}" for number in range(MAX_ADDRESSES + 5)))]
+    )
     assert many.skipped == 5
 
 

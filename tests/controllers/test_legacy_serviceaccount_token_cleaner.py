@@ -18,7 +18,7 @@ from kube.api.types.core_v1 import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import Time, to_seconds
-from kube.controllers.legacy_serviceaccount_token_cleaner import CLEAN_UP_PERIOD, DAY, next_step
+from kube.controllers.legacy_serviceaccount_token_cleaner import CLEAN_UP_PERIOD, DAY, choose_cleanup_action
 
 ACCOUNT = ServiceAccount(metadata=ObjectMeta(name="robot", uid="1"), secrets=(ObjectReference(name="t"),))
 OLD = Time("2020-01-01T00:00:00Z")
@@ -54,7 +54,7 @@ def secret(created=OLD, uid="1", **labels):
     ],
 )
 def test_steps(token, account, pods, step):
-    assert next_step(token, account, pods, OLDEST) == step
+    assert choose_cleanup_action(token, account, pods, OLDEST) == step
 
 
 async def test_an_unused_token_goes_after_two_years(cluster):

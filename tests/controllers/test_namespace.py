@@ -23,13 +23,13 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.version import GroupResource
 from kube.controllers.namespace import (
     NOTHING,
-    OK,
+    OK_CONDITIONS,
     NamespaceController,
-    Remains,
-    conditions,
-    grace_of,
-    remaining,
-    retry_after,
+    RemainingContent,
+    compute_retry_delay,
+    estimate_grace_period,
+    summarize_remaining,
+    update_deletion_conditions,
 )
 
 TABLE = builtin_table()
@@ -56,32 +56,34 @@ def pod(name="web", grace=30, phase="Running", **meta):
     ],
 )
 def test_the_estimate_is_the_longest_grace(pods, passed, estimate):
-    assert grace_of(pods, 1000.0, 1000.0 + passed) == estimate
+    assert estimate_grace_period(pods, 1000.0, 1000.0 + passed) == estimate
 
 
 def test_what_remains_of_a_resource():
-    assert remaining(PODS, "doomed", [], 30) == NOTHING
+    assert summarize_remaining(PODS, "doomed", [], 30) == NOTHING
     with_finalizer = pod(finalizers=("example.com/held",))
-    assert remaining(PODS, "doomed", [with_finalizer, pod()], 30) == Remains(
+    assert summarize_remaining(PODS, "doomed", [with_finalizer, pod()], 30) == RemainingContent(
         {"pods.": 2}, {"example.com/held": 1}, 30
     )
-    assert remaining(DEPLOYMENTS, "doomed", [with_finalizer], 0).estimate == 15
-    assert remaining(DEPLOYMENTS, "doomed", [pod()], 0).errors == (
+    assert summarize_remaining(DEPLOYMENTS, "doomed", [with_finalizer], 0).estimate == 15
+    assert summarize_remaining(DEPLOYMENTS, "doomed", [pod()], 0).errors == (
         "unexpected items still remain in namespace: doomed for gvr: apps/v1, Resource=deployments",
     )
-    assert "for gvr: /v1, Resource=pods" in remaining(PODS, "doomed", [pod()], 0).errors[0]
+    assert "for gvr: /v1, Resource=pods" in summarize_remaining(PODS, "doomed", [pod()], 0).errors[0]
 
 
 def test_retries_slow_down_to_half_of_the_estimate():
-    assert [retry_after(30, attempt) for attempt in (0, 1, 6, 100)] == [0.25, 0.5, 16.0, 16.0]
+    assert [compute_retry_delay(30, attempt) for attempt in (0, 1, 6, 100)] == [0.25, 0.5, 16.0, 16.0]
 
 
 def test_conditions_say_what_holds_the_namespace():
-    clean = conditions((), NOTHING, 1000.0)
+    clean = update_deletion_conditions((), NOTHING, 1000.0)
     assert [(c.type, c.status, c.reason, c.message) for c in clean] == [
-        (kind, "False", reason, message) for kind, (reason, message) in OK.items()
+        (kind, "False", reason, message) for kind, (reason, message) in OK_CONDITIONS.items()
     ]
-    held_up = conditions(clean, Remains({"pods.": 2, "b.x": 1}, {"f": 3}, 5, ("z", "a")), 2000.0)
+    held_up = update_deletion_conditions(
+        clean, RemainingContent({"pods.": 2, "b.x": 1}, {"f": 3}, 5, ("z", "a")), 2000.0
+    )
     assert {c.type: (c.status, c.reason, c.message) for c in held_up[2:]} == {
         "NamespaceDeletionContentFailure": (
             "True",
@@ -101,12 +103,12 @@ def test_conditions_say_what_holds_the_namespace():
     }
     assert held_up[0].last_transition_time == clean[0].last_transition_time
     assert held_up[3].last_transition_time != clean[3].last_transition_time
-    assert conditions(clean, NOTHING, 3000.0) is clean
+    assert update_deletion_conditions(clean, NOTHING, 3000.0) is clean
 
 
 def test_foreign_conditions_stay():
     other = NamespaceCondition(type="Other", status="True")
-    assert conditions((other,), NOTHING, 1.0)[0] is other
+    assert update_deletion_conditions((other,), NOTHING, 1.0)[0] is other
 
 
 async def test_a_deleted_namespace_is_emptied_and_goes(cluster):

@@ -10,7 +10,7 @@ from running import start
 
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.errors import ApiError
-from kube.controllers.nodeipam import CidrSet, NodeIpamController, default_range
+from kube.controllers.nodeipam import CidrSet, NodeIpamController, default_cluster_cidr
 
 
 @pytest.mark.parametrize("cidr", ["10.244.0.0/16", "fd00:10:244::/56"])
@@ -44,7 +44,7 @@ def test_without_a_cluster_cidr_there_is_room_for_many_nodes():
 
 @pytest.mark.parametrize("nodes", [1, 256, 257])
 def test_the_default_range_has_room_for_the_nodes(nodes):
-    ranges, whole = CidrSet("", 24), ip_network(default_range(nodes, 24))
+    ranges, whole = CidrSet("", 24), ip_network(default_cluster_cidr(nodes, 24))
     assert all(ip_network(ranges.allocate()).subnet_of(whole) for _ in range(nodes))
     assert whole.prefixlen == (9 if nodes > 256 else 16)
 

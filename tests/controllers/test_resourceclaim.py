@@ -4,7 +4,7 @@ from msgspec.structs import replace
 from running import said, start
 
 from kube import Cluster
-from kube.api.helpers.device_claims import FINALIZER, MOST_USERS
+from kube.api.helpers.device_claims import FINALIZER, MAX_CONSUMERS
 from kube.api.types.core_v1 import (
     Container,
     Node,
@@ -163,7 +163,7 @@ async def test_a_pod_says_why_its_claim_is_not_made():
 async def test_a_claim_that_has_the_most_users_is_left_alone(cluster):
     others = tuple(
         ResourceClaimConsumerReference(api_group="example.com", resource="users", name=f"u{i}", uid=f"u{i}")
-        for i in range(MOST_USERS)
+        for i in range(MAX_CONSUMERS)
     )
     for name, users in (("full", others), ("new", others[1:])):
         made = ResourceClaim(metadata=ObjectMeta(name=name, namespace="default"), spec=WANTED)

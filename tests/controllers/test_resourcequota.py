@@ -93,7 +93,7 @@ async def test_usage_follows_the_objects():
 
 
 async def test_all_is_counted_again_when_a_quota_is_at_rest(cluster, monkeypatch):
-    monkeypatch.setattr("kube.controllers.resourcequota.REST", 0.01)
+    monkeypatch.setattr("kube.controllers.resourcequota.RECOUNT_DELAY", 0.01)
     cluster.run("resourcequota")
     await cluster.client.create(quota(configmaps=5))
 
@@ -114,7 +114,7 @@ async def test_all_is_counted_again_when_a_quota_is_at_rest(cluster, monkeypatch
 
 
 async def test_an_object_that_reaches_the_cache_after_the_count_at_rest_is_counted(cluster, monkeypatch):
-    monkeypatch.setattr("kube.controllers.resourcequota.REST", 0.01)
+    monkeypatch.setattr("kube.controllers.resourcequota.RECOUNT_DELAY", 0.01)
     await start(cluster, {"configmaps": 0.3}, resourcequota=INITIALIZERS["resourcequota"])
     await cluster.client.create(quota(configmaps=5))
 
@@ -149,7 +149,7 @@ async def test_a_deleted_pod_that_a_lost_node_keeps_is_not_counted_for_ever(clus
 
 
 async def test_devices_of_claims_are_counted_as_the_extended_resource_of_their_class(cluster, monkeypatch):
-    monkeypatch.setattr("kube.controllers.resourcequota.REST", 0.01)
+    monkeypatch.setattr("kube.controllers.resourcequota.RECOUNT_DELAY", 0.01)
     client, resource = cluster.client, "example.com/gpu"
     cluster.run("resourcequota")
     one = {resource: "1"}

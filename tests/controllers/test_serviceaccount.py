@@ -13,7 +13,7 @@ from kube.controllers.root_ca_certificate_publisher import (
     CONFIG_MAP,
     DESCRIPTION,
     RootCACertificatePublisher,
-    in_line,
+    with_root_ca,
 )
 from kube.controllers.serviceaccount import ServiceAccountController
 
@@ -75,7 +75,7 @@ async def test_root_certificates_that_someone_else_wrote_first_are_mended(cluste
 )
 def test_what_is_in_line(annotations, data, stays):
     config_map = ConfigMap(metadata=ObjectMeta(name=CONFIG_MAP, annotations=annotations), data=data)
-    wanted = in_line(config_map, "PEM")
+    wanted = with_root_ca(config_map, "PEM")
     assert (wanted is config_map) is stays
     assert wanted.data == {"ca.crt": "PEM"}
-    assert in_line(wanted, "PEM") is wanted
+    assert with_root_ca(wanted, "PEM") is wanted

@@ -6,7 +6,7 @@ from running import gone, held, start
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.networking_v1 import ServiceCIDR, ServiceCIDRSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.controllers.servicecidrs import ServiceCIDRController, is_needed
+from kube.controllers.servicecidrs import ServiceCIDRController, is_cidr_in_use
 
 
 def cidr(name, *cidrs):
@@ -31,7 +31,7 @@ def service(ip):
 def test_a_range_is_needed_for_addresses_that_only_it_contains(others, ip, needed):
     own = cidr("own", "203.0.113.0/24")
     ranges = [own, *(cidr(f"other-{other[-2:]}", other) for other in others)]
-    assert is_needed(own, ranges, [service(ip)]) is needed
+    assert is_cidr_in_use(own, ranges, [service(ip)]) is needed
 
 
 async def test_a_range_outlives_its_services(cluster):

@@ -72,9 +72,11 @@ async def test_a_policy_about_custom_resources_is_checked_by_their_definition(cl
 
 
 async def test_a_long_policy_is_checked_outside_of_the_event_loop(cluster, monkeypatch):
-    threads, check = set(), type_checking.check
+    threads, check = set(), type_checking.type_check_policy
     monkeypatch.setattr(
-        type_checking, "check", lambda *given: threads.add(threading.current_thread()) or check(*given)
+        type_checking,
+        "type_check_policy",
+        lambda *given: threads.add(threading.current_thread()) or check(*given),
     )
     await start(cluster, validatingadmissionpolicy_status=ValidatingAdmissionPolicyStatusController)
     long = replace(spec("true"), validations=(Validation(expression="object.spec.replicas < 5"),) * 200)

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timers
 from kube.cri.interface import CONTAINER_TYPE, RESTART_POLICY, ContainerConfig, PodSandboxConfig
@@ -25,10 +25,10 @@ FOREVER = {CONTAINER_TYPE: "regular", RESTART_POLICY: "Always"}
 class Rig:
     def __init__(self, clock: FakeClock, tasks: TaskOwner) -> None:
         self.clock = clock
-        self.runtime = SimulatedRuntime(clock, Timers(clock, tasks).after, Chance(1))
+        self.runtime = SimulatedRuntime(clock, Timers(clock, tasks).call_later, SeededRandom(1))
         self.runtime.set_pod_cidr("10.0.0.0/29")
         self.streams = SimulatedStreams(self.runtime, clock)
-        self.images = SimulatedImages(clock, Chance(2))
+        self.images = SimulatedImages(clock, SeededRandom(2))
         self.events: list = []
         self.runtime.listen(self.events.append)
 

@@ -8,7 +8,7 @@ from typing import NoReturn
 
 import pytest
 
-from kube.cri.host.user_namespace import NEW_USER
+from kube.cri.host.user_namespace import UNSHARE_USER_OPTIONS
 
 
 def refuse(reason: object) -> NoReturn:
@@ -28,5 +28,7 @@ def require_user_namespaces() -> None:
 
 @cache
 def _why_unshare_fails() -> str:
-    done = subprocess.run(["env", "unshare", *NEW_USER, "true"], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        ["env", "unshare", *UNSHARE_USER_OPTIONS, "true"], capture_output=True, text=True, check=False
+    )
     return done.stderr.strip() if done.returncode else ""

@@ -58,7 +58,7 @@ def refuse_outbound(monkeypatch: pytest.MonkeyPatch) -> list[object]:
         reached.append(first.destination)
         raise ConnectionRefusedError
 
-    monkeypatch.setattr(outbound, "dial", dial)
+    monkeypatch.setattr(outbound, "dial_original_destination", dial)
     monkeypatch.setattr(outbound_packets, "_Flow", flow)
     return reached
 

@@ -180,7 +180,7 @@ async def node(request, real_node, tmp_path):
     from kube.cri.network.node_network import NodeNetwork
 
     try:
-        await runtimes.choose(request.param)
+        await runtimes.choose_runtime(request.param)
     except RuntimeUnavailableError as error:
         refuse(error)
     network = NodeNetwork(tmp_path / "network")
@@ -191,7 +191,7 @@ async def node(request, real_node, tmp_path):
         images=tmp_path / "images",
         network=network,
     )
-    made = runtimes.make(request.param, options)
+    made = runtimes.create_node_runtime(request.param, options)
     try:
         await network.start()
         await made.start()

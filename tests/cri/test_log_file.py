@@ -32,7 +32,7 @@ async def test_lines_are_joined_and_have_their_times(tmp_path: Path) -> None:
         b"2026-01-02T03:04:05.123456000Z one\n"
     )
     log = log_of(path)
-    assert [log.line(number).stream for number in log.lines()] == ["stdout", "stderr", "stderr"]
+    assert [log.read_line(number).stream for number in log.line_numbers()] == ["stdout", "stderr", "stderr"]
 
 
 async def test_a_follower_sees_the_lines_before_and_after_a_rotation(tmp_path: Path) -> None:

@@ -13,9 +13,9 @@ import pytest
 if sys.platform != "linux":
     pytest.skip("only Linux has namespaces", allow_module_level=True)
 
-from kube.base.processes import process_mark
+from kube.base.processes import process_identity
 from kube.cri.machine import Machine, MachineError
-from kube.cri.node_folder import NodeFolder
+from kube.cri.node_folder import NodeDirectories
 from tests.cri.leftovers import groups
 from tests.store.waiting import until
 
@@ -138,7 +138,7 @@ async def test_the_next_cluster_removes_what_a_killed_machine_has_left(real_node
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     old = tmp_path / "kube-nodes-old"
     process, pid = await host_process(old / "node-1", "")
-    (old / "process").write_text(process_mark(process.pid))
+    (old / "process").write_text(process_identity(process.pid))
     killed = Machine("node-1", old / "node-1")
     os.kill(pid, signal.SIGKILL)
     process.kill()
@@ -146,7 +146,7 @@ async def test_the_next_cluster_removes_what_a_killed_machine_has_left(real_node
     await has_ended(pid)
     if killed.is_root:
         assert groups(killed.cgroup)
-    NodeFolder().path("node-1")
+    NodeDirectories().ensure_node_dir("node-1")
     assert not old.exists()
     assert not groups(killed.cgroup)
 

@@ -26,8 +26,8 @@ HUB = "https://registry-1.docker.io/v2"
     ],
 )
 def test_mirrors_come_before_the_registry_also_for_containerd(mirrors, registry, roots):
-    settings = RegistrySettings.of(["plain.example"], mirrors)
-    assert list(settings.roots(registry)) == roots
+    settings = RegistrySettings.from_options(["plain.example"], mirrors)
+    assert list(settings.base_urls(registry)) == roots
     hosts = tomllib.loads(settings.hosts_toml(registry))
     assert [*hosts["host"], hosts["server"]] == roots
 
@@ -46,4 +46,4 @@ def test_mirrors_come_before_the_registry_also_for_containerd(mirrors, registry,
 )
 def test_mistakes_are_refused(plain_http, mirrors, message):
     with pytest.raises(ValueError, match=message):
-        RegistrySettings.of(plain_http, mirrors)
+        RegistrySettings.from_options(plain_http, mirrors)

@@ -8,7 +8,7 @@ from contextlib import aclosing
 import pytest
 
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.relay import Relay, Streams
+from kube.cri.relay import PodPortRelay, Streams
 
 
 async def test_connections_reach_the_port_until_the_pod_is_forgotten() -> None:
@@ -24,9 +24,9 @@ async def test_connections_reach_the_port_until_the_pod_is_forgotten() -> None:
             raise ConnectionRefusedError(111, "connection refused")
         return await asyncio.open_connection("127.0.0.1", port)
 
-    relay = Relay(dial)
-    address = await relay.address("10.1.2.3", 80)
-    assert await relay.address("10.1.2.3", 80) == address
+    relay = PodPortRelay(dial)
+    address = await relay.get_local_address("10.1.2.3", 80)
+    assert await relay.get_local_address("10.1.2.3", 80) == address
     reader, writer = await asyncio.open_connection(*address)
     writer.write(b"hello")
     writer.write_eof()
@@ -34,8 +34,8 @@ async def test_connections_reach_the_port_until_the_pod_is_forgotten() -> None:
     writer.close()
     await writer.wait_closed()
     with pytest.raises(RuntimeServiceError, match=r"dial tcp 10\.1\.2\.3:81: connection refused"):
-        await relay.address("10.1.2.3", 81)
-    relay.forget("10.1.2.3")
+        await relay.get_local_address("10.1.2.3", 81)
+    relay.forget_pod("10.1.2.3")
     with pytest.raises(ConnectionRefusedError):
         await asyncio.open_connection(*address)
     await relay.aclose()
@@ -57,8 +57,8 @@ async def test_only_this_process_is_served_and_only_for_a_while() -> None:
             far.send(b"hello")
         return await asyncio.open_connection(sock=near)
 
-    async with aclosing(Relay(dial, idle_seconds=3600)) as relay:
-        host, port = await relay.address("10.1.2.3", 80)
+    async with aclosing(PodPortRelay(dial, idle_seconds=3600)) as relay:
+        host, port = await relay.get_local_address("10.1.2.3", 80)
         other = await asyncio.create_subprocess_exec(
             sys.executable, "-S", "-c", CLIENT, host, str(port), stdout=asyncio.subprocess.PIPE
         )
@@ -67,8 +67,8 @@ async def test_only_this_process_is_served_and_only_for_a_while() -> None:
         reader, writer = await asyncio.open_connection(host, port)
         assert await reader.read() == b"hello"
         writer.close()
-    async with aclosing(Relay(dial, idle_seconds=0)) as relay:
-        address = await relay.address("10.1.2.3", 80)
+    async with aclosing(PodPortRelay(dial, idle_seconds=0)) as relay:
+        address = await relay.get_local_address("10.1.2.3", 80)
         await asyncio.sleep(0.001)  # a timer that comes after the relay's
         with pytest.raises(ConnectionRefusedError):
             await asyncio.open_connection(*address)

@@ -9,9 +9,9 @@ from kube.actors.cluster.config import ClusterConfig
 from kube.cli.flags import options
 from kube.cli.up.command import up
 from kube.cri import runtimes
-from kube.cri.host.finding import Finding
+from kube.cri.host.finding import HostFinding
 from kube.cri.interface import RuntimeUnavailableError
-from kube.cri.runtimes import AUTO, Choice, Verdict, choose
+from kube.cri.runtimes import AUTO, RuntimeCheckResult, RuntimeChoice, choose_runtime
 
 
 @pytest.fixture
@@ -20,9 +20,11 @@ def reasons(monkeypatch):
     given = {"oci": "", "containerd": ""}
 
     async def examine(name, folder):
-        return Verdict(not given[name], Finding(given[name], "Install it", "apt-get install it"))
+        return RuntimeCheckResult(
+            not given[name], HostFinding(given[name], "Install it", "apt-get install it")
+        )
 
-    monkeypatch.setattr(runtimes, "examine", examine)
+    monkeypatch.setattr(runtimes, "check_runtime", examine)
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     return given
 
@@ -32,13 +34,13 @@ def test_the_command_and_the_configuration_offer_every_runtime():
 
 
 async def test_auto_takes_the_best_that_works_and_says_why(reasons, monkeypatch):
-    assert await choose(AUTO) == Choice("oci", "the best that works on this host")
+    assert await choose_runtime(AUTO) == RuntimeChoice("oci", "the best that works on this host")
     reasons["oci"] = "no crun"
-    assert await choose(AUTO) == Choice(
+    assert await choose_runtime(AUTO) == RuntimeChoice(
         "containerd", "oci does not work: no crun; the best that works on this host"
     )
     reasons["containerd"] = "no containerd"
-    assert await choose(AUTO) == Choice(
+    assert await choose_runtime(AUTO) == RuntimeChoice(
         "simulated",
         "oci does not work: no crun; containerd does not work: no containerd; kube doctor shows how to fix this",
     )
@@ -46,10 +48,10 @@ async def test_auto_takes_the_best_that_works_and_says_why(reasons, monkeypatch)
         RuntimeUnavailableError,
         match=r"the runtime oci does not work here: no crun. Install it: apt-get install it",
     ):
-        await choose("oci")
+        await choose_runtime("oci")
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     reasons["oci"] = ""
-    name, reason = await choose(AUTO)
+    name, reason = await choose_runtime(AUTO)
     assert name == "simulated"
     assert "no limits" in reason
 

@@ -5,14 +5,14 @@ import re
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.cri.wildcard import fits
+from kube.cri.wildcard import matches_wildcard
 
 
 @given(st.text("ab*", max_size=8), st.text("ab", max_size=12))
 def test_it_decides_as_a_regular_expression(pattern, text):
     expression = ".*".join(re.escape(part) for part in pattern.split("*"))
-    assert fits(pattern, text) is bool(re.fullmatch(expression, text))
+    assert matches_wildcard(pattern, text) is bool(re.fullmatch(expression, text))
 
 
 def test_a_pattern_on_which_regular_expressions_take_for_ever():
-    assert not fits("*a" * 1000 + "b", "a" * 100_000)
+    assert not matches_wildcard("*a" * 1000 + "b", "a" * 100_000)

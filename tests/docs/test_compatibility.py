@@ -2,7 +2,7 @@
 
 import re
 
-from kube.controllers.initializers import Settings, initializers
+from kube.controllers.initializers import ControllerSettings, controller_factories
 from kube.controllers.names import LONG_NAMES
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS
 from tests.e2e.harness import REPOSITORY
@@ -16,7 +16,7 @@ def counts(row):
 
 
 def test_each_controller_of_kubernetes_is_counted_or_named_as_missing():
-    names = initializers(Settings(root_ca="")).keys() - OWN_CONTROLLERS
+    names = controller_factories(ControllerSettings(root_ca="")).keys() - OWN_CONTROLLERS
     present = {LONG_NAMES.get(name, f"{name}-controller") for name in names}
     missing = set(re.findall(r"^- `([a-z-]+-controller)`$", PAGE, re.MULTILINE))
     assert not present & missing

@@ -16,9 +16,9 @@ from msgspec.structs import replace
 
 from kube import Client
 from kube.api.types.certificates_v1 import CertificateSigningRequest, CertificateSigningRequestCondition
-from kube.base.chance import Chance
-from kube.cli.token.join_objects import cluster_objects, token_secret
-from kube.cli.token.join_token import JoinToken, authority_hashes
+from kube.base.chance import SeededRandom
+from kube.cli.token.join_objects import build_bootstrap_objects, build_token_secret
+from kube.cli.token.join_token import JoinToken, ca_cert_hashes
 from tests.e2e.harness import READY, REPOSITORY
 from tests.real_apiserver import RealAPIServer, real_apiserver
 
@@ -119,11 +119,11 @@ async def test_the_components_run_workloads_without_a_refused_request(
     node = server.kubeconfig_of("system:node:one", "system:nodes")
     start("kubelet", "--kubeconfig", node, "--node-name=one", "--port=0")
     async with asyncio.timeout(READY), Client.from_kubeconfig(server.kubeconfig) as admin:
-        token = JoinToken.new(authority_hashes(server.ca.certificate)[0], Chance.system())
-        for obj in cluster_objects(server.url, server.ca.certificate, "10.96.0.0/12"):
+        token = JoinToken.new(ca_cert_hashes(server.ca.certificate)[0], SeededRandom.system())
+        for obj in build_bootstrap_objects(server.url, server.ca.certificate, "10.96.0.0/12"):
             if not obj.metadata.name.startswith("kube-actors:"):  # the others are kubeadm's
                 await admin.create(obj)
-        await admin.create(token_secret(token, time.time() + 3600, ""))
+        await admin.create(build_token_secret(token, time.time() + 3600, ""))
         await admin.wait_for(
             "configmap",
             "cluster-info",

@@ -18,7 +18,7 @@ from kube.api.types.certificates_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig
-from kube.client.signing_request import signing_request
+from kube.client.signing_request import generate_key_and_csr
 from tests.e2e.harness import READY
 from tests.real_apiserver import real_apiserver
 
@@ -62,7 +62,7 @@ async def program(path: Path, *, has_streaming_lists: bool) -> None:
         )
         await client.apply(binding("ClusterRole", "cluster-admin", "other", "default"))
         spec = CertificateSigningRequestSpec(
-            request=signing_request("a")[0], signer_name="example.com/a", usages=("client auth",)
+            request=generate_key_and_csr("a")[0], signer_name="example.com/a", usages=("client auth",)
         )
         request = await client.create(CertificateSigningRequest(metadata=ObjectMeta(name="a"), spec=spec))
         approved = (CertificateSigningRequestCondition(type="Approved", status="True"),)

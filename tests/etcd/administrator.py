@@ -2,7 +2,7 @@
 
 from kube.etcd.client.client import CLUSTER, MAINTENANCE
 from kube.etcd.client.convert import Message
-from kube.etcd.client.errors import Asked
+from kube.etcd.client.errors import RequestContext
 from kube.etcd.client.store import Etcd3Store
 from kube.etcd.protobuf import messages
 from kube.store.administration import Alarm, AlarmType, HashKV, MemberInfo
@@ -43,23 +43,23 @@ class Administrator(Etcd3Store):
 
     async def remove_member(self, member: int) -> None:
         request = messages.MemberRemoveRequest(ID=member)
-        await self._client.call(CLUSTER + "Remove", request, Asked(member=member), is_write=True)
+        await self._client.call(CLUSTER + "Remove", request, RequestContext(member=member), is_write=True)
 
     async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:
         request = messages.MemberUpdateRequest(ID=member, peerURLs=peer_urls)
-        await self._client.call(CLUSTER + "Update", request, Asked(member=member), is_write=True)
+        await self._client.call(CLUSTER + "Update", request, RequestContext(member=member), is_write=True)
 
     async def promote_member(self, member: int) -> None:
         request = messages.MemberPromoteRequest(ID=member)
-        await self._client.call(CLUSTER + "Promote", request, Asked(member=member), is_write=True)
+        await self._client.call(CLUSTER + "Promote", request, RequestContext(member=member), is_write=True)
 
     # ---- maintenance
 
     async def hash_kv(self, revision: int = 0) -> HashKV:
         """The hash covers the whole etcd, and not only the client's prefix."""
         request = messages.HashKVRequest(revision=revision)
-        response = await self._client.call(MAINTENANCE + "HashKV", request, Asked(revision=revision))
-        self._client.compacted(response.compact_revision)
+        response = await self._client.call(MAINTENANCE + "HashKV", request, RequestContext(revision=revision))
+        self._client.record_compaction(response.compact_revision)
         return HashKV(response.hash, revision or response.header.revision, response.compact_revision)
 
     async def alarms(self) -> tuple[Alarm, ...]:
@@ -86,14 +86,18 @@ class Administrator(Etcd3Store):
     async def defragment(self) -> None:
         """Defragments one endpoint after the other, because a member answers no other requests meanwhile."""
         for endpoint in self._client.endpoints:
-            await self._client.ask(endpoint, MAINTENANCE + "Defragment", messages.DefragmentRequest())
+            await self._client.call_endpoint(
+                endpoint, MAINTENANCE + "Defragment", messages.DefragmentRequest()
+            )
 
     async def move_leader(self, target: int) -> None:
         """Only the leader accepts this request, so it must be among the endpoints."""
         request = messages.MoveLeaderRequest(targetID=target)
         for endpoint in self._client.endpoints:
             try:
-                await self._client.ask(endpoint, MAINTENANCE + "MoveLeader", request, Asked(member=target))
+                await self._client.call_endpoint(
+                    endpoint, MAINTENANCE + "MoveLeader", request, RequestContext(member=target)
+                )
             except NotLeaderError:
                 continue
             return

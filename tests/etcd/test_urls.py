@@ -4,10 +4,10 @@ import pytest
 
 from kube.etcd.urls import (
     AddressError,
-    address_of,
-    checked_member_urls,
     parse_initial_cluster,
     parse_urls,
+    split_url,
+    validate_member_urls,
 )
 from kube.store.errors import BadMemberURLsError
 
@@ -35,18 +35,18 @@ def test_a_bad_url_is_refused_with_the_reason(text: str, reason: str) -> None:
     with pytest.raises(AddressError, match=reason):
         parse_urls(text)
     with pytest.raises(BadMemberURLsError):
-        checked_member_urls((text,))
+        validate_member_urls((text,))
 
 
 def test_an_empty_list_of_urls_is_refused() -> None:
     with pytest.raises(BadMemberURLsError):
-        checked_member_urls(())
+        validate_member_urls(())
 
 
 def test_urls_are_sorted_and_have_no_path() -> None:
     assert parse_urls("https://b:2/, http://a:1") == ("http://a:1", "https://b:2")
-    assert address_of("http://[::1]:2380") == (False, "::1", 2380)
-    assert address_of("https://h:0") == (True, "h", 0)
+    assert split_url("http://[::1]:2380") == (False, "::1", 2380)
+    assert split_url("https://h:0") == (True, "h", 0)
 
 
 @pytest.mark.parametrize(

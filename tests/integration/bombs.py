@@ -242,7 +242,7 @@ def _in_file(read: Callable[[Path], object]) -> Callable[[bytes], object]:
 
 def _images(data: bytes) -> None:
     with open_archive(io.BytesIO(data)) as archive:
-        for image in archive.images():
+        for image in archive.list_images():
             for name in image.layers:
                 archive.extract(name, Path(os.devnull))
 
@@ -286,12 +286,12 @@ async def _request(data: bytes) -> None:
             _ = [piece async for piece in transport.stream(outgoing, request)]
         if data[:3] != b"200":
             with suppress(ApiError):
-                await transport.websocket(outgoing, request, ())
+                await transport.open_websocket(outgoing, request, ())
     await runner.cleanup()
 
 
 READERS: dict[str, tuple[Callable[[], Inputs], Callable[[bytes], object], type[Exception]]] = {
-    "apply": (documents, lambda data: list(sources.read(data)), ApiError),
+    "apply": (documents, lambda data: list(sources.read_objects(data)), ApiError),
     "manifest": (documents, lambda data: manifest.parse(data, ResourceTable(BUILTIN)), ApiError),
     "kubeconfig": (documents, _in_file(kubeconfig.load), kubeconfig.KubeconfigError),
     "configuration": (documents, lambda data: ConfigFile(data).decode(dict[str, str]), ConfigFileError),

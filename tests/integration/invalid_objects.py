@@ -148,7 +148,7 @@ def stored(resource, name, tree):
 
 def stored_resources():
     """One version of each kind."""
-    return [each for each in TABLE if TABLE.storage_of(each) is each and each.stored]
+    return [each for each in TABLE if TABLE.storage_resource_for(each) is each and each.stored]
 
 
 class Variant(NamedTuple):

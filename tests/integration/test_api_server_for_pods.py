@@ -5,7 +5,7 @@ import ssl
 
 from kube import Cluster
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.apiserver.http.address import Entrance
+from kube.apiserver.http.address import NetworkListener
 from tests.cri.leftovers import machines
 from tests.cri.network.conftest import hosts
 
@@ -30,7 +30,9 @@ async def version(hosts, address, port, authority):
 async def test_the_kubernetes_service_leads_pods_to_this_process(hosts):
     await hosts.networks[0].attach("pod")
     async with Cluster(nodes=0, listen=("127.0.0.1", 0)) as cluster:
-        await cluster.loopback.enter(Entrance(await hosts.router.listen(6443), hosts.router.addresses[0]))
+        await cluster.loopback.serve_on_network(
+            NetworkListener(await hosts.router.listen(6443), hosts.router.addresses[0])
+        )
         found = await cluster.client.get(EndpointSlice, "kubernetes", namespace="default")
         (endpoint,), (port,) = found.endpoints, found.ports
         assert (endpoint.addresses, port.port) == (("172.30.0.1",), 6443)

@@ -15,7 +15,7 @@ from kube import Cluster
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.http import tls
 from kube.apiserver.pki import CertificateAuthority, KeyPair
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.wire import certificate, pem
 from kube.cli.up import process as up_process
@@ -47,14 +47,14 @@ async def test_a_certificate_outside_of_its_period_gets_401_or_is_served_for_its
     root = UserInfo(username="root", groups=("system:masters",))
     async with Cluster(**BARE, tokens={"secret": root}) as cluster:
         authority = cluster._api.authority
-        assert await status(cluster, authority.admin(time.time())) == 200
+        assert await status(cluster, authority.issue_admin_cert(time.time())) == 200
         for days in (-366, 2):
-            pair = authority.admin(time.time() + days * DAY)
+            pair = authority.issue_admin_cert(time.time() + days * DAY)
             assert (await status(cluster, pair), await status(cluster, pair, "secret")) == (401, 200)
 
 
 async def test_the_log_says_what_to_do_about_another_authority(caplog: pytest.LogCaptureFixture) -> None:
-    stranger = CertificateAuthority.create(time.time(), Chance(1)).admin(time.time())
+    stranger = CertificateAuthority.create(time.time(), SeededRandom(1)).issue_admin_cert(time.time())
     async with Cluster(**BARE) as cluster:
         with caplog.at_level(logging.WARNING), pytest.raises(aiohttp.ClientError):
             await status(cluster, stranger)
@@ -72,7 +72,7 @@ async def served_period(cluster: Cluster) -> tuple[float, float]:
 
 
 def period(text: bytes) -> tuple[float, float]:
-    found = certificate.read(pem.encoded_certificates(text)[0])
+    found = certificate.read(pem.certificates_to_der(text)[0])
     return found.not_before, found.not_after
 
 

@@ -21,7 +21,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import ConfigMap, Endpoints, Event, Node, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.transport import HTTPTransport
@@ -41,8 +41,8 @@ QUICK = ElectionConfig(60, 40, 0.1)
 @pytest.fixture
 async def store() -> AsyncIterator[Store]:
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=Chance(7)) as system:
-        store = LocalStore(StoreConfig(), clock, Chance(8))
+    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+        store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_members(system, store)
         yield store
         await store.aclose()
@@ -88,7 +88,9 @@ async def test_no_candidate_takes_over_through_an_api_server_that_stops(store: S
         Client(HTTPTransport(first.kubeconfig().connection(), clock=SystemClock())) as client,
         asyncio.TaskGroup() as tasks,
     ):
-        elector = LeaderElector(client, SystemClock(), Chance(9), name="kube-scheduler", identity="candidate")
+        elector = LeaderElector(
+            client, SystemClock(), SeededRandom(9), name="kube-scheduler", identity="candidate"
+        )
         standing = tasks.create_task(elector.run(asyncio.Event().wait))
         while not elector.leader:  # noqa: ASYNC110  # the elector's state has no event to wait for
             await asyncio.sleep(0.01)

@@ -28,7 +28,7 @@ async def client() -> AsyncIterator[Client]:
         client = cluster.client
         made = await client.create(decode(CustomResourceDefinition, encode(definition())))
         made = await client.wait_for(CustomResourceDefinition, made.metadata.name, "Established")
-        CustomKinds(client.resources).change(None, made)
+        CustomKinds(client.resources).apply_crd_change(None, made)
         yield client
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kube import Client, Cluster
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.serializer import DecodeError, encode
 from kube.apiserver.storage.codec import Codec
@@ -116,4 +116,4 @@ async def test_objects_are_served_as_before_and_can_be_changed(real: Any, tmp_pa
 
 def test_an_encrypted_value_names_the_flag_that_it_needs() -> None:
     with pytest.raises(DecodeError, match="encrypted with aescbc: pass --encryption-provider-config"):
-        Codec(Objects(Secret)).decode(b"k8s:enc:aescbc:v1:key:\xff\x00")
+        Codec(ObjectHandler(Secret)).decode(b"k8s:enc:aescbc:v1:key:\xff\x00")

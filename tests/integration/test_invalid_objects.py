@@ -16,7 +16,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube import Cluster, InvalidError, Snapshot
-from kube.actors.cluster.config import node_config
+from kube.actors.cluster.config import default_node_config
 from kube.actors.snapshots.contents import Contents
 from kube.apimachinery.errors import ApiError, ignoring, is_not_found
 from kube.cri.network import nftables
@@ -26,11 +26,11 @@ from kube.dns.index import Index
 from kube.dns.zone import Zone
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.ruleset import Ruleset
-from kube.proxy.settings import settings
+from kube.proxy.settings import build_proxier_settings
 from kube.simulation import LoopClock, run
 from kube.store.kv import KeyValue
 from kube.why.answer import why
-from kube.why.report import not_ready
+from kube.why.report import describe_unready_objects
 from kube.why.workloads import KINDS
 from tests.apiserver.every_resource import POD
 from tests.integration.extreme_objects import least
@@ -67,7 +67,7 @@ CONVERGED = {
     "endpoints/web": lambda found: [len(each.addresses) for each in found.subsets] == [2],
     "resourcequota/q": lambda found: "pods" in found.status.used,
 }
-NODES = [replace(node_config(number), capacity={"pods": "250"}) for number in range(2)]
+NODES = [replace(default_node_config(number), capacity={"pods": "250"}) for number in range(2)]
 
 
 def chosen(part):
@@ -167,7 +167,7 @@ def test_invalid_custom_resources_stop_no_others(source, complaints, tmp_path): 
             )
             await asyncio.sleep(20)
             assert [each.metadata.name for each in await client.list("pools", namespace=SHARED)] == names
-            await not_ready(client, client.logs)
+            await describe_unready_objects(client, client.logs)
             await client.delete_collection("pools", namespace=SHARED, propagation_policy="Foreground")
             await delete_all(client, ())
             assert [actor.path for actor in cluster.system.describe() if actor.restarts] == []
@@ -186,7 +186,7 @@ async def ask_admission(client):
 
 
 async def explain(client, variants):
-    await not_ready(client, client.logs)
+    await describe_unready_objects(client, client.logs)
     for each in variants:
         if each.resource.kind in ("Pod", *KINDS):
             with ignoring(is_not_found):
@@ -347,7 +347,7 @@ def services_and_slices():
 
 def invalid_lines(table):
     """nftables refuses a whole table for one such value."""
-    lines = nftables.replacement("ip test", table).splitlines()
+    lines = nftables.replace_table_script("ip test", table).splitlines()
     return [
         line for line in lines if " priority " not in line and re.search(rf"{BAD}|[ /]-1|\b010\.|x%", line)
     ]
@@ -361,12 +361,12 @@ def test_the_rules_of_services_have_only_valid_values():
     for each in slices:
         tracker.endpoint_slice_changed(None, each)
     ranges = [cidr for each in decoded("servicecidrs") for cidr in each.spec.cidrs]
-    ruleset = Ruleset(settings("IPv4", None, ranges))
-    ruleset.update(tracker.changes(), 0.0)
+    ruleset = Ruleset(build_proxier_settings("IPv4", None, ranges))
+    ruleset.update(tracker.pop_changes(), 0.0)
     assert "service-shared/web/tcp/" in ruleset.table.chains
     assert invalid_lines(ruleset.table) == []
     for node in decoded("nodes"):
-        assert not re.search(rf"{BAD}|010\.", str(settings("IPv4", node, ())))
+        assert not re.search(rf"{BAD}|010\.", str(build_proxier_settings("IPv4", node, ())))
 
 
 @pytest.mark.long
@@ -376,8 +376,10 @@ def test_the_rules_of_network_policies_have_only_valid_values():
         rules.set_policy(policy)
     for pod in decoded("pods"):
         rules.set_pod(pod)
-    assert "ip saddr 10.0.0.0/8 tcp dport { 80 } accept" in nftables.replacement("ip test", rules.table())
-    assert invalid_lines(rules.table()) == []
+    assert "ip saddr 10.0.0.0/8 tcp dport { 80 } accept" in nftables.replace_table_script(
+        "ip test", rules.build_table()
+    )
+    assert invalid_lines(rules.build_table()) == []
 
 
 def test_dns_answers_with_the_valid_addresses():
@@ -394,6 +396,6 @@ def test_dns_answers_with_the_valid_addresses():
     found = set()
     for name in (f"{each}.{SHARED}.svc.cluster.local" for each in names):
         for kind in ("A", "SRV"):
-            sets = messages.rrsets(Zone(index).answer(name, kind).records, dns.name.from_text(name))
+            sets = messages.to_rrsets(Zone(index).answer(name, kind).records, dns.name.from_text(name))
             found.update(str(record) for each in sets for record in each if kind == "A")
     assert found == {"10.96.0.9", "10.96.0.20", "10.244.0.9"}

@@ -21,7 +21,7 @@ from kube.apimachinery.serializer import decode
 from kube.apimachinery.yaml import yaml_to_json
 from kube.base.clock import LoopClock
 from kube.controllers.kwok.controller import KwokController
-from kube.controllers.kwok.expressions import evaluate
+from kube.controllers.kwok.expressions import evaluate_jq
 from kube.simulation.loop import run
 from tests.actors.node.test_failures import virtual
 
@@ -117,7 +117,7 @@ async def test_annotated_nodes_get_a_kubelet():
         assert (node.status.capacity["cpu"], node.status.capacity["pods"]) == ("7", "1M")
         await client.create(pod("web", "a"))
         await client.wait_for(Pod, "web", is_pod_ready, timeout=30)
-        _, summary = await whole.nodes["a"].server.page("/stats/summary", {})
+        _, summary = await whole.nodes["a"].server.get_endpoint_content("/stats/summary", {})
         assert json.loads(summary)["pods"][0]["cpu"]["usageNanoCores"] == 250_000_000
         await client.create(fake("b"))
         await client.wait_for(Node, "b", is_node_ready, timeout=30)
@@ -220,7 +220,7 @@ async def test_a_stage_that_changes_while_a_node_is_looked_at_is_played_as_it_is
     async def answer_late(_: jq_process.JqProcess, program: str, obj: bytes) -> Any:
         asked.set()
         await asyncio.sleep(1)
-        return evaluate(program, obj)
+        return evaluate_jq(program, obj)
 
     with pytest.MonkeyPatch.context() as patches:
         patches.setattr(jq_process.JqProcess, "evaluate", answer_late)
@@ -260,7 +260,7 @@ async def test_stages_play_nodes_and_pods():
         kubelet = whole._find_kubelet("a")
         log = kubelet.container_logs("default", "web", "c", PodLogOptions())
         assert [piece async for piece in log] == [b"hello\n"]
-        _, summary = await kubelet.page("/stats/summary", {})
+        _, summary = await kubelet.get_endpoint_content("/stats/summary", {})
         assert json.loads(summary)["pods"][0]["cpu"]["usageNanoCores"] == 250_000_000
         await whole.stop_component("controller-manager")
         await whole.start_component("controller-manager")
@@ -268,7 +268,7 @@ async def test_stages_play_nodes_and_pods():
         await client.wait_for(Pod, "later", is_pod_ready, timeout=60)
         kubelet = whole._find_kubelet("a")
         assert [piece async for piece in kubelet.container_logs("default", "later", "c", PodLogOptions())]
-        _, metrics = await kubelet.page("/metrics/cadvisor", {})
+        _, metrics = await kubelet.get_endpoint_content("/metrics/cadvisor", {})
         assert b"machine_cpu_cores" in metrics
         await client.delete(Pod, "web")
         await client.wait_for_deletion(Pod, "web")
@@ -285,7 +285,7 @@ def definition(plural: str, kind: str, scope: str) -> CustomResourceDefinition:
 
 async def used(whole: Cluster, name: str) -> dict[str, int]:
     """What the containers of a pod use, in thousandths of a processor."""
-    _, summary = await whole.nodes["a"].server.page("/stats/summary", {})
+    _, summary = await whole.nodes["a"].server.get_endpoint_content("/stats/summary", {})
     (pod,) = [each for each in json.loads(summary)["pods"] if each["podRef"]["name"] == name]
     return {each["name"]: each["cpu"]["usageNanoCores"] // 10**6 for each in pod["containers"]}
 

@@ -24,7 +24,7 @@ from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import decode, encode
 from kube.client.custom_kinds import CustomKinds
-from kube.controllers.garbagecollector.graph import Node
+from kube.controllers.garbagecollector.graph import GraphNode
 from tests.integration.test_custom_resources import until_gone
 
 
@@ -112,7 +112,7 @@ def remains_of(group):
         each
         for each in gc.get_objects()
         if (type(each) is CustomResource and each.group == group)
-        or (type(each) is Node and each.identity.api_version == f"{group}/v1")
+        or (type(each) is GraphNode and each.identity.api_version == f"{group}/v1")
     ]
 
 
@@ -123,7 +123,7 @@ async def test_a_running_cluster_keeps_nothing_of_a_deleted_definition():
         made = await client.create(decode(CustomResourceDefinition, encode(definition("field", group))))
         made = await client.wait_for(CustomResourceDefinition, made.metadata.name, "Established")
         kinds = CustomKinds(client.resources)
-        kinds.change(None, made)
+        kinds.apply_crd_change(None, made)
         owner = await client.create(
             CustomObject(kind="Thing", api_version=f"{group}/v1", metadata=ObjectMeta(name="owner"))
         )
@@ -131,10 +131,10 @@ async def test_a_running_cluster_keeps_nothing_of_a_deleted_definition():
             ConfigMap(metadata=ObjectMeta(name="owned", owner_references=(owner_reference(owner),)))
         )
         async with asyncio.timeout(120):
-            while not any(type(each) is Node and not each.virtual for each in remains_of(group)):  # noqa: ASYNC110
+            while not any(type(each) is GraphNode and not each.virtual for each in remains_of(group)):  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
         await client.delete(CustomResourceDefinition, made.metadata.name)
-        kinds.change(made, None)
+        kinds.apply_crd_change(made, None)
         await until_gone(client, ConfigMap, "owned")
         with suppress(TimeoutError):
             async with asyncio.timeout(120):

@@ -63,10 +63,10 @@ POLICY = [
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each obstacle has to be recognized: waiting for the end of the timeout would fail the start."""
-    monkeypatch.setattr(cluster_start, "LOOK_SECONDS", 0.1)
+    monkeypatch.setattr(cluster_start, "CHECK_INTERVAL_SECONDS", 0.1)
     monkeypatch.setattr(cluster_start, "TIMEOUT_SECONDS", 1000)
     monkeypatch.setattr(start_hooks, "WEBHOOK_SECONDS", 0.05)
-    monkeypatch.setattr(start_hooks, "_REFUSALS", 1)
+    monkeypatch.setattr(start_hooks, "_STARTUP_ATTEMPTS", 1)
 
 
 @pytest.fixture
@@ -283,7 +283,7 @@ async def test_a_start_that_fails_names_the_last_error(monkeypatch: pytest.Monke
         limit.reschedule(0)
         raise NoLeaderError
 
-    monkeypatch.setattr(Bootstrap, "namespaces", without_leader)
+    monkeypatch.setattr(Bootstrap, "ensure_namespaces", without_leader)
     monkeypatch.setattr(
         cluster_module, "asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": lambda _: limit})
     )

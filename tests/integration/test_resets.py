@@ -18,11 +18,11 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
 from kube.base.wire.pages import PageProtocol, error_page
-from kube.cri.relay import Passage
+from kube.cri.relay import TCPProxy
 from kube.dns.server import DnsServer
 from kube.etcd.server.server import EtcdServer
 from kube.proxy.userspace.tcp import TcpListener
@@ -87,7 +87,7 @@ async def published_port() -> AsyncIterator[int]:
 @asynccontextmanager
 async def passage() -> AsyncIterator[int]:
     async with serving(Chatter) as port:
-        made, listening = Passage("test", lambda _: asyncio.open_connection("127.0.0.1", port)), loopback()
+        made, listening = TCPProxy("test", lambda _: asyncio.open_connection("127.0.0.1", port)), loopback()
         await made.serve(listening)
         yield listening.getsockname()[1]
         await made.aclose()
@@ -127,8 +127,8 @@ async def api_server() -> AsyncIterator[int]:
 @asynccontextmanager
 async def etcd() -> AsyncIterator[int]:
     clock = SystemClock()
-    async with ActorSystem(clock=clock, chance=Chance(7)) as system:
-        store = LocalStore(StoreConfig(), clock, Chance(8))
+    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+        store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_members(system, store)
         async with EtcdServer(store, clock) as server:
             yield (await server.listen("127.0.0.1", 0))[1]

@@ -10,15 +10,15 @@ from kube.kubelet.backoff import Backoff
 def test_it_doubles_up_to_the_maximum():
     backoff, now, delays = Backoff(), 1000.0, []
     for _ in range(8):
-        now = max(now, backoff.due("a", now))
+        now = max(now, backoff.next_attempt_time("a", now))
         backoff.next("a", now, now)
         delays.append(backoff.get("a"))
     assert delays == [10, 20, 40, 80, 160, 300, 300, 300]
 
 
 def test_a_key_without_failures_is_due_immediately():
-    assert Backoff().due("a", 5.0) == 5.0
-    assert Backoff().due_since_update("a", 5.0) == 5.0
+    assert Backoff().next_attempt_time("a", 5.0) == 5.0
+    assert Backoff().next_attempt_since_update("a", 5.0) == 5.0
     assert Backoff().get("a") == 0
 
 
@@ -26,7 +26,7 @@ def test_a_key_without_failures_is_due_immediately():
 def test_it_starts_over_after_ten_quiet_minutes(quiet, delay):
     backoff = Backoff()
     backoff.next("a", 0.0, 0.0)
-    assert backoff.due("a", quiet) == (quiet + 10 if delay == 20 else quiet)
+    assert backoff.next_attempt_time("a", quiet) == (quiet + 10 if delay == 20 else quiet)
     backoff.next("a", quiet, quiet)
     assert backoff.get("a") == delay
 
@@ -51,4 +51,4 @@ def test_the_quiet_time_can_be_set():
 def test_keys_are_independent():
     backoff = Backoff()
     backoff.next("a", 0.0, 0.0)
-    assert backoff.due("b", 1.0) == 1.0
+    assert backoff.next_attempt_time("b", 1.0) == 1.0

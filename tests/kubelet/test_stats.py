@@ -8,8 +8,8 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats
-from kube.kubelet.stats.pages import StatsPages
-from kube.kubelet.stats.usage import Collector, total
+from kube.kubelet.stats.pages import StatsHandler
+from kube.kubelet.stats.usage import UsageCollector, sum_usage
 from tests.clock import FakeClock
 
 SECOND = 10**9
@@ -41,7 +41,7 @@ def node(runtime: Runtime) -> SimpleNamespace:
 
 async def test_the_present_use_is_the_mean_since_the_last_look():
     runtime = Runtime()
-    collector = Collector(node(runtime))
+    collector = UsageCollector(node(runtime))
     seen = []
     for seconds, main, helper in ((0, 5, 1), (10, 10, 1), (0.5, 10.5, 1), (10, 8, 21)):
         runtime.now += seconds
@@ -60,7 +60,7 @@ async def test_the_present_use_is_the_mean_since_the_last_look():
 async def test_the_processor_time_of_a_simulated_node_only_grows():
     runtime, seen = Runtime(), []
     machine = node(runtime)
-    collector = Collector(machine)
+    collector = UsageCollector(machine)
     for used in ({"main": 100}, {"main": 200}, {"other": 0}):
         machine.clock.advance(10)
         runtime.now, runtime.used = machine.clock.now(), used
@@ -69,13 +69,13 @@ async def test_the_processor_time_of_a_simulated_node_only_grows():
 
 
 def test_a_sum_covers_what_was_measured():
-    assert total([None, None]) is None
+    assert sum_usage([None, None]) is None
     parts = [CpuUsage(5, 1), None, CpuUsage(7, 2, 3)]
-    assert total(parts) == CpuUsage(7, 3, 3)
+    assert sum_usage(parts) == CpuUsage(7, 3, 3)
 
 
 async def test_a_runtime_that_is_down():
-    pages = StatsPages(node(Runtime()), PODS.copy, tuple)
+    pages = StatsHandler(node(Runtime()), PODS.copy, tuple)
     with pytest.raises(
         RuntimeServiceError, match="Internal Error: failed to list pod stats: the runtime is down"
     ):

@@ -5,24 +5,24 @@ import subprocess
 import pytest
 
 from kube.api.types.core_v1 import HostPathVolumeSource, VolumeMount
-from kube.kubelet.volumes.plugins.host_path import host_path
-from kube.kubelet.volumes.sub_paths import relative_path
+from kube.kubelet.volumes.plugins.host_path import ensure_host_path
+from kube.kubelet.volumes.sub_paths import resolve_sub_path
 
 
 @pytest.mark.parametrize("path", ["..", "../w", "a/../../w", "/etc"])
 def test_a_sub_path_that_leads_out_is_refused(path: str):
     with pytest.raises(ValueError, match="must not"):
-        relative_path(VolumeMount(name="v", sub_path=path), {})
+        resolve_sub_path(VolumeMount(name="v", sub_path=path), {})
     with pytest.raises(ValueError, match="must not"):
-        relative_path(VolumeMount(name="v", sub_path_expr="$(A)"), {"A": path})
+        resolve_sub_path(VolumeMount(name="v", sub_path_expr="$(A)"), {"A": path})
 
 
 def test_sub_paths():
-    assert relative_path(VolumeMount(name="v"), {}) == ""
-    assert relative_path(VolumeMount(name="v", sub_path="a/b..c"), {}) == "a/b..c"
-    assert relative_path(VolumeMount(name="v", sub_path_expr="a/$(B)"), {"B": "c"}) == "a/c"
+    assert resolve_sub_path(VolumeMount(name="v"), {}) == ""
+    assert resolve_sub_path(VolumeMount(name="v", sub_path="a/b..c"), {}) == "a/b..c"
+    assert resolve_sub_path(VolumeMount(name="v", sub_path_expr="a/$(B)"), {"B": "c"}) == "a/c"
     with pytest.raises(ValueError, match=r"missing value for A, B$"):
-        relative_path(VolumeMount(name="v", sub_path_expr="$(B)/$(A)/$$(C)"), {"B": ""})
+        resolve_sub_path(VolumeMount(name="v", sub_path_expr="$(B)/$(A)/$$(C)"), {"B": ""})
 
 
 async def test_only_a_new_file_of_the_node_gets_a_mode(tmp_path):
@@ -32,7 +32,7 @@ async def test_only_a_new_file_of_the_node_gets_a_mode(tmp_path):
     private, new = tmp_path / "private", tmp_path / "new"
     private.touch(0o600)
     for path in (private, new):
-        assert await host_path(HostPathVolumeSource(path=str(path), type="FileOrCreate"), run) == path
+        assert await ensure_host_path(HostPathVolumeSource(path=str(path), type="FileOrCreate"), run) == path
     assert [path.stat().st_mode & 0o777 for path in (private, new)] == [0o600, 0o644]
     with pytest.raises(ValueError, match="new is not a directory"):
-        await host_path(HostPathVolumeSource(path=str(new), type="DirectoryOrCreate"), run)
+        await ensure_host_path(HostPathVolumeSource(path=str(new), type="DirectoryOrCreate"), run)

@@ -1,10 +1,10 @@
 """A change tracker and a proxier that get one change after the other."""
 
 from kube.proxy.change_tracker import ChangeTracker
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from tests.proxy.objects import endpoint
 
-SETTINGS = Settings("IPv4", "10.244.0.0/16", ("10.96.0.0/12",), ("192.0.2.1",))
+SETTINGS = ProxierSettings("IPv4", "10.244.0.0/16", ("10.96.0.0/12",), ("192.0.2.1",))
 IP = "10.96.0.10"
 """The ClusterIP of the services that tests make by default."""
 
@@ -34,4 +34,4 @@ class Proxy:
             )
             change(old, each)
         self.now += 10
-        await self.proxier.sync(self.tracker.changes(), SETTINGS, self.now)
+        await self.proxier.sync(self.tracker.pop_changes(), SETTINGS, self.now)

@@ -13,7 +13,7 @@ WEB = ServicePortName("default", "web", "", "TCP")
 def tracker():
     made = ChangeTracker("IPv4", "here")
     made.service_changed(None, service())
-    made.changes()
+    made.pop_changes()
     return made
 
 

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from kube.base.clock import SystemClock
-from kube.proxy.modes import clean_up, proxiers
+from kube.proxy.modes import remove_proxy_rules, select_proxier_factory
 from kube.proxy.proxier import ProxierError
 from tests.cri.gate import refuse
 from tests.proxy.driver import IP, Proxy, here
@@ -20,14 +20,14 @@ from tests.proxy.traffic import ask, connect, say
 @pytest.fixture(params=["nftables", "userspace"])
 async def proxy(node, request):
     try:
-        mode, make = await proxiers(node, SystemClock(), Random(1), request.param)
+        mode, make = await select_proxier_factory(node, SystemClock(), Random(1), request.param)
     except ProxierError as error:
         refuse(f"no {request.param}: {error}")
     assert mode == request.param
     proxier = make("IPv4")
     yield Proxy(node, proxier)
     if request.param == "nftables":
-        await clean_up(node)
+        await remove_proxy_rules(node)
     await proxier.aclose()
     assert node.run("ip", "route", "show", "type", "local", "10.96.0.0/12") == ""
 

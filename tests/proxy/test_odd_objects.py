@@ -19,7 +19,7 @@ from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
-from kube.cri.network.nftables import replacement
+from kube.cri.network.nftables import replace_table_script
 from kube.cri.network.policy import PolicyTable
 from kube.dns.forwarder import Forwarder
 from kube.dns.index import Index
@@ -28,7 +28,7 @@ from kube.dns.zone import Zone
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.ruleset import Ruleset
 from kube.proxy.proxy_metrics import ProxyMetrics
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from tests.cri.conftest import machine
 from tests.cri.gate import refuse
 from tests.cri.network.objects import pod
@@ -156,10 +156,10 @@ async def test_the_kernel_takes_all_rules(accepted, machine):
         policies.set_pod(
             pod(name, IPS[0], IPS[-1], within=NAMESPACE, ports=[(each, 80) for each in PORT_NAMES[:3]])
         )
-    services = Ruleset(Settings("IPv4", "10.244.0.0/24", CIDRS[1:4], ("10.0.0.1",)))
-    services.update(tracker.changes(), 0.0)
-    for name, table in (("ip services", services.table), ("inet policies", policies.table())):
-        await machine.run("nft", "-f", "-", stdin=replacement(name, table).encode())
+    services = Ruleset(ProxierSettings("IPv4", "10.244.0.0/24", CIDRS[1:4], ("10.0.0.1",)))
+    services.update(tracker.pop_changes(), 0.0)
+    for name, table in (("ip services", services.table), ("inet policies", policies.build_table())):
+        await machine.run("nft", "-f", "-", stdin=replace_table_script(name, table).encode())
 
 
 async def test_dns_answers_every_question_and_forgets_every_object(accepted):
@@ -197,9 +197,9 @@ async def test_programs_of_the_system_are_found_without_the_path_of_root(machine
 def test_the_metrics_of_the_proxy_count_every_slice_and_keep_none(accepted):
     metrics = ProxyMetrics(0.0)
     for each in accepted[EndpointSlice]:
-        metrics.changed(EndpointSlice, each)
-    metrics.synced("IPv4", {}, 0.01, 1.0)
-    metrics.settled()
+        metrics.record_change(EndpointSlice, each)
+    metrics.record_sync("IPv4", {}, 0.01, 1.0)
+    metrics.record_all_synced()
     assert f"endpoint_changes_total {float(len(accepted[EndpointSlice]))}\n" in metrics.render()
-    metrics.synced("IPv6", {}, 0.01, 2.0)
+    metrics.record_sync("IPv6", {}, 0.01, 2.0)
     assert 'programming_duration_seconds_count{ip_family="IPv6"}' not in metrics.render()

@@ -4,7 +4,7 @@ import asyncio
 import json
 
 from kube.api.types.core_v1 import Node, NodeSpec, Taint
-from kube.proxy.proxy_health import LATE_SECONDS, ProxyHealth
+from kube.proxy.proxy_health import HEALTH_TIMEOUT_SECONDS, ProxyHealthServer
 from tests.clock import FakeClock
 
 LEAVING = Taint(key="ToBeDeletedByClusterAutoscaler", effect="NoSchedule")
@@ -12,7 +12,7 @@ LEAVING = Taint(key="ToBeDeletedByClusterAutoscaler", effect="NoSchedule")
 
 async def test_a_node_is_healthy_while_changes_take_effect_in_time(node):
     clock = FakeClock()
-    health = ProxyHealth("nftables", clock, node)
+    health = ProxyHealthServer("nftables", clock, node)
     await health.start()
 
     async def get(address):
@@ -24,9 +24,9 @@ async def test_a_node_is_healthy_while_changes_take_effect_in_time(node):
     assert (await get("192.0.2.1:10256/livez"))[1] == "200"
     assert (await get("192.0.2.1:10256/healthz"))[1] == "503", "there is no Node yet"
     health.node = Node()
-    health.queued()
-    health.updated("IPv4")
-    clock.advance(LATE_SECONDS - 1)
+    health.record_queued()
+    health.record_updated("IPv4")
+    clock.advance(HEALTH_TIMEOUT_SECONDS - 1)
     assert (await get("192.0.2.1:10256/healthz"))[1] == "200"
     clock.advance(1)
     body, status = await get("192.0.2.1:10256/healthz")
@@ -37,7 +37,7 @@ async def test_a_node_is_healthy_while_changes_take_effect_in_time(node):
         False,
         "503",
     )
-    health.settled()
+    health.record_all_synced()
     health.node = Node(spec=NodeSpec(taints=(LEAVING,)))
     assert [(await get(f"192.0.2.1:10256/{path}"))[1] for path in ("livez", "healthz")] == ["200", "503"]
     page, status = await get("127.0.0.1:10249/metrics")

@@ -21,14 +21,14 @@ def changed_at(seconds: float) -> EndpointSlice:
 
 def test_the_time_from_a_change_of_pods_until_the_rules_have_it():
     metrics = ProxyMetrics(START)
-    metrics.changed(EndpointSlice, changed_at(START - 5))  # before kube-proxy has started
-    metrics.synced(IPV4, {}, 0.01, START + 1)
+    metrics.record_change(EndpointSlice, changed_at(START - 5))  # before kube-proxy has started
+    metrics.record_sync(IPV4, {}, 0.01, START + 1)
     assert "network_programming" not in metrics.render()
-    metrics.changed(EndpointSlice, changed_at(START + 10))
-    metrics.changed(Service, Service())
+    metrics.record_change(EndpointSlice, changed_at(START + 10))
+    metrics.record_change(Service, Service())
     assert "kubeproxy_sync_proxy_rules_service_changes_pending 1.0\n" in metrics.render()
-    metrics.synced(IPV4, {}, 0.01, START + 12)
-    metrics.settled()
+    metrics.record_sync(IPV4, {}, 0.01, START + 12)
+    metrics.record_all_synced()
     page = metrics.render()
     assert 'kubeproxy_network_programming_duration_seconds_sum{ip_family="IPv4"} 2.0\n' in page
     assert "kubeproxy_sync_proxy_rules_service_changes_pending 0.0\n" in page
@@ -46,5 +46,5 @@ def test_services_whose_traffic_stays_on_a_node_without_endpoints_are_counted():
         (elsewhere, 1),
         (None, 0),
     ):
-        metrics.synced(IPV4, {NAME: server}, 0.01, START)
+        metrics.record_sync(IPV4, {NAME: server}, 0.01, START)
         assert f"{line} {float(count)}\n" in metrics.render()

@@ -4,7 +4,7 @@ import pytest
 
 from kube.proxy.endpoints import endpoints_by_port
 from kube.proxy.service_port import ServicePort
-from kube.proxy.virtual_server import virtual_server
+from kube.proxy.virtual_server import build_virtual_server
 from tests.proxy.objects import endpoint, endpoint_slice, terminating
 
 INTERNAL = {"internal_local": True}
@@ -47,7 +47,7 @@ def hinted(zone1, zone2, node1=(), node2=()):
 def test_a_node_uses_the_endpoints_that(policy, endpoints, cluster, local, has_endpoints) -> None:
     port = ServicePort("TCP", "10.96.0.1", 80, **policy)
     found = endpoints_by_port((endpoint_slice(*endpoints),), "IPv4", "here").get(("", "TCP"), ())
-    server = virtual_server(port, found, "here", "z1")
+    server = build_virtual_server(port, found, "here", "z1")
     assert [ip[-1] for ip, _ in server.cluster] == list(cluster)
     assert [ip[-1] for ip, _ in server.local] == list(local)
     assert server.has_endpoints is has_endpoints

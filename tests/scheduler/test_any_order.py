@@ -13,7 +13,7 @@ from scheduler_objects import node, pod
 
 from kube.client.cache.store import Indexer
 from kube.scheduler.framework.status import Code, Status
-from kube.scheduler.scheduler import Bind, Failed, Scheduler
+from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
 from tests.scheduler.comparer import differences
 
 CPU = 4
@@ -146,8 +146,8 @@ class Cluster:
     def schedule(self):
         self.now += self.chance.choice([0.0, 1.0, 20.0])
         instruction = self.scheduler.schedule_one(self.now)
-        assert not isinstance(instruction, Failed) or instruction.error is None, instruction.error
-        if isinstance(instruction, Bind):
+        assert not isinstance(instruction, FailureInstruction) or instruction.error is None, instruction.error
+        if isinstance(instruction, BindInstruction):
             uid = instruction.pod.metadata.uid
             alive = {each.metadata.uid for each in self.pods.values()}
             assert instruction.again or uid not in self.ours or uid not in alive, "a bound pod is scheduled"
@@ -159,7 +159,7 @@ class Cluster:
         if self.binding:
             bind = self.binding.pop(self.chance.randrange(len(self.binding)))
             if self.bind(bind):
-                self.scheduler.bound(bind)
+                self.scheduler.on_bound(bind)
             else:
                 self.look_up(bind, REFUSED)
 
@@ -177,7 +177,7 @@ class Cluster:
             if self.chance.randrange(2):
                 self.look_up(bind, LOST)
             else:
-                self.scheduler.bind_failed(bind, LOST, self.now)
+                self.scheduler.on_bind_failed(bind, LOST, self.now)
 
     def look_up(self, bind, status):
         """As the actor does after an error."""
@@ -187,10 +187,10 @@ class Cluster:
         elif known.spec.node_name:
             self.scheduler.pod_changed(None, known, self.now)
             if known.spec.node_name == bind.node_name:
-                self.scheduler.bound(bind)
+                self.scheduler.on_bound(bind)
                 return
             status = REFUSED
-        self.scheduler.bind_failed(bind, status, self.now)
+        self.scheduler.on_bind_failed(bind, status, self.now)
 
     def arrive_late(self):
         if self.limbo:

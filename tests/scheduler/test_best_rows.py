@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import TopologySpreadConstraint
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.scheduler.best_rows import BestRows
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.scheduler import Bind, Scheduler
+from kube.scheduler.scheduler import BindInstruction, Scheduler
 
 ZONE = "topology.kubernetes.io/zone"
 APP = {"app": "web"}
@@ -27,7 +27,7 @@ SPREAD = TopologySpreadConstraint(
 
 def best_nodes(scheduler, each):
     cycle = scheduler.cycles["default-scheduler"]
-    evaluation = cycle.evaluate_anew(PodInfo(each, scheduler.cache.facts.of(each)))
+    evaluation = cycle.evaluate_uncached(PodInfo(each, scheduler.cache.facts.of(each)))
     return {scheduler.cache.columns.names[row] for row in evaluation.best().tolist()}
 
 
@@ -43,7 +43,7 @@ def test_each_pod_gets_one_of_the_best_nodes(seed, constraints):
         best = best_nodes(cluster.scheduler, each)
         cluster.scheduler.pod_changed(None, each, 0.0)
         decision = cluster.scheduler.schedule_one(0.0)
-        assert isinstance(decision, Bind)
+        assert isinstance(decision, BindInstruction)
         assert decision.node_name in best
         cluster.scheduler.bound(decision)
         cluster.place(replace(each, metadata=decision.pod.metadata), decision.node_name)
@@ -57,9 +57,9 @@ def test_a_better_row_counts_again_once_it_is_allowed():
     scores, fits = np.array([9, 7, 7]), np.array([True, True, True])
     best, chance = BestRows(scores, fits), random.Random(1)
     assert best.pick(chance, lambda row: row != 0) is None
-    best.narrow(np.array([1, 2]))
+    best.restrict_to(np.array([1, 2]))
     assert best.pick(chance, lambda row: row != 0) in (1, 2)
-    best.changed(0, 9, 9)
+    best.on_score_changed(0, 9, 9)
     assert best.pick(chance, None) == 0
 
 
@@ -72,7 +72,7 @@ def test_all_rows_with_the_highest_score_have_the_same_chance():
     for row, score in ((1, 5), (5, 9), (3, 9), (2, 9)):
         before = scores.item(row)
         scores[row] = score
-        best.changed(row, before, score)
+        best.on_score_changed(row, before, score)
     found = Counter(best.pick(chance, lambda row: row != 5) for _ in range(1000))
     assert found.keys() == {2, 3}
     assert min(found.values()) > 400
@@ -89,5 +89,5 @@ def test_nodes_with_the_same_room_can_have_different_ports(seed):
         scheduler.pod_changed(None, each, 0.0)
         decisions.append(scheduler.schedule_one(0.0))
     first, plain, second = decisions
-    assert isinstance(second, Bind)
+    assert isinstance(second, BindInstruction)
     assert first.node_name != second.node_name == plain.node_name

@@ -18,7 +18,7 @@ from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.evaluation import REJECTED
 from kube.scheduler.framework.diagnosis import Diagnosis, FitError, Rejection
 from kube.scheduler.schedule_one import SchedulingCycle
-from kube.scheduler.scheduler import Bind
+from kube.scheduler.scheduler import BindInstruction
 from tests.scheduler.comparer import differences
 
 SEEDS = 1000 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else 30
@@ -39,7 +39,7 @@ def answers(cycle, each):
     columns = cycle.cache.columns
     info = PodInfo(each, cycle.cache.facts.of(each))
     evaluation = cycle.evaluate(info)
-    rows = evaluation.rows_that_fit()
+    rows = evaluation.feasible_rows()
     names = [columns.names[row] for row in rows]
     diagnosis = evaluation.diagnose()
     rejected = {
@@ -99,7 +99,7 @@ def test_pods_go_to_one_of_the_best_nodes_or_get_every_reason(seed):
         decision = cluster.scheduler.schedule_one(0.0)
         assert decision.pod is each
         cluster.scheduler.queue.delete(each.metadata.uid)
-        if isinstance(decision, Bind):
+        if isinstance(decision, BindInstruction):
             assert found.totals[decision.node_name] == max(found.totals.values())
             cluster.place(each, decision.node_name)
         else:
@@ -123,7 +123,7 @@ def test_pods_get_the_volumes_and_devices_of_the_description(seed):
         decision = scheduler.schedule_one(0.0)
         assert decision.pod is each
         scheduler.queue.delete(each.metadata.uid)
-        assert isinstance(decision, Bind) == bool(found.totals)
+        assert isinstance(decision, BindInstruction) == bool(found.totals)
         if found.totals:
             assert found.totals[decision.node_name] == max(found.totals.values())
             for model in MODELS.values():

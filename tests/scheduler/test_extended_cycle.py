@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.scheduler.extended_cycle import number_to_find
+from kube.scheduler.extended_cycle import num_feasible_nodes_to_find
 
 
 @pytest.mark.parametrize(
@@ -10,4 +10,4 @@ from kube.scheduler.extended_cycle import number_to_find
     [(99, 5, 99), (1000, 5, 100), (1000, 70, 700), (1000, 0, 420), (5000, 0, 500), (6000, 0, 300)],
 )
 def test_a_percentage_limits_the_nodes(nodes, percentage, number):
-    assert number_to_find(nodes, percentage) == number
+    assert num_feasible_nodes_to_find(nodes, percentage) == number

@@ -79,7 +79,7 @@ def test_no_room_is_kept_for_a_pod_that_is_deleted_during_preemption():
     made.node_changed(None, node("a"), 0.0)
     made.pod_changed(None, pod("old", {"cpu": 3}, node_name="a"), 0.0)
     made.pod_changed(None, important, 0.0)
-    assert asyncio.run(made.consult(made.schedule_one(0.0), lambda: 0.0)) is None
+    assert asyncio.run(made.schedule_with_extenders(made.schedule_one(0.0), lambda: 0.0)) is None
     assert not made.nominations
 
 
@@ -103,4 +103,4 @@ def test_a_node_that_fills_up_while_an_extender_is_asked_is_not_chosen(verb, nom
     for name in ("a", "b", "c"):
         made.node_changed(None, node(name), 0.0)
     made.pod_changed(None, new, 0.0)
-    assert asyncio.run(made.consult(made.schedule_one(0.0), lambda: 0.0)).node_name == "c"
+    assert asyncio.run(made.schedule_with_extenders(made.schedule_one(0.0), lambda: 0.0)).node_name == "c"

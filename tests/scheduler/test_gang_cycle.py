@@ -20,7 +20,7 @@ from kube.api.types.scheduling_v1beta1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.scheduler.framework.events import NODE_ADD
-from kube.scheduler.scheduler import Bind, Failed, Scheduler
+from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
 from tests.scheduler.comparer import differences
 
 UNSCHEDULABLE = "pod group is unschedulable"
@@ -71,18 +71,18 @@ class Place:
         self.now += 20.0
         failures = []
         while (found := self.core.schedule_one(self.now)) is not None:
-            if isinstance(found, Failed):
+            if isinstance(found, FailureInstruction):
                 failures.append(found)
                 continue
-            assert isinstance(found, Bind)
-            self.core.bound(found)
+            assert isinstance(found, BindInstruction)
+            self.core.on_bound(found)
             self.put(replace(found.pod, spec=replace(found.pod.spec, node_name=found.node_name)))
         for failed in failures:
             for victim in failed.victims:
                 if victim.metadata.uid in self.pods:
                     self.remove(victim)
             if failed.victims:
-                self.core.preempted(failed, self.now)
+                self.core.on_victims_deleted(failed, self.now)
         return failures
 
     def bound(self, of="gang"):
@@ -273,7 +273,7 @@ def test_a_gang_waits_for_the_end_of_its_victims():
         status=replace(old.status, conditions=(target,)),
     )
     place.put(leaving)
-    place.core.preempted(failed, 60.0)
+    place.core.on_victims_deleted(failed, 60.0)
     again = place.core.schedule_one(60.0)
     assert (again.victims, again.nominated) == ((), "n0")
     place.remove(leaving)

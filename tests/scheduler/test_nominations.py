@@ -14,9 +14,9 @@ def test_after_hiding_no_nomination_counts():
     first, second = pod("first", priority=5), pod("second", priority=5)
     for each in (first, second):
         nominations.put(each, "a")
-    nominations.show_to(first)
+    nominations.apply_for_pod(first)
     assert len(cache.columns.pods[0]) == 1
-    nominations.hide()
+    nominations.hide_all()
     assert not cache.columns.pods[0]
-    nominations.show_to(pod("third", priority=5))
+    nominations.apply_for_pod(pod("third", priority=5))
     assert len(cache.columns.pods[0]) == 2

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube import ApiError, Client, Informer, NotFoundError
-from kube.shake.core.report import text
+from kube.shake.core.report import format_report
 from kube.testing import ShakeResult, ShakeSetupError, shake
 from tests.shake import planted
 
@@ -160,7 +160,7 @@ def test_a_bug_is_found_by_a_change(bug: str, change: str, difference: str) -> N
 @pytest.mark.long
 def test_the_correct_operator_passes_all_changes_and_its_refusals_are_counted() -> None:
     result = shaken(only="change")
-    assert [each.verdict for each in result.outcomes] == ["clean"] * 9, text(result)
+    assert [each.verdict for each in result.outcomes] == ["clean"] * 9, format_report(result)
     assert result.planned == 9
     assert result.left_out["with changes of immutable fields"] == 1  # the region
     assert (
@@ -171,14 +171,16 @@ def test_the_correct_operator_passes_all_changes_and_its_refusals_are_counted() 
 @pytest.mark.long
 def test_a_change_that_the_operator_refuses_to_take_back_is_counted() -> None:
     result = shaken("refuses to shrink", only="change:* spec.replicas to 2")
-    assert (result.outcomes, result.left_out["with changes that are refused"]) == ([], 1), text(result)
+    assert (result.outcomes, result.left_out["with changes that are refused"]) == ([], 1), format_report(
+        result
+    )
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("nodes", [1, 0], ids=["with running pods", "with pods that never start"])
 def test_the_correct_operator_recovers_from_a_bad_change(nodes: int) -> None:
     result = shaken(only='change:* to "Invalid/Image"', nodes=nodes)
-    assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
+    assert [each.verdict for each in result.outcomes] == ["clean"], format_report(result)
 
 
 @pytest.mark.long

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kube import AlreadyExistsError, ApiError, Client, Informer, NotFoundError
-from kube.shake.core.report import exit_status, text
+from kube.shake.core.report import exit_status, format_report
 from kube.testing import ShakeResult, ShakeSetupError, shake
 from tests.shake.planted import CRD
 
@@ -100,7 +100,10 @@ def test_a_difference_that_is_not_due_to_the_fault_is_no_finding(odd_runs: set[i
 
     result = shaken(operator, moody, only=KILL)
     assert (result.findings, result.not_repeated, exit_status(result)) == ([], [KILL], 3)
-    assert f"Not confirmed:\n  {KILL} ({reason}: ConfigMap default/mood differs in data.odd)" in text(result)
+    assert (
+        f"Not confirmed:\n  {KILL} ({reason}: ConfigMap default/mood differs in data.odd)"
+        in format_report(result)
+    )
 
 
 @pytest.mark.long
@@ -225,7 +228,7 @@ def test_what_the_cluster_chooses_is_not_compared() -> None:
     ranges = {"cluster_cidr": "192.168.0.0/16", "service_cluster_ip_range": "172.20.0.0/16"}
     cluster = {"nodes": 2, "scheduler": True, "controllers": ["*"], "load_balancers": True}
     result = shaken(operator, only="fail:create Pod default/a", **ranges, **cluster)
-    assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
+    assert [each.verdict for each in result.outcomes] == ["clean"], format_report(result)
 
 
 @pytest.mark.long
@@ -360,7 +363,7 @@ def test_a_child_of_a_deleted_owner_does_not_count_as_created_again(kind: str) -
         await client.create(order)
 
     result = shaken(operator, test, only=KILL, setup=CRD, controllers=["garbagecollector"])
-    assert [each.verdict for each in result.outcomes] == ["clean"], text(result)
+    assert [each.verdict for each in result.outcomes] == ["clean"], format_report(result)
 
 
 def test_the_budget_ends_the_trials() -> None:
@@ -368,7 +371,7 @@ def test_the_budget_ends_the_trials() -> None:
     assert (result.trials, result.planned) == (0, 6)
     assert result.notes[0] == "The time budget ended before the last trials."
     assert [each.verdict for each in result.outcomes] == ["not run"] * 6
-    assert (exit_status(result), KILL in text(result)) == (0, False)
+    assert (exit_status(result), KILL in format_report(result)) == (0, False)
 
 
 @pytest.mark.long
@@ -378,7 +381,7 @@ def test_the_report_says_why_there_is_no_stale_trial(version: str) -> None:
         await client.list("cm", resource_version=version)
         await careless(client)
 
-    assert ("There was no stale trial" in text(shaken(operator, budget="1s"))) == (version == "")
+    assert ("There was no stale trial" in format_report(shaken(operator, budget="1s"))) == (version == "")
 
 
 async def reader(client: Client) -> None:

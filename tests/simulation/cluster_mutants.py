@@ -16,8 +16,8 @@ MUTANTS = (
     _mutant(
         "pod-queued-while-it-is-bound",
         "scheduler/event_handlers.py",
-        "        elif self._cache.get(uid) is not None:\n            self._queue.note(",
-        "        elif False:\n            self._queue.note(",
+        "        elif self._cache.get(uid) is not None:\n            self._queue.update_in_flight(",
+        "        elif False:\n            self._queue.update_in_flight(",
         "no handler raises: a pod is patched while it is being bound",
     ),
     _mutant(
@@ -37,7 +37,7 @@ MUTANTS = (
     _mutant(
         "pods-of-an-unknown-node-forgotten",
         "scheduler/cache/cache.py",
-        "                for assigned in self._homeless.pop(name, {}).values():\n",
+        "                for assigned in self._pods_without_node.pop(name, {}).values():\n",
         "                for assigned in ():\n",
         "a node's resources are not given away twice",
     ),
@@ -58,14 +58,14 @@ MUTANTS = (
     _mutant(
         "pods-not-told-of-their-volumes",
         "scheduler/plugins/volumes/binding.py",
-        "            if status is WAIT:\n                continue\n            self._end(plan)\n",
-        "            self._end(plan)\n            if status is WAIT:\n                continue\n",
+        "            if status is WAIT:\n                continue\n            self._stop_waiting(plan)\n",
+        "            self._stop_waiting(plan)\n            if status is WAIT:\n                continue\n",
         "the cluster converges once faults stop: pods wait for the volumes that they have",
     ),
     _mutant(
         "nobody-takes-the-room-of-the-victims",
         "scheduler/scheduler.py",
-        "            self.queue.ask_gate(uid, now)\n",
+        "            self.queue.recheck_gate(uid, now)\n",
         "",
         "the cluster converges once faults stop: a pod gets the room that preemption has made",
     ),
@@ -80,7 +80,7 @@ MUTANTS = (
     _mutant(
         "relist-keeps-what-was-deleted",
         "client/cache/store.py",
-        "            if place not in incoming and self._drop(*place) is not None:",
+        "            if place not in incoming and self._remove_by_name(*place) is not None:",
         "            if False:",
         "every cache equals a newly built one",
     ),
@@ -94,8 +94,8 @@ MUTANTS = (
     _mutant(
         "keys-that-waited-for-their-cache-forgotten",
         "client/cache/consistency.py",
-        "            del self._asked[key]\n            self._wake(key)\n",
-        "            del self._asked[key]\n",
+        "            del self._deferred_keys[key]\n            self._wake(key)\n",
+        "            del self._deferred_keys[key]\n",
         "the cluster converges once faults stop",
     ),
     # ---- controllers
@@ -125,16 +125,16 @@ MUTANTS = (
     _mutant(
         "surge-counts-the-newest-set-alone",
         "controllers/deployment/arithmetic.py",
-        "    room = max_total(deployment) - total(sets)\n",
-        "    room = max_total(deployment) - current\n",
+        "    room = max_total_replicas(deployment) - sum_spec_replicas(sets)\n",
+        "    room = max_total_replicas(deployment) - current\n",
         "a rollout never exceeds maxSurge",
         controller="deployment",
     ),
     _mutant(
         "unavailable-new-pods-not-counted",
         "controllers/deployment/rollout.py",
-        "    return cleanup + _surplus(left, lasting([*left, new]) - floor)",
-        "    return cleanup + _surplus(left, total([*left, new]) - floor)",
+        "    return cleanup + _scale_down_surplus(left, sum_available_after_scaling([*left, new]) - floor)",
+        "    return cleanup + _scale_down_surplus(left, sum_spec_replicas([*left, new]) - floor)",
         "a rollout never exceeds maxUnavailable",
         controller="deployment",
     ),
@@ -149,7 +149,7 @@ MUTANTS = (
     _mutant(
         "orphans-keep-the-finalizer-of-their-job",
         "controllers/job/controller.py",
-        "        if new is None or not is_tracked(new) or not self._is_orphan(new):",
+        "        if new is None or not has_tracking_finalizer(new) or not self._is_orphan(new):",
         "        if True:",
         "the cluster converges once faults stop",
         controller="job",
@@ -157,7 +157,8 @@ MUTANTS = (
     _mutant(
         "collected-although-an-owner-is-there",
         "controllers/garbagecollector/controller.py",
-        "        if await self._get(identity) is not None:\n            return Result(VIRTUAL_RETRY)\n",
+        "        if await self._fetch_object(identity) is not None:\n"
+        "            return Result(VIRTUAL_RETRY)\n",
         "",
         "no object is deleted without a reason",
         controller="garbagecollector",
@@ -197,7 +198,7 @@ MUTANTS = (
     _mutant(
         "endpoints-of-pods-that-change-stay",
         "controllers/endpointslice/membership.py",
-        "        return services_of(services, new) if endpoint_changed(old, new) else ()\n",
+        "        return find_service_keys_for_pod(services, new) if endpoint_changed(old, new) else ()\n",
         "        return ()\n",
         "the cluster converges once faults stop",
         controller="endpointslice",
@@ -213,8 +214,8 @@ MUTANTS = (
     _mutant(
         "running-jobs-deleted-as-history",
         "controllers/cronjob/controller.py",
-        "sorted((job for job in jobs if true_condition(job, type_)), key=_start_order)",
-        "sorted(jobs, key=_start_order)",
+        "sorted((job for job in jobs if find_true_condition(job, type_)), key=_start_time_sort_key)",
+        "sorted(jobs, key=_start_time_sort_key)",
         "no object is deleted without a reason",
         controller="cronjob",
     ),
@@ -229,8 +230,8 @@ MUTANTS = (
     _mutant(
         "endpoints-not-mirrored",
         "controllers/endpointslicemirroring.py",
-        "        wanted = mirror(endpoints.subsets)\n",
-        "        wanted = mirror(())\n",
+        "        wanted = mirror_subsets(endpoints.subsets)\n",
+        "        wanted = mirror_subsets(())\n",
         "the cluster converges once faults stop",
         controller="endpointslicemirroring",
     ),
@@ -245,8 +246,8 @@ MUTANTS = (
     _mutant(
         "ended-pods-keep-their-devices",
         "controllers/resourceclaim.py",
-        "        if new is None or _is_done(new):\n            return device_claim_keys(pod)\n",
-        "        if new is None:\n            return device_claim_keys(pod)\n",
+        "        if new is None or _is_pod_done(new):\n            return resource_claim_keys(pod)\n",
+        "        if new is None:\n            return resource_claim_keys(pod)\n",
         "the cluster converges once faults stop",
         controller="resourceclaim",
     ),
@@ -261,7 +262,7 @@ MUTANTS = (
     _mutant(
         "range-for-services-never-ready",
         "controllers/servicecidrs.py",
-        "            await self._report(found, _READY)\n",
+        "            await self._update_condition(found, _READY)\n",
         "",
         "the cluster converges once faults stop",
         controller="service-cidr",
@@ -445,7 +446,7 @@ MUTANTS = (
     _of_administrators(
         "released-volumes-stay",
         "controllers/volume/local_path_provisioner.py",
-        "            if volume is not None and _released(None, volume):",
+        "            if volume is not None and _keys_for_released_volume(None, volume):",
         "            if False:",
         "the cluster converges once faults stop",
         controller="local-path-provisioner",
@@ -453,7 +454,7 @@ MUTANTS = (
     _of_administrators(
         "disks-never-detached",
         "controllers/volume/attachdetach.py",
-        "            if node in leaving or not is_own(attachment):\n",
+        "            if node in leaving or not is_created_by_controller(attachment):\n",
         "            if True:\n",
         "the cluster converges once faults stop",
         controller="attachdetach",
@@ -461,7 +462,7 @@ MUTANTS = (
     _of_administrators(
         "disks-do-not-grow",
         "controllers/volume/expander.py",
-        "    return () if old is not None and request(new) <= request(old) else own_key(old, new)",
+        "    return () if old is not None and requested_storage(new) <= requested_storage(old) else own_key(old, new)",
         "    return ()",
         "the cluster converges once faults stop",
         controller="persistentvolume-expander",
@@ -541,7 +542,7 @@ MUTANTS = (
     _of_administrators(
         "migrations-never-end",
         "controllers/storageversionmigrator.py",
-        '            await self._report(migration, SUCCEEDED, _SUCCEEDED_REASON, "Migration completed")',
+        '            await self._write_condition(migration, SUCCEEDED, _SUCCEEDED_REASON, "Migration completed")',
         "            pass",
         "the cluster converges once faults stop",
         controller="svm",
@@ -550,7 +551,7 @@ MUTANTS = (
     _mutant(
         "room-of-ended-pods-stays-taken",
         "kubelet/pods/worker.py",
-        "        self._node.release(uid)\n",
+        "        self._node.release_pod(uid)\n",
         "",
         "every cache equals a newly built one",
     ),

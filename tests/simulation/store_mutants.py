@@ -101,7 +101,7 @@ MUTANTS = (
         "read-index-without-a-majority",
         "store/raft/reads.py",
         "broadcast_heartbeat(raft, raft.reads.add(asker, context, index, raft.id))",
-        "answer_read(raft, PendingRead(asker, context, index, 0))",
+        "respond_to_read(raft, PendingRead(asker, context, index, 0))",
         "reads are never stale",
     ),
     Mutant(
@@ -121,7 +121,7 @@ MUTANTS = (
     Mutant(
         "read-at-a-follower-without-asking",
         "etcd/member/standalone.py",
-        "return await self._reads.confirmed(self._timeout_sweeps)",
+        "return await self._reads.wait_for_read_index(self._timeout_sweeps)",
         "return self._member",
         "reads are never stale",
     ),
@@ -157,8 +157,8 @@ MUTANTS = (
     Mutant(
         "forward-sent-again-when-the-connection-ends",
         "etcd/member/forwarding.py",
-        "                proposal.answer(RequestTimeoutError())\n\n    def sweep",
-        "                self._known_lost([proposal])\n\n    def sweep",
+        "                proposal.set_result(RequestTimeoutError())\n\n    def drop_abandoned_batches",
+        "                self._retry_lost_proposals([proposal])\n\n    def drop_abandoned_batches",
         "a request takes effect at most once",
     ),
     Mutant(
@@ -292,15 +292,18 @@ MUTANTS = (
     Mutant(
         "previous-value-of-history-forgotten",
         "store/mvcc/watchable.py",
-        "events.append(Event(kind, change, kv.get_before(change)))",
+        "events.append(Event(kind, change, kv.get_previous_version(change)))",
         "events.append(Event(kind, change, None))",
         "watch: prevKV",
     ),
     Mutant(
         "watch-left-behind-by-a-snapshot",
         "etcd/member/standalone.py",
-        "    def state_replaced(self, member: Member) -> None:\n        self._proposals.term_applied(member.applied_term)\n        self.subscriptions.move(member.machine.watches)",
-        "    def state_replaced(self, member: Member) -> None:\n        self._proposals.term_applied(member.applied_term)",
+        "    def state_replaced(self, member: Member) -> None:\n"
+        "        self._proposals.retry_older_terms(member.applied_term)\n"
+        "        self.subscriptions.move_to_member(member.machine.watches)",
+        "    def state_replaced(self, member: Member) -> None:\n"
+        "        self._proposals.retry_older_terms(member.applied_term)",
         "watch: reliable",
     ),
     # ---- leases
@@ -321,7 +324,7 @@ MUTANTS = (
     Mutant(
         "lease-forgotten-by-a-new-leader",
         "store/lease.py",
-        "        for lease in self._leases.values():\n            self._schedule(lease, extend)\n",
+        "        for lease in self._leases.values():\n            self._schedule_expiry(lease, extend)\n",
         "        for lease in self._leases.values():\n            lease.deadline = self._now() + lease.ttl + extend\n",
         "a lease that is not renewed ends",
     ),
@@ -371,8 +374,8 @@ MUTANTS = (
     Mutant(
         "log-cut-before-its-snapshot",
         "store/wal/storage.py",
-        "        self._wal.release(kept[-1][0])",
-        "        self._wal.release(kept[0][0] + 1000)",
+        "        self._wal.remove_old_segments(kept[-1][0])",
+        "        self._wal.remove_old_segments(kept[0][0] + 1000)",
         "snapshot and tail are the full log",
     ),
     Mutant(

@@ -6,7 +6,13 @@ import threading
 import pytest
 
 from kube.simulation import loop
-from kube.simulation.loop import OUTSIDE, DeadlockError, LivelockError, OutsideWorldError, VirtualTimeLoop
+from kube.simulation.loop import (
+    UNSUPPORTED_METHODS,
+    DeadlockError,
+    LivelockError,
+    OutsideWorldError,
+    VirtualTimeLoop,
+)
 
 
 def test_an_hour_of_sleep_takes_no_time() -> None:
@@ -84,7 +90,7 @@ def test_a_long_run_is_no_endless_loop() -> None:
     loop.run(main())
 
 
-@pytest.mark.parametrize("name", OUTSIDE)
+@pytest.mark.parametrize("name", UNSUPPORTED_METHODS)
 def test_the_outside_world_is_refused(name: str) -> None:
     virtual = VirtualTimeLoop()
     try:

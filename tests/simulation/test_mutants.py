@@ -6,7 +6,7 @@ tries a few others. If they fail too, ``make mutants ARGS='--record NAME'`` sear
 
 import pytest
 
-from kube.controllers.initializers import Settings, initializers
+from kube.controllers.initializers import ControllerSettings, controller_factories
 from tests.simulation import cluster_mutants, mutants, store_mutants
 from tests.simulation.outcome import STORE
 from tests.simulation.seeds import run_batch
@@ -31,7 +31,7 @@ def test_there_are_enough_planted_bugs_and_each_has_a_seed() -> None:
 
 def test_every_controller_has_a_planted_bug() -> None:
     planted = {mutant.controller for mutant in cluster_mutants.MUTANTS}
-    assert set(initializers(Settings(root_ca=""))) - planted == set()
+    assert set(controller_factories(ControllerSettings(root_ca=""))) - planted == set()
 
 
 @pytest.mark.long

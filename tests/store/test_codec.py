@@ -96,7 +96,7 @@ def random_state(seed: int, steps: int = 60) -> StateMachine:
     rng = random.Random(seed)
     machine = StateMachine(lambda: 0.0)
     machine.apply(LeaseGrantRequest(5, 60))
-    machine.members = MemberTable.of([MemberInfo(1, "one", ("http://one",))], [2])
+    machine.members = MemberTable.from_members([MemberInfo(1, "one", ("http://one",))], [2])
     machine.apply(
         AlarmRequest(AlarmAction.ACTIVATE, Alarm(1, AlarmType.NOSPACE)) if seed % 3 == 0 else Compact(1)
     )

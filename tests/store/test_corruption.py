@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from kube.store.administration import Alarm, AlarmType, HashKV
-from kube.store.corruption import SEVERAL, differing, find_corrupt
+from kube.store.corruption import UNKNOWN_MEMBER, find_corrupt_members, find_divergent_members
 from kube.store.errors import CorruptError
 from kube.store.mvcc.kvstore import KVStore
 
@@ -23,17 +23,19 @@ Make = Callable[..., Awaitable[Any]]
         pytest.param({1: (7, 0), 2: (7, 0), 3: (7, 0)}, (), id="all alike"),
         pytest.param({1: (7, 0), 2: (8, 0), 3: (7, 0)}, (2,), id="one of three"),
         pytest.param({1: (8, 0), 2: (7, 0), 3: (9, 0), 4: (7, 0), 5: (7, 0)}, (1, 3), id="two of five"),
-        pytest.param({1: (7, 0), 2: (8, 0)}, (SEVERAL,), id="two that differ"),
-        pytest.param({1: (7, 0), 2: (8, 0), 3: (9, 0)}, (SEVERAL,), id="three that all differ"),
+        pytest.param({1: (7, 0), 2: (8, 0)}, (UNKNOWN_MEMBER,), id="two that differ"),
+        pytest.param({1: (7, 0), 2: (8, 0), 3: (9, 0)}, (UNKNOWN_MEMBER,), id="three that all differ"),
         pytest.param({1: (7, 5), 2: (8, 0), 3: (7, 5)}, (), id="another compaction is no difference"),
-        pytest.param({1: (7, 5), 2: (8, 0), 3: (9, 0)}, (SEVERAL,), id="what most have compacted counts"),
+        pytest.param(
+            {1: (7, 5), 2: (8, 0), 3: (9, 0)}, (UNKNOWN_MEMBER,), id="what most have compacted counts"
+        ),
     ],
 )
 def test_members_that_differ_from_the_majority(
     hashes: dict[int, tuple[int, int]], corrupt: tuple[int, ...]
 ) -> None:
     made = {member: HashKV(value, 9, compacted) for member, (value, compacted) in hashes.items()}
-    assert differing(made) == corrupt
+    assert find_divergent_members(made) == corrupt
 
 
 def space(*values: bytes) -> KVStore:
@@ -50,13 +52,13 @@ async def nothing() -> None:
 
 async def test_replicas_are_compared_at_the_revision_of_the_slowest() -> None:
     spaces = {1: space(b"1", b"2", b"3"), 2: space(b"1", b"2"), 3: space(b"1", b"2", b"other")}
-    assert await find_corrupt(spaces, nothing) == ()
+    assert await find_corrupt_members(spaces, nothing) == ()
 
 
 async def test_a_replica_that_has_compacted_the_compared_revision_is_left_out() -> None:
     spaces = {1: space(b"1", b"2", b"3"), 2: space(b"1", b"2"), 3: space(b"1", b"2")}
     spaces[1].compact(4)
-    assert await find_corrupt(spaces, nothing) == ()
+    assert await find_corrupt_members(spaces, nothing) == ()
 
 
 def damage(cluster: Any, member: int) -> None:

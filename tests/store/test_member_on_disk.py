@@ -7,8 +7,8 @@ from collections.abc import Sequence
 import pytest
 
 from kube.store.kv import Put
-from kube.store.member import Campaign, Member, MemberConfig, settle
-from kube.store.proposals import Proposal, Proposals
+from kube.store.member import Campaign, Member, MemberConfig, sync_and_resume
+from kube.store.proposals import PendingProposals, Proposal
 from kube.store.raft.config import Config
 from kube.store.raft.messages import (
     AppendEntries,
@@ -55,7 +55,7 @@ class World:
     def __init__(self, voters: tuple[int, ...] = (1, 2, 3)) -> None:
         self.disk = MemoryDisk()
         self.wire = Wire()
-        self.proposals = Proposals(lambda _: None)
+        self.proposals = PendingProposals(lambda _: None)
         self.storage = WalStorage.create(
             self.disk, Identity(1, 1), random.Random(1), first_snapshot(voters), SMALL
         )
@@ -75,7 +75,7 @@ class World:
     async def do(self, *inputs: object) -> list[Message]:
         """Returns the number of sent messages."""
         if self.member.handle(inputs):  # type: ignore[arg-type]
-            await settle(self.member, InlineSyncer())
+            await sync_and_resume(self.member, InlineSyncer())
         return self.wire.taken()
 
     async def lead(self) -> None:
@@ -104,7 +104,7 @@ async def test_a_follower_acknowledges_and_applies_entries_only_after_they_are_o
     assert world.member.handle([APPEND])
     assert world.wire.taken() == []
     assert world.member.applied_index == 0
-    await settle(world.member, InlineSyncer())
+    await sync_and_resume(world.member, InlineSyncer())
     assert [type(message) for message in world.wire.taken()] == [AppendResponse]
     assert world.member.machine.kv.live[b"k"].value == b"v"
 
@@ -112,7 +112,7 @@ async def test_a_follower_acknowledges_and_applies_entries_only_after_they_are_o
 async def test_a_vote_is_on_disk_before_it_is_sent(world: World) -> None:
     assert world.member.handle([RequestVote(1, 3, 1, 0, 0)])
     assert world.wire.taken() == []
-    await settle(world.member, InlineSyncer())
+    await sync_and_resume(world.member, InlineSyncer())
     assert [(message.to, message.rejected) for message in world.wire.taken()] == [(3, False)]  # type: ignore[union-attr]
     after = WalStorage.open(world.disk.copy(), Identity(1, 1), random.Random(1), SMALL)
     assert (after.hard_state.term, after.hard_state.vote) == (1, 3)
@@ -124,7 +124,7 @@ async def test_a_leader_sends_its_appends_while_its_own_disk_syncs(world: World)
     proposal = world.proposal(b"k")
     assert world.member.handle([proposal])
     assert {message.to for message in world.wire.taken() if type(message) is AppendEntries} == {2, 3}
-    await settle(world.member, InlineSyncer())
+    await sync_and_resume(world.member, InlineSyncer())
     assert not proposal.future.done()
     await world.do(AppendResponse(1, 2, 1, world.storage.last_index()))
     assert (await proposal.future).revision == 2
@@ -138,7 +138,7 @@ async def test_committed_entries_do_not_wait_for_new_ones(world: World) -> None:
     assert world.member.handle([committed, second])
     assert first.future.done()
     assert not second.future.done()
-    await settle(world.member, InlineSyncer())
+    await sync_and_resume(world.member, InlineSyncer())
 
 
 async def test_one_sync_covers_all_entries_that_arrived_during_another_one() -> None:
@@ -173,7 +173,7 @@ async def test_many_entries_are_applied_in_portions_after_a_start(
         await world.do(*(world.proposal(b"k%d" % (number * 10 + each)) for each in range(10)))
     world.storage.close()
     world.storage = WalStorage.open(world.disk, Identity(1, 1), random.Random(1), SMALL)
-    monkeypatch.setattr("kube.store.member.APPLIED_AT_ONCE", 50)
+    monkeypatch.setattr("kube.store.member.APPLY_BATCH_SIZE", 50)
     member = world.begin()
     member.raft.config = Config(id=1, max_entries_per_ready=20)
     turns = 0
@@ -181,7 +181,7 @@ async def test_many_entries_are_applied_in_portions_after_a_start(
     while unsettled:
         turns += 1
         before = member.applied_index
-        unsettled = member.settled()
+        unsettled = member.resume_after_sync()
         assert member.applied_index - before <= 70
     assert turns >= 4
     assert len(member.machine.kv.live) >= 290  # the next leader commits the last entries

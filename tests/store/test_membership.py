@@ -19,7 +19,7 @@ from kube.store.membership import (
     cluster_id,
     initial_members,
     member_id,
-    refused,
+    to_noop_change,
 )
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
 
@@ -35,8 +35,8 @@ def change(kind: ConfChangeType, node: int, *infos: MemberInfo) -> ConfChange:
     return ConfChange((ConfChangeSingle(kind, node),), context=infos)
 
 
-THREE = MemberTable.of([info(1, name="a"), info(2, name="b"), info(3, name="c")], removed=[9])
-WITH_LEARNER = MemberTable.of([*THREE.members, info(4, learner=True)], removed=[9])
+THREE = MemberTable.from_members([info(1, name="a"), info(2, name="b"), info(3, name="c")], removed=[9])
+WITH_LEARNER = MemberTable.from_members([*THREE.members, info(4, learner=True)], removed=[9])
 
 
 @pytest.mark.parametrize(
@@ -64,10 +64,10 @@ def test_a_change_that_etcd_refuses_is_refused(
     table: MemberTable, wanted: ConfChange, error: type[StoreError]
 ) -> None:
     with pytest.raises(error):
-        table.check(wanted)
+        table.validate_change(wanted)
     with pytest.raises(error):
-        table.changed(wanted)
-    assert all(single.node == 0 for single in refused(wanted).changes)
+        table.with_change(wanted)
+    assert all(single.node == 0 for single in to_noop_change(wanted).changes)
 
 
 @pytest.mark.parametrize(
@@ -98,22 +98,22 @@ def test_a_change_that_etcd_refuses_is_refused(
 def test_changes_of_the_table(
     table: MemberTable, wanted: ConfChange, members: tuple[MemberInfo, ...], removed: tuple[int, ...]
 ) -> None:
-    assert table.changed(wanted) == MemberTable(members, removed)
+    assert table.with_change(wanted) == MemberTable(members, removed)
 
 
 def test_a_request_to_add_a_member_cannot_mark_it_as_started() -> None:
     boasting = MemberInfo(5, "e", ("http://m5:1",), ("http://m5:2",), is_learner=True)
-    assert THREE.changed(change(ADD, 5, boasting)).get(5) == MemberInfo(5, "", ("http://m5:1",))
+    assert THREE.with_change(change(ADD, 5, boasting)).get(5) == MemberInfo(5, "", ("http://m5:1",))
 
 
 def test_a_started_member_publishes_its_name_and_client_urls() -> None:
-    table = THREE.changed(change(ADD, 5, info(5))).published(5, "e", ("http://m5:2379",))
+    table = THREE.with_change(change(ADD, 5, info(5))).with_published_attributes(5, "e", ("http://m5:2379",))
     assert table.get(5) == MemberInfo(5, "e", ("http://m5:2380",), ("http://m5:2379",))
-    assert table.published(9, "ghost", ()) == table
+    assert table.with_published_attributes(9, "ghost", ()) == table
 
 
 def started(count: int, of: int) -> MemberTable:
-    return MemberTable.of(info(id_, name="x" if id_ <= count else "") for id_ in range(1, of + 1))
+    return MemberTable.from_members(info(id_, name="x" if id_ <= count else "") for id_ in range(1, of + 1))
 
 
 @pytest.mark.parametrize(
@@ -130,8 +130,8 @@ def started(count: int, of: int) -> MemberTable:
 def test_members_that_never_start_keep_others_from_joining(
     table: MemberTable, add: bool, promote: bool
 ) -> None:
-    assert table.may_add_voter() is add
-    assert table.may_promote() is promote
+    assert table.can_add_voter() is add
+    assert table.can_promote_learner() is promote
 
 
 @pytest.mark.parametrize(
@@ -147,7 +147,7 @@ def test_members_that_never_start_keep_others_from_joining(
 def test_a_member_may_leave_while_a_majority_of_the_rest_has_started(
     table: MemberTable, member: int, may: bool
 ) -> None:
-    assert table.may_remove_voter(member) is may
+    assert table.can_remove_voter(member) is may
 
 
 @given(
@@ -165,7 +165,7 @@ def test_no_history_of_changes_breaks_the_table(
     for kind, node, url, with_info in steps:
         infos = (info(node, url=f"http://u{url}:1"),) if with_info else ()
         try:
-            table = table.changed(change(kind, node, *infos))
+            table = table.with_change(change(kind, node, *infos))
         except StoreError:
             continue
         ids = [each.id for each in table.members]

@@ -6,10 +6,10 @@ import pytest
 
 from kube.store.errors import RequestTimeoutError
 from kube.store.kv import Put
-from kube.store.proposals import Proposal, Proposals
+from kube.store.proposals import PendingProposals, Proposal
 
 
-class Table(Proposals):
+class Table(PendingProposals):
     def __init__(self) -> None:
         self.again: list[Proposal] = []
         super().__init__(self.again.append)
@@ -17,7 +17,7 @@ class Table(Proposals):
     def take(self, count: int, term: int, first: int) -> list[Proposal]:
         loop = asyncio.get_running_loop()
         proposals = [Proposal(Put(b"k", b""), 1, None, loop.create_future(), 10) for _ in range(count)]
-        self.taken(proposals, term, first)
+        self.record_appended(proposals, term, first)
         return proposals
 
 
@@ -40,9 +40,9 @@ async def test_an_entry_of_a_newer_term_shows_which_older_proposals_are_lost() -
     table = Table()
     old = table.take(2, term=3, first=7)
     (new,) = table.take(1, term=4, first=8)
-    table.term_applied(3)
+    table.retry_older_terms(3)
     assert table.again == []
-    table.term_applied(4)
+    table.retry_older_terms(4)
     assert table.again == old
     assert [proposal.term for proposal in old] == [0, 0]
     assert table.pending == {(4, 8): new}
@@ -50,16 +50,16 @@ async def test_an_entry_of_a_newer_term_shows_which_older_proposals_are_lost() -
 
 async def test_a_restarted_member_that_applies_old_terms_again_decides_nothing() -> None:
     table = Table()
-    table.term_applied(5)
+    table.retry_older_terms(5)
     table.take(1, term=6, first=9)
-    table.term_applied(2)
+    table.retry_older_terms(2)
     assert table.again == []
 
 
 async def test_proposals_that_a_snapshot_skips_may_have_been_applied() -> None:
     table = Table()
     skipped, later = table.take(2, term=3, first=7)
-    table.skipped(7)
+    table.fail_through_index(7)
     assert isinstance(skipped.future.result(), RequestTimeoutError)
     assert table.pending == {(3, 8): later}
 
@@ -69,8 +69,8 @@ async def test_only_the_first_answer_counts(ended: str) -> None:
     table = Table()
     (proposal,) = table.take(1, term=1, first=1)
     if ended == "answered":
-        proposal.answer("first")
+        proposal.set_result("first")
     else:
         proposal.future.cancel()
-    proposal.answer("second")
+    proposal.set_result("second")
     assert proposal.future.cancelled() or proposal.future.result() == "first"

@@ -19,7 +19,7 @@ from kube.store.requests import (
     LeaseRevokeRequest,
     OptimisticDelete,
     OptimisticPut,
-    growth,
+    estimate_growth,
 )
 
 Make = Callable[..., Awaitable[Any]]
@@ -43,7 +43,7 @@ BIG = bytes(1000)
     ],
 )
 def test_the_estimated_growth_of_a_request(request_: Any, wanted: int) -> None:
-    assert growth(request_) == wanted
+    assert estimate_growth(request_) == wanted
 
 
 REQUESTS = [

@@ -14,7 +14,7 @@ from kube.store.errors import (
     ValueProvidedError,
 )
 from kube.store.kv import Compare, CompareResult, CompareTarget, DeleteRange, Put, Range, Txn
-from kube.store.requests import check_put, check_txn, has_writes, size_of, without_notes
+from kube.store.requests import check_put, check_txn, has_writes, request_size, without_notes
 
 
 def compare(key: bytes) -> Compare:
@@ -155,8 +155,8 @@ def test_a_txn_without_notes_is_not_copied() -> None:
 
 
 def test_size_counts_keys_and_values() -> None:
-    small = size_of(Txn((compare(b"a"),), (A,), (Range(b"a"),)))
-    large = size_of(Txn((compare(b"a"),), (Put(b"a", b"x" * 1000),), (Range(b"a"),)))
+    small = request_size(Txn((compare(b"a"),), (A,), (Range(b"a"),)))
+    large = request_size(Txn((compare(b"a"),), (Put(b"a", b"x" * 1000),), (Range(b"a"),)))
     assert large - small == 999
 
 
@@ -173,7 +173,7 @@ def test_size_counts_keys_and_values() -> None:
     ],
 )
 def test_size_counts_ends_of_ranges(request_: Callable[[bytes], Range | Txn]) -> None:
-    assert size_of(request_(bytes(1000))) - size_of(request_(b"")) == 1000
+    assert request_size(request_(bytes(1000))) - request_size(request_(b"")) == 1000
 
 
 class Counted(bytes):

@@ -17,13 +17,13 @@ class World:
         self.kv = KVStore()
         self.store = WatchableStore(self.kv)
         self.subscriptions = Subscriptions()
-        self.subscriptions.move(self.store)
+        self.subscriptions.move_to_member(self.store)
 
     def put(self, count: int = 1, size: int = 0) -> None:
         for _ in range(count):
             self.kv.revision += 1
             self.kv.put(b"k", bytes(size), 0)
-            self.store.collect()
+            self.store.collect_events()
             self.store.flush()
 
     def open(self) -> BufferedStream:
@@ -82,7 +82,7 @@ async def test_a_batch_that_is_larger_than_the_buffer_is_delivered(monkeypatch: 
     for _ in range(10):
         world.kv.revision += 1
         world.kv.put(b"k", b"", 0)
-        world.store.collect()
+        world.store.collect_events()
     world.store.flush()
     assert len((await stream.next()).events) == 10
 
@@ -144,7 +144,7 @@ async def test_a_watch_that_ends_during_a_move_is_not_moved() -> None:
         )
         world.subscriptions.add(subscription)
         streams.append(SinkStream(subscription, world.subscriptions.remove))
-    world.subscriptions.move(home)
+    world.subscriptions.move_to_member(home)
     assert len(world.subscriptions) == 1
     streams[0].cancel()
     assert not home._groups
@@ -161,8 +161,8 @@ async def test_a_compaction_does_not_end_a_complete_watch_that_moves() -> None:
     subscription.catch_up()
     world.put(10)
     world.kv.compact(world.kv.revision)
-    world.subscriptions.move(None)
-    world.subscriptions.move(WatchableStore(world.kv))
+    world.subscriptions.move_to_member(None)
+    world.subscriptions.move_to_member(WatchableStore(world.kv))
     assert batches == []
     world.subscriptions.close()
     assert [type(batch.error) for batch in batches] == [StoppedError]

@@ -82,7 +82,7 @@ class World:
         self.applied = [0, 0]
         self.home: int | None = 0
         self.subscriptions = Subscriptions()
-        self.subscriptions.move(self.replicas[0].watches)
+        self.subscriptions.move_to_member(self.replicas[0].watches)
         self.readers: list[Reader] = []
         self.events: list[Event] = []
         self.compacted = 0
@@ -91,7 +91,7 @@ class World:
         machine = self.replicas[which]
         while self.applied[which] < until:
             machine.apply(self.log[self.applied[which]])
-            machine.watches.collect()
+            machine.watches.collect_events()
             self.applied[which] += 1
         machine.watches.flush()
 
@@ -108,14 +108,14 @@ class World:
         if home is not None:
             self.apply(home, len(self.log))
         self.home = home
-        self.subscriptions.move(None if home is None else self.replicas[home].watches)
+        self.subscriptions.move_to_member(None if home is None else self.replicas[home].watches)
 
     def rebuild(self, which: int) -> None:
         """Restart a replica from a snapshot. Its subscriptions move to the new one."""
         machine = self.replicas[which] = StateMachine.restore(self.replicas[which].snapshot(), lambda: 0.0)
         if self.home == which:
-            self.subscriptions.move(None)
-            self.subscriptions.move(machine.watches)
+            self.subscriptions.move_to_member(None)
+            self.subscriptions.move_to_member(machine.watches)
 
     def watch(self, reader: Reader, limit: int) -> None:
         self.readers.append(reader)

@@ -7,29 +7,31 @@ from typing import Any
 
 from aiohttp import web
 
-from kube.base.wire.protowire import fields
+from kube.base.wire.protowire import iter_fields
 
 
 class Span:
     """A decoded span. Ids are in hexadecimal, as in viewers."""
 
     def __init__(self, resource: dict[str, str], data: bytes) -> None:
-        values = {number: value for number, value in fields(data) if number not in (9, 13)}
+        values = {number: value for number, value in iter_fields(data) if number not in (9, 13)}
         self.resource, self.service = resource, resource["service.name"]
         self.trace, self.id = values[1].hex(), values[2].hex()
         self.parent = values.get(4, b"").hex()
         self.name = values[5].decode()
         self.start, self.end = (int.from_bytes(values[number], "little") for number in (7, 8))
-        self.attributes = attributes(value for number, value in fields(data) if number == 9)
-        self.links = [dict(fields(value))[2].hex() for number, value in fields(data) if number == 13]
-        self.error = dict(fields(values[15]))[2].decode() if 15 in values else ""
+        self.attributes = attributes(value for number, value in iter_fields(data) if number == 9)
+        self.links = [
+            dict(iter_fields(value))[2].hex() for number, value in iter_fields(data) if number == 13
+        ]
+        self.error = dict(iter_fields(values[15]))[2].decode() if 15 in values else ""
 
 
 def attributes(pairs: Any) -> dict[str, Any]:
     found = {}
     for pair in pairs:
-        (_, key), (_, holder) = fields(pair)
-        ((_, value),) = fields(holder)
+        (_, key), (_, holder) = iter_fields(pair)
+        ((_, value),) = iter_fields(holder)
         found[key.decode()] = value.decode() if isinstance(value, bytes) else value
     return found
 
@@ -74,10 +76,10 @@ class Collector:
 
 def decode(request: bytes) -> list[Span]:
     spans = []
-    for _, resource_spans in fields(request):
-        (_, resource), (_, scope_spans) = fields(resource_spans)
-        named = attributes(value for _, value in fields(resource))
-        spans += [Span(named, value) for number, value in fields(scope_spans) if number == 2]
+    for _, resource_spans in iter_fields(request):
+        (_, resource), (_, scope_spans) = iter_fields(resource_spans)
+        named = attributes(value for _, value in iter_fields(resource))
+        spans += [Span(named, value) for number, value in iter_fields(scope_spans) if number == 2]
     return spans
 
 

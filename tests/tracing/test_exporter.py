@@ -6,15 +6,15 @@ from socket import socket
 import pytest
 
 from kube.apimachinery.config_files import ConfigurationError
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.metrics import Metrics
 from kube.tracing import exporter
 from kube.tracing.configuration import read
 from kube.tracing.context import SpanContext
-from kube.tracing.environment import ExportSettings, export_settings
+from kube.tracing.environment import ExportSettings, read_export_settings
 from kube.tracing.exporter import MAX_SPANS, Exporter
-from kube.tracing.receivers import _retry_after, receiver
+from kube.tracing.receivers import _parse_retry_after, create_receiver
 from kube.tracing.tracer import Span
 from kube.tracing.tracing import Tracing
 from tests.tracing.collector import Collector
@@ -28,7 +28,7 @@ def span(name: str = "GET") -> Span:
 async def exporting(collector: Collector, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(exporter, "DELAY", 0.0)
     metrics = Metrics()
-    made = Exporter(receiver(collector.url), metrics)
+    made = Exporter(create_receiver(collector.url), metrics)
     yield made, metrics
     await made.aclose()
 
@@ -42,7 +42,7 @@ async def test_what_a_receiver_gets(collector: Collector, exporting):
 
 
 async def test_a_receiver_for_grpc(grpc_collector: Collector):
-    made = Exporter(receiver(grpc_collector.url), Metrics())
+    made = Exporter(create_receiver(grpc_collector.url), Metrics())
     made.add(span())
     await made.aclose()
     assert [each.name for each in grpc_collector.spans] == ["GET"]
@@ -74,7 +74,7 @@ async def test_environment_variables(either: Collector, monkeypatch: pytest.Monk
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "X-Scope-OrgID=team-a, authorization = Basic%20YQ==")
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
     monkeypatch.setenv("OTEL_RESOURCE_ATTRIBUTES", "k8s.cluster.name=caf%C3%A9,service.name=other")
-    tracing = Tracing(either.url, SystemClock(), Chance(1), Metrics())
+    tracing = Tracing(either.url, SystemClock(), SeededRandom(1), Metrics())
     with tracing.causes.tracer.trace("apiserver", "GET"):
         pass
     (found,) = await either.until(lambda: either.spans)
@@ -92,7 +92,7 @@ def test_variables_without_effect_are_named_but_not_shown(caplog: pytest.LogCapt
         "OTEL_EXPORTER_OTLP_COMPRESSION": "zstd",
         "OTEL_TRACES_SAMPLER": "always_on",
     }
-    assert export_settings(environ) == ExportSettings(headers={"b": "1"}, timeout=2.5)
+    assert read_export_settings(environ) == ExportSettings(headers={"b": "1"}, timeout=2.5)
     for named in (
         "TRACES_HEADERS entry=1",
         "TRACES_HEADERS entry=2",
@@ -114,9 +114,9 @@ async def test_a_retry_waits_as_long_as_the_receiver_asks(
         pauses.append(seconds)
         either.status = 200 if either.requests else 429
 
-    monkeypatch.setattr(exporter, "_pause", pause)
+    monkeypatch.setattr(exporter, "_sleep_or_until_set", pause)
     either.retry_after = asked
-    made = Exporter(receiver(either.url), Metrics())
+    made = Exporter(create_receiver(either.url), Metrics())
     made.add(span())
     await either.until(lambda: either.spans)
     await made.aclose()
@@ -127,14 +127,14 @@ async def test_a_retry_waits_as_long_as_the_receiver_asks(
     ("value", "seconds"), [("Fri, 01 Jan 2027 00:01:00 GMT", 60), ("soon", 0), ("²", 0), ("", 0)]
 )
 def test_retry_after_that_is_no_number(value: str, seconds: float):
-    assert _retry_after({"Retry-After": value, "Date": "Fri, 01 Jan 2027 00:00:00 GMT"}) == seconds
+    assert _parse_retry_after({"Retry-After": value, "Date": "Fri, 01 Jan 2027 00:00:00 GMT"}) == seconds
 
 
 async def test_a_receiver_that_is_gone_costs_no_more_than_the_queue():
     metrics = Metrics()
     with socket() as refusing:
         refusing.bind(("127.0.0.1", 0))  # without `listen`, it refuses connections
-        made = Exporter(receiver(f"http://127.0.0.1:{refusing.getsockname()[1]}"), metrics)
+        made = Exporter(create_receiver(f"http://127.0.0.1:{refusing.getsockname()[1]}"), metrics)
         for _ in range(MAX_SPANS + 5):
             made.add(span())
         await made.aclose()

@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube.base.cause import CURRENT, Causes, because
-from kube.base.chance import Chance
+from kube.base.cause import CURRENT, CauseFactory, because
+from kube.base.chance import SeededRandom
 from kube.tracing.context import SpanContext, from_headers
 from kube.tracing.tracer import TRACE_SECONDS, SpanTracer, TracedCauses
 from tests.clock import FakeClock
@@ -15,7 +15,7 @@ class Rig:
     def __init__(self, rate: float = 1.0) -> None:
         self.clock = FakeClock()
         self.spans = []
-        self.tracer = SpanTracer(rate, self.spans.append, self.clock, Chance(1))
+        self.tracer = SpanTracer(rate, self.spans.append, self.clock, SeededRandom(1))
         self.causes = TracedCauses(self.tracer)
 
 
@@ -65,7 +65,7 @@ def test_a_long_chain_of_causes_keeps_its_trace():
 
 def test_work_that_no_request_has_caused_is_not_traced():
     rig = Rig()
-    with because(Causes().new("heartbeat")), rig.tracer.span("kubelet", "syncPod"):
+    with because(CauseFactory().new("heartbeat")), rig.tracer.span("kubelet", "syncPod"):
         pass
     assert rig.spans == []
 
@@ -103,18 +103,20 @@ def test_trusted_clients_decide_what_is_traced(rate, flags, trusted, expected):
 def test_a_trace_goes_on_in_another_process_and_ends_at_the_same_time():
     here, there = Rig(), Rig()
     with here.tracer.trace("apiserver", "POST"):
-        headers = {**here.tracer.headers(CURRENT.get()), "other": "x"}
+        headers = {**here.tracer.to_headers(CURRENT.get()), "other": "x"}
     there.clock.advance(TRACE_SECONDS - 1)
-    with because(there.tracer.cause(headers)), there.tracer.span("kubelet", "syncPod"):
+    with because(there.tracer.cause_from_headers(headers)), there.tracer.span("kubelet", "syncPod"):
         there.clock.advance(2)
         with (
-            there.tracer.trace("apiserver", "PUT", headers=there.tracer.headers(CURRENT.get()), trusted=True),
+            there.tracer.trace(
+                "apiserver", "PUT", headers=there.tracer.to_headers(CURRENT.get()), trusted=True
+            ),
             there.tracer.span("etcd", "Txn"),
         ):
             pass
     assert [span.name for span in there.spans] == ["syncPod"]
     assert there.spans[0].parent_id == here.spans[0].context.span_id
-    assert there.tracer.cause({"traceparent": "x"}) is None
+    assert there.tracer.cause_from_headers({"traceparent": "x"}) is None
 
 
 def test_a_rate_is_a_part_of_all_traces():

@@ -97,7 +97,7 @@ async def test_decisions_are_explained_by_the_state_in_which_they_were_made():
         decision = (await why(client, names[0])).pod.decision
         assert decision.resource_version == ""
         assert "no longer has the state" in decision.notes[0]
-        assert len(decision.explanation.fitting()) == 4
+        assert len(decision.explanation.feasible_nodes()) == 4
 
 
 async def test_pods_without_a_decision_say_why():
@@ -113,7 +113,7 @@ async def test_pods_without_a_decision_say_why():
         assert big.findings[0].text.startswith("0/2 nodes are available: 2 Insufficient cpu.")
         (shortage,) = big.decision.shortages
         assert (shortage.asked, shortage.largest, shortage.is_hopeless) == ("64", "32", True)
-        (reason,) = big.decision.explanation.rejections().items()
+        (reason,) = big.decision.explanation.nodes_by_rejection().items()
         assert (reason[0].plugin, reason[1]) == ("NodeResourcesFit", ["node-0", "node-1"])
         with pytest.raises(ApiError, match='pods "nothing" not found'):
             await why(client, "nothing")
@@ -153,7 +153,7 @@ async def test_plugins_that_few_pods_need_take_part():
         await client.create(pod("stored", volumes=(Volume(name="data", persistent_volume_claim=CLAIM),)))
         await client.wait_for(Pod, "stored", lambda each: bool(each.spec.node_name))
         decision = (await why(client, "stored")).pod.decision
-        (reason,) = decision.explanation.rejections()
+        (reason,) = decision.explanation.nodes_by_rejection()
         assert (decision.node, reason.plugin) == ("node-1", "VolumeBinding")
         device = PodResourceClaim(name="gpu", resource_claim_name="gpu")
         await client.create(pod("device", resource_claims=(device,)))

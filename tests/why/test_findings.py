@@ -8,8 +8,8 @@ from kube.api.types.core_v1 import Event, Node, PersistentVolumeClaim, Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery import serializer
 from kube.apimachinery.time import to_seconds
-from kube.why.evidence import Evidence
-from kube.why.findings import findings
+from kube.why.evidence import PodEvidence
+from kube.why.findings import collect_findings
 
 NOW = to_seconds("2026-01-01T00:10:00Z")
 THEN = "2026-01-01T00:05:00Z"
@@ -311,7 +311,7 @@ ROWS = [
 
 @pytest.mark.parametrize(("evidence", "text", "advice"), ROWS)
 def test_the_cause_comes_first(evidence, text, advice):
-    first = findings(Evidence(now=NOW, **evidence))[0]
+    first = collect_findings(PodEvidence(now=NOW, **evidence))[0]
     assert f"{first.reason}: {first.text}".startswith(text)
     assert advice in first.advice
     assert bool(advice) == bool(first.advice)
@@ -335,36 +335,38 @@ def test_a_failed_pull_of_an_image_that_the_node_has_names_the_policy(
         containerStatuses=[state(**waiting(reason, "pull access denied"))],
     )
     node = made(Node, {"status": READY | {"images": [{"names": [f"docker.io/library/{present}"]}]}})
-    (finding,) = findings(Evidence(pod=failing, node=node, now=NOW))
+    (finding,) = collect_findings(PodEvidence(pod=failing, node=node, now=NOW))
     assert ("The node has the image, but imagePullPolicy: Always" in finding.text) == is_cause
     assert ("imagePullPolicy: IfNotPresent" in finding.advice) == is_advised
 
 
 def test_a_pod_that_is_well_has_no_findings():
-    assert findings(Evidence(pod=pod(containerStatuses=[state(ready=True)], **READY), now=NOW)) == ()
-    assert findings(Evidence(pod=pod(phase="Succeeded"), now=NOW)) == ()
+    assert (
+        collect_findings(PodEvidence(pod=pod(containerStatuses=[state(ready=True)], **READY), now=NOW)) == ()
+    )
+    assert collect_findings(PodEvidence(pod=pod(phase="Succeeded"), now=NOW)) == ()
 
 
 def test_an_eviction_explains_how_the_containers_ended():
     evicted = pod(
         phase="Failed", reason="Evicted", message="low", containerStatuses=[state(terminated=ENDED)]
     )
-    assert [each.reason for each in findings(Evidence(pod=evicted, now=NOW))] == ["Evicted"]
+    assert [each.reason for each in collect_findings(PodEvidence(pod=evicted, now=NOW))] == ["Evicted"]
 
 
 def test_causes_of_other_runs_and_claims_that_wait_for_the_pod_are_no_causes():
     later = ENDED | {"startedAt": "2026-01-01T00:06:00Z", "finishedAt": "2026-01-01T00:07:00Z"}
     killed = event("Killing", "Container app failed liveness probe, will be restarted", container="app")
     again = pod(containerStatuses=[state(last=later, restarts=2, ready=True)], **READY)
-    (restart,) = findings(Evidence(pod=again, now=NOW, events=(killed,)))
+    (restart,) = collect_findings(PodEvidence(pod=again, now=NOW, events=(killed,)))
     assert restart.text.endswith("3m ago: it ended with exit code 1.")
     stopped = pod(containerStatuses=[state(last=later | {"exitCode": 143}, restarts=9, ready=True)], **READY)
-    (restart,) = findings(Evidence(pod=stopped, now=NOW, events=(killed,)))
+    (restart,) = collect_findings(PodEvidence(pod=stopped, now=NOW, events=(killed,)))
     assert restart.text.endswith("143 (SIGTERM), probably because its liveness probe failed again.")
     waits = pod(spec=UNBOUND, **unscheduled("Unschedulable", "0/1 nodes are available"))
     claims = {"data": made(PersistentVolumeClaim, {"status": {"phase": "Pending"}})}
     normal = event("WaitForFirstConsumer", "waiting for first consumer", about="data")
-    (only,) = findings(Evidence(pod=waits, now=NOW, claims=claims, events=(normal,)))
+    (only,) = collect_findings(PodEvidence(pod=waits, now=NOW, claims=claims, events=(normal,)))
     assert only.reason == "Unschedulable"
 
 
@@ -376,19 +378,19 @@ def test_an_init_container_explains_why_the_others_wait():
         initContainerStatuses=[state(name="setup")],
         containerStatuses=[state(**waiting("PodInitializing"))],
     )
-    (only,) = findings(Evidence(pod=waits, now=NOW))
+    (only,) = collect_findings(PodEvidence(pod=waits, now=NOW))
     assert only.text == "The init container setup has been running for 5m. The others start after it."
 
 
 def test_a_claim_that_can_not_be_made_holds_the_pod_back():
     waiting = pod(spec={"nodeName": ""}, phase="Pending")
     reason = 'resource claim template "gpu" not found'
-    seen = Evidence(waiting, NOW, held_back="ResourceClaim not created yet")
-    assert findings(seen)[0].text.endswith(": ResourceClaim not created yet.")
-    seen = Evidence(
+    seen = PodEvidence(waiting, NOW, held_back="ResourceClaim not created yet")
+    assert collect_findings(seen)[0].text.endswith(": ResourceClaim not created yet.")
+    seen = PodEvidence(
         waiting, NOW, events=(event("FailedResourceClaimCreation", reason),), held_back=seen.held_back
     )
-    assert findings(seen)[0].text.endswith(f": {reason}.")
+    assert collect_findings(seen)[0].text.endswith(f": {reason}.")
 
 
 def test_a_group_waits_together():
@@ -404,7 +406,7 @@ def test_a_group_waits_together():
     def texts(message):
         own = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
         waiting = pod(spec={"nodeName": ""}, phase="Pending", conditions=[own])
-        return [found.text for found in findings(Evidence(waiting, NOW, group=group))]
+        return [found.text for found in collect_findings(PodEvidence(waiting, NOW, group=group))]
 
     together = f"The pods of the PodGroup training wait together: {why}"
     assert texts("0/3 nodes are available: 3 Insufficient cpu.") == [
@@ -420,5 +422,5 @@ def test_a_simulated_pod_without_a_probe_can_be_scripted_not_to_be_ready():
         (None, "not ready."),
         (scripted, "not ready: the annotations of the simulated pod say so."),
     ):
-        (found,) = findings(Evidence(pod(meta=meta, containerStatuses=[state()]), NOW))
+        (found,) = collect_findings(PodEvidence(pod(meta=meta, containerStatuses=[state()]), NOW))
         assert found.text.endswith(end)

@@ -8,7 +8,7 @@ import pytest
 
 from kube import Client, Cluster, to_yaml, write_kubeconfig
 from kube.api.types.core_v1 import Event, Pod
-from kube.why.report import HEIGHT, WIDTH, not_ready
+from kube.why.report import HEIGHT, WIDTH, describe_unready_objects
 
 DEFINITION = Path(__file__).parents[1] / "testing/shop/definition.yaml"
 
@@ -57,7 +57,7 @@ async def test_a_crash_is_explained_with_its_log_and_without_secrets(
     write_kubeconfig(tmp_path / "config", kube_cluster.kubeconfig())
     async with Client.from_kubeconfig(tmp_path / "config") as remote:
         texts = [await failure(client, "deployment", "web") for client in (kube_cluster.client, remote)]
-    for text in (*texts, await not_ready(kube_cluster.client, kube_cluster.client.logs)):
+    for text in (*texts, await describe_unready_objects(kube_cluster.client, kube_cluster.client.logs)):
         for part in ("Deployment default/web", "0/1 ready", "Available=", "Pod web-", "Warning BackOff"):
             assert part in text
         assert "hunter22" not in text
@@ -73,7 +73,7 @@ async def test_a_missing_object_is_named_with_its_namesakes(kube_cluster: Cluste
         "  Some that exist: default/kubernetes",
     ]
     assert "Ready=True" in await failure(client, "node", "node-0")
-    assert (await not_ready(client, client.logs)).startswith("All objects are ready.")
+    assert (await describe_unready_objects(client, client.logs)).startswith("All objects are ready.")
 
 
 async def test_a_custom_object_comes_with_its_conditions_and_its_workloads(kube_cluster: Cluster) -> None:
@@ -86,7 +86,7 @@ async def test_a_custom_object_comes_with_its_conditions_and_its_workloads(kube_
     )
     await until(client, Pod, "startedAt")
     await client.wait_for("deployment", "web", lambda found: bool(found.status.conditions))
-    for text in (await failure(client, "shop", "a"), await not_ready(client, client.logs)):
+    for text in (await failure(client, "shop", "a"), await describe_unready_objects(client, client.logs)):
         for part in (
             "Shop default/a",
             "Ready: no backend",
@@ -101,6 +101,6 @@ async def test_a_custom_object_comes_with_its_conditions_and_its_workloads(kube_
 async def test_a_report_fits_on_a_screen_and_counts_the_rest(kube_cluster: Cluster) -> None:
     spec = {"containers": [{"name": "main", "image": "nginx"}]}
     await kube_cluster.client.apply([manifest("Pod", f"pod-{number:02}", spec=spec) for number in range(30)])
-    lines = (await not_ready(kube_cluster.client, kube_cluster.client.logs)).splitlines()
+    lines = (await describe_unready_objects(kube_cluster.client, kube_cluster.client.logs)).splitlines()
     assert sum(1 + (len(line) - 1) // WIDTH for line in lines) == HEIGHT
     assert lines[-1] == f"and {30 - sum(line.startswith('Pod ') for line in lines)} more"

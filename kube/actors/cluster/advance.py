@@ -15,15 +15,15 @@ from kube.actors.node.machine import KubeletNode
 from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.loopback import Loopback
 from kube.apiserver.request_log import LoggedRequest
-from kube.apiserver.testbench.spans import Span, seconds_of
+from kube.apiserver.testbench.spans import Span, parse_positive_duration
 from kube.base.clock import Clock, JumpingClock, LoopClock, StallGuard
-from kube.base.offload import is_in_thread
+from kube.base.offload import has_pending_thread_calls
 
-QUIET_TURNS: Final = 12
+IDLE_ITERATIONS: Final = 12
 """The cluster counts as idle after this many event loop iterations without a request from a component. If it
 is still busy, its work just finishes later in cluster time, as on a slow machine.
 """
-LAST_QUIET_TURNS: Final = 200
+FINAL_IDLE_ITERATIONS: Final = 200
 """The idle threshold, in loop iterations, before the first clock jump and after the last one, when the test
 must see all results.
 """
@@ -32,7 +32,7 @@ _ROUNDING: Final = 1e-6
 """Seconds by which a jump overshoots a timer, so that the timer is due on all derived clocks despite rounding."""
 
 
-def check(config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loopback) -> None:
+def check_can_advance(config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loopback) -> None:
     """Raises RuntimeError if the cluster has a component that does not support clock jumps."""
     runtimes = config.runtimes() | {node.config.runtime or config.runtime for node in nodes.values()}
     watchers = (watch.call for watch in loopback.interceptor.watches if watch.call.agent is not None)
@@ -48,32 +48,32 @@ def check(config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loo
         raise RuntimeError(f"the clock of this cluster can't jump, because {reason}")
 
 
-async def advance(
+async def advance_clock(
     clock: Clock, guard: Callable[[], StallGuard], loopback: Loopback, duration: Span
 ) -> datetime:
     """Implements ``Cluster.advance``. ``guard`` raises RuntimeError if the cluster is not running."""
-    seconds = seconds_of(duration, "the duration", is_jump=True)
+    seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, JumpingClock | LoopClock):
         raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # not a type error
     guard()
     if isinstance(clock, LoopClock):  # on virtual time, the whole loop jumps
         await clock.sleep(seconds)
     else:
-        async with clock.jumping():
-            with _Activity(clock, loopback) as activity:
+        async with clock.suspend_timers():
+            with _IdleDetector(clock, loopback) as activity:
                 # Start measuring the duration only after the test's last writes have set their timers.
-                await activity.ended(LAST_QUIET_TURNS)
+                await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
                 end = guard().monotonic() + seconds  # like most timers, this excludes host stalls
                 while (left := end - guard().monotonic()) > 0:
-                    step = min(max(clock.next_in(), 0.0), left) + _ROUNDING
-                    guard().skip(step)
+                    step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING
+                    guard().record_jump(step)
                     clock.ahead += step
-                    await activity.ended(QUIET_TURNS)
-                await activity.ended(LAST_QUIET_TURNS)
+                    await activity.wait_until_idle(IDLE_ITERATIONS)
+                await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
     return datetime.fromtimestamp(clock.now(), UTC)
 
 
-class _Activity:
+class _IdleDetector:
     """Detects when a cluster is idle. Unrelated work on the event loop delays detection by a bounded number
     of iterations.
     """
@@ -89,17 +89,17 @@ class _Activity:
         self._quiet = 0
 
     def __enter__(self) -> Self:
-        self._loopback.interceptor.listeners.append(self._note)
+        self._loopback.interceptor.listeners.append(self._on_request)
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._loopback.interceptor.listeners.remove(self._note)
+        self._loopback.interceptor.listeners.remove(self._on_request)
 
-    def _note(self, request: LoggedRequest) -> None:
+    def _on_request(self, request: LoggedRequest) -> None:
         if not request.agent:  # the request came from a cluster component
             self._quiet = 0
 
-    async def ended(self, turns: int) -> None:
+    async def wait_until_idle(self, turns: int) -> None:
         """Run the timers that are due, and wait until the work that follows from them is done."""
         while True:
             self._clock.run_due()
@@ -107,13 +107,13 @@ class _Activity:
             while self._ready and self._quiet < turns:
                 self._quiet += 1
                 await asyncio.sleep(0)
-            if not self._waits_for_outside():
+            if not self._has_external_work():
                 return
             await asyncio.sleep(_POLL_SECONDS)
 
-    def _waits_for_outside(self) -> bool:
+    def _has_external_work(self) -> bool:
         """Returns whether a thread or webhook call is pending. These take real time, which a clock jump would
         turn into minutes.
         """
         instance = self._loopback.instance
-        return is_in_thread(self._loop) or (instance is not None and instance.outgoing.is_waiting)
+        return has_pending_thread_calls(self._loop) or (instance is not None and instance.outgoing.is_waiting)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, cast
 from kube.actors.api_server import ApiServer
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.runtime.system import ActorSystem
-from kube.api.releases.features import LATEST, Features, features_of
+from kube.api.releases.features import LATEST, Features, resolve_features
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
@@ -14,19 +14,25 @@ from kube.apiserver.coordination.session import Session
 from kube.apiserver.coordination.stored_authority import (
     KEYS,
     TOKEN_KEY,
-    stored_authority,
-    stored_form,
-    stored_token_key,
+    encode_ca,
+    load_or_create_stored_ca,
+    load_or_create_token_key,
 )
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.interception import Routes
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.loopback import ADMIN, Loopback
 from kube.apiserver.options import ServerOptions
-from kube.apiserver.pki import CLUSTER, FRONT_PROXY, CertificateAuthority, RenewedPair, token_key
-from kube.base.chance import Chance
+from kube.apiserver.pki import (
+    CLUSTER,
+    FRONT_PROXY,
+    AutoRenewingKeyPair,
+    CertificateAuthority,
+    generate_token_key,
+)
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.client.interface import Transport
 from kube.client.isolation import IsolatedTransport
 from kube.client.typed import TypedClient
@@ -39,7 +45,7 @@ if TYPE_CHECKING:
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.sdk.client import Client
 else:
-    stored_version = OnDemand("kube.apiserver.coordination.stored_version")
+    stored_version = LazyModule("kube.apiserver.coordination.stored_version")
 
 
 class ClusterApi:
@@ -52,7 +58,7 @@ class ClusterApi:
     """Returns the CAs and the token signing key as store entries, so that credentials remain valid in a copy
     of the cluster.
     """
-    _administrator: RenewedPair
+    _administrator: AutoRenewingKeyPair
 
     def __init__(self, config: ClusterConfig, controllers: Collection[str]) -> None:
         self.loopback = Loopback(intercepts_http=config.test_bench is not False)
@@ -68,7 +74,7 @@ class ClusterApi:
         self,
         system: ActorSystem,
         store: Store,
-        chance: Chance,
+        chance: SeededRandom,
         clock: Clock,
         *,
         session: Session | None,
@@ -80,27 +86,32 @@ class ClusterApi:
         for ``documents``.
         """
         self.features = await self._choose_features(store)
-        config, options = self._config, self._options(documents)
+        config, options = self._config, self._build_server_options(documents)
 
-        async def signer(fork: str, name: str) -> CertificateAuthority:
+        async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
             if config.is_kept:
-                return await stored_authority(store, clock.now(), chance.fork(fork), name)
+                return await load_or_create_stored_ca(store, clock.now(), chance.fork(fork), name)
             return CertificateAuthority.create(clock.now(), chance.fork(fork), name)
 
-        authority, front_proxy = await signer("pki", CLUSTER), await signer("front-proxy", FRONT_PROXY)
+        authority, front_proxy = (
+            await load_or_create_ca("pki", CLUSTER),
+            await load_or_create_ca("front-proxy", FRONT_PROXY),
+        )
         self.authority = authority
-        self._administrator = RenewedPair(authority.admin, clock.now)
+        self._administrator = AutoRenewingKeyPair(authority.issue_admin_cert, clock.now)
         keys = chance.fork("service-account-key")
-        service_account_key = await stored_token_key(store, keys) if config.is_kept else token_key(keys)
+        service_account_key = (
+            await load_or_create_token_key(store, keys) if config.is_kept else generate_token_key(keys)
+        )
         self.signing_key = options.authentication.signing_key or SigningKey(service_account_key)
         self.stored_keys = lambda: {
-            KEYS[CLUSTER]: stored_form(authority),
-            KEYS[FRONT_PROXY]: stored_form(front_proxy),
+            KEYS[CLUSTER]: encode_ca(authority),
+            KEYS[FRONT_PROXY]: encode_ca(front_proxy),
             TOKEN_KEY: service_account_key,
             stored_version.KEY: self.features.version.encode(),
         }
 
-        def make() -> ApiServer:
+        def create_server() -> ApiServer:
             self._server = ApiServer(
                 store,
                 options,
@@ -114,7 +125,7 @@ class ClusterApi:
             )
             return self._server
 
-        await system.start(make, name="api-server")
+        await system.start(create_server, name="api-server")
         self._make_client = lambda: self._new_client(system, find_kubelet, documents)
 
     async def _choose_features(self, store: Store) -> Features:
@@ -123,7 +134,7 @@ class ClusterApi:
         if config.is_kept:
             version = await stored_version.read_version(store, version)
         try:
-            features = features_of(version, config.feature_gates, config.runtime_config)
+            features = resolve_features(version, config.feature_gates, config.runtime_config)
         except ValueError as error:
             raise ConfigurationError(str(error)) from None
         if config.is_kept:
@@ -135,7 +146,7 @@ class ClusterApi:
     ) -> "Client":
         from kube.sdk.client import Client  # noqa: PLC0415  # the cluster's own components don't use it
 
-        transport: Transport = IsolatedTransport(LocalTransport(self.loopback.outside(), ADMIN))
+        transport: Transport = IsolatedTransport(LocalTransport(self.loopback.external_backend(), ADMIN))
         if (tracer := system.causes.tracer) is not None:
             from kube.client.traced import TracedTransport  # noqa: PLC0415  # few clusters are traced
 
@@ -143,22 +154,22 @@ class ClusterApi:
         return Client(
             transport,
             resources=self.loopback.resources,
-            streams=lambda: self._streams(find_kubelet),
+            streams=lambda: self._create_pod_streams(find_kubelet),
             clock=system.clock,
             documents=documents,
         )
 
-    def _streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
+    def _create_pod_streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
         from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # not needed at startup
 
         instance = self.loopback.instance
         if instance is None:
             raise RuntimeError("the cluster is not running")
         return LocalPodStreams(
-            self.loopback.outside(), ADMIN, find_kubelet, lambda: instance.outgoing.kubelets
+            self.loopback.external_backend(), ADMIN, find_kubelet, lambda: instance.outgoing.kubelets
         )
 
-    def _options(self, documents: Mapping[str, bytes]) -> ServerOptions:
+    def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:
         config: Any = self._config  # fields that were paths now hold content, unlike their declared types
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(
@@ -181,23 +192,25 @@ class ClusterApi:
             aggregates_roles="clusterrole-aggregation" in self._controllers,
             enabled_plugins=frozenset(config.enable_admission_plugins),
             disabled_plugins=frozenset(config.disable_admission_plugins),
-            unscripted=None if config.listen is None else self._unscripted_images,  # Helm needs HTTPS
+            unscripted=None if config.listen is None else self._find_unscripted_images,  # Helm needs HTTPS
             watches_first=config.watches_first,
             max_events=config.max_events,
             documents=documents,
             encryption=config.encryption,
         )
 
-    def _unscripted_images(self, pod: Pod) -> list[str]:
-        from kube.kubelet.simulated.pod_rules import unscripted  # noqa: PLC0415  # only Helm tests need it
+    def _find_unscripted_images(self, pod: Pod) -> list[str]:
+        from kube.kubelet.simulated.pod_rules import find_unscripted_containers  # noqa: PLC0415  # only Helm tests need it
 
         script, programs = self._config.script, cast("Sequence[ImageRule]", self._config.programs)
-        images = {each.image for each in unscripted(pod, () if script is None else script.pods)}
+        images = {
+            each.image for each in find_unscripted_containers(pod, () if script is None else script.pods)
+        }
         return sorted(each for each in images if not has_rule(programs, each))
 
-    def obstacle(self) -> str:
+    def startup_error(self) -> str:
         """Returns the last error that delayed the server's startup, or an empty string."""
-        return "" if self._server is None else self._server.obstacle
+        return "" if self._server is None else self._server.startup_error
 
     async def aclose(self) -> None:
         self._server = self._make_client = None
@@ -216,7 +229,7 @@ class ClusterApi:
     @property
     def reader(self) -> TypedClient:
         """See ``Cluster.reader``."""
-        return TypedClient(self.loopback.admin(), resources=self.loopback.resources)
+        return TypedClient(self.loopback.admin_transport(), resources=self.loopback.resources)
 
     @property
     def url(self) -> str:
@@ -224,7 +237,7 @@ class ClusterApi:
         instance = self.loopback.instance
         return "" if instance is None else instance.url
 
-    def access(self) -> tuple[str, bytes] | None:
+    def get_url_and_ca(self) -> tuple[str, bytes] | None:
         """Returns the server URL and CA certificate for host programs that run as pods, or None if the server
         is not listening.
         """
@@ -232,12 +245,12 @@ class ClusterApi:
 
     def kubeconfig(self, name: str) -> "Kubeconfig":
         """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""
-        from kube.client.kubeconfig.kubeconfig import for_cluster  # noqa: PLC0415  # files and YAML, which most programs do not need
+        from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # files and YAML, which most programs do not need
 
         if not self.url:
             raise RuntimeError("the cluster is not listening: pass listen=(host, port)")
         pair = self._administrator()
-        return for_cluster(
+        return build_kubeconfig(
             name,
             self.url,
             ca=self.authority.certificate,

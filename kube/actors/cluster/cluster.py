@@ -20,12 +20,12 @@ from kube.actors.cluster.components import (
     ClusterComponents,
     load_scheduler_configuration,
 )
-from kube.actors.cluster.config import ClusterConfig, inherit
+from kube.actors.cluster.config import ClusterConfig, merge_snapshot_settings
 from kube.actors.cluster.nodes import ClusterNodes, describe_runtime
 from kube.actors.cluster.out_of_service import return_to_service, take_out_of_service
-from kube.actors.cluster.readiness import is_election, wait_until_usable
-from kube.actors.cluster.registration import register
-from kube.actors.cluster.start import START_SECONDS, Steps
+from kube.actors.cluster.readiness import is_leader_election_request, wait_until_usable
+from kube.actors.cluster.registration import register_control_plane
+from kube.actors.cluster.start import START_SECONDS, StartupSteps
 from kube.actors.cluster.store import ClusterStore
 from kube.actors.elected import Candidacy
 from kube.actors.node.kubelet import Kubelet as KubeletActor
@@ -34,22 +34,22 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node
-from kube.apimachinery.arguments import checked
+from kube.apimachinery.arguments import check_argument_types
 from kube.apiserver.coordination.fenced_store import FencedStore
 from kube.apiserver.coordination.session import Session
 from kube.apiserver.endpoints.pods.kubelets import Kubelet
 from kube.apiserver.interception import Interceptor, Routes
 from kube.apiserver.request_log import RequestLog
-from kube.base.cache import forget_all
-from kube.base.chance import Chance
-from kube.base.clock import JumpingClock, StallGuard, SystemClock, without_jumps
+from kube.base.cache import clear_memoized_caches
+from kube.base.chance import SeededRandom
+from kube.base.clock import JumpingClock, StallGuard, SystemClock, get_non_jumping_clock
 from kube.base.metrics import Metrics
-from kube.base.on_demand import Deferred, OnDemand
+from kube.base.on_demand import LazyModule, LazyObject
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
-from kube.controllers.initializers import Settings, initializers
-from kube.controllers.names import enabled
+from kube.controllers.initializers import ControllerSettings, controller_factories
+from kube.controllers.names import select_enabled_controllers
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import Store
 
@@ -60,14 +60,14 @@ if TYPE_CHECKING:
     from kube.apiserver.testbench.faults import Faults
     from kube.apiserver.testbench.spans import Span
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.controllers.kwok.controller import Machines
+    from kube.controllers.kwok.controller import SimulatedMachines
     from kube.kubelet.simulated.node_failures import FailureKind
     from kube.scheduler.config.load import SchedulerConfiguration
     from kube.sdk.client import Client
     from kube.tracing.options import TracingOptions
     from kube.tracing.tracing import Tracing
 else:
-    copies = OnDemand("kube.actors.cluster.copies")
+    copies = LazyModule("kube.actors.cluster.copies")
 
 __all__ = ("Cluster", "ClusterConfig")
 
@@ -77,14 +77,14 @@ T = TypeVar("T")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 
 
-def _with_arguments_of(
+def _copy_signature(
     _: Callable[P, object],
 ) -> Callable[[Callable[..., None]], Callable[Concatenate[Any, P], None]]:
     """Gives the decorated method the signature of another callable, for type checkers and editors."""
     return lambda method: method
 
 
-@checked()
+@check_argument_types()
 class Cluster:
     """``async with Cluster(nodes=3) as cluster`` returns when all components are running and every node is
     Ready. If objects from an earlier run, such as an admission policy, prevent that, it logs a warning and
@@ -97,13 +97,15 @@ class Cluster:
 
     __signature__ = inspect.signature(ClusterConfig)
 
-    @_with_arguments_of(ClusterConfig)
+    @_copy_signature(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
-        config = self.config = ClusterConfig(**inherit(settings))
+        config = self.config = ClusterConfig(**merge_snapshot_settings(settings))
         self.nodes: dict[str, KubeletNode] = {}
         self.published: dict[str, int] = {}
         """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp": 8080}``."""
-        self._controllers = enabled(initializers(Settings(root_ca="")), config.controllers)
+        self._controllers = select_enabled_controllers(
+            controller_factories(ControllerSettings(root_ca="")), config.controllers
+        )
         self._api = ClusterApi(config, self._controllers)
         self.loopback = self._api.loopback
         self._scheduler_configuration = load_scheduler_configuration(config)
@@ -116,10 +118,10 @@ class Cluster:
         self._session: Session | None = None
         self._clock = config.clock or (SystemClock() if config.test_bench is False else JumpingClock())
         if config.original is not None:
-            self._clock = copies.clock_of_copy(config.clock, config.original.time)
+            self._clock = copies.clock_for_snapshot(config.clock, config.original.time)
         self._guard: StallGuard | None = None
-        self._ending: asyncio.Task[None] | None = None
-        self._steps = Steps()
+        self._stop_task: asyncio.Task[None] | None = None
+        self._steps = StartupSteps()
         self._tracing: Tracing | None = None
 
     # -- startup and shutdown
@@ -128,12 +130,12 @@ class Cluster:
         """Start the cluster, as ``async with`` does. If startup fails, everything is cleaned up."""
         if self._system is not None:
             raise RuntimeError("the cluster has been started already")
-        self._steps = Steps()
+        self._steps = StartupSteps()
         try:
             async with asyncio.timeout(START_SECONDS):
                 await self._start()
         except TimeoutError:
-            failure = self._steps.failure(START_SECONDS)
+            failure = self._steps.timeout_error(START_SECONDS)
             await self.stop()
             raise failure from None
         except BaseException:
@@ -148,7 +150,7 @@ class Cluster:
 
     async def _start(self) -> None:
         config, clock = self.config, self._clock
-        chance = Chance.system() if config.seed is None else Chance(config.seed)
+        chance = SeededRandom.system() if config.seed is None else SeededRandom(config.seed)
         guard = self._guard = StallGuard(clock)
         guard.start()
         metrics, causes = Metrics(), None
@@ -156,11 +158,11 @@ class Cluster:
             from kube.tracing.tracing import Tracing  # noqa: PLC0415  # few clusters are traced
 
             options = cast("TracingOptions | str", config.tracing)
-            self._tracing = Tracing(options, without_jumps(clock), chance.fork("traces"), metrics)
+            self._tracing = Tracing(options, get_non_jumping_clock(clock), chance.fork("traces"), metrics)
             causes = self._tracing.causes
         system = self._system = ActorSystem(clock=guard, chance=chance, metrics=metrics, causes=causes)
         store = self._store = await self._cluster_store.open(system, chance)
-        await self._store_opened(store)
+        await self._on_store_opened(store)
         if config.is_kept and config.seed is not None:
             # Mix in the revision, or this run would generate names and UIDs that are already in the store.
             chance = system.chance = chance.fork(f"revision {await store.current_revision()}")
@@ -171,43 +173,47 @@ class Cluster:
         # fenced.
         served = store if config.store is None else cast("Store", FencedStore(store))
         if config.is_kept and (await store.range(_DEFAULT_NAMESPACE)).kvs:
-            self._steps = Steps(has_data=True)
-        self._steps.begin("the API server was", state=self._api.obstacle)
+            self._steps = StartupSteps(has_data=True)
+        self._steps.begin("the API server was", state=self._api.startup_error)
         scheduler = self._scheduler_configuration if config.scheduler else None
         await self._api.start(
             system,
             served,
             chance,
-            without_jumps(clock),
+            get_non_jumping_clock(clock),
             session=self._session,
             find_kubelet=self._find_kubelet,
-            documents={} if scheduler is None else {"/configz": scheduler.document()},
-            routes=self._routes() if config.test_bench else None,
+            documents={} if scheduler is None else {"/configz": scheduler.to_configz_json()},
+            routes=self._build_test_bench_routes() if config.test_bench else None,
         )
         assert self.loopback.instance is not None
-        with self._steps.observing(self.loopback.instance):
-            await self._start_clients(system, store, chance)
+        with self._steps.observe_requests(self.loopback.instance):
+            await self._start_components_and_nodes(system, store, chance)
         if (instance := self.loopback.instance) is not None:
-            self._steps.begin("the API server was", state=self._api.obstacle)
-            await instance.wait_written()
-        _running(self._machines).plan_failures(tuple(self.nodes))
+            self._steps.begin("the API server was", state=self._api.startup_error)
+            await instance.wait_for_bootstrap()
+        _require_running(self._machines).schedule_failures(tuple(self.nodes))
 
-    async def _store_opened(self, store: Store) -> None:
+    async def _on_store_opened(self, store: Store) -> None:
         """A hook for subclasses, called after the store is opened and before the API server starts."""
 
-    def _routes(self) -> Routes:
+    def _build_test_bench_routes(self) -> Routes:
         from kube.apiserver.testbench import routes  # noqa: PLC0415  # most clusters don't serve them
 
-        async def saved() -> bytes:
+        async def dump_snapshot() -> bytes:
             return bytes(await self.snapshot())
 
-        return routes.table(self.loopback.interceptor, self.faults, self.advance, saved)
+        return routes.build_routes(self.loopback.interceptor, self.faults, self.advance, dump_snapshot)
 
-    async def _start_clients(self, system: ActorSystem, store: Store, chance: Chance) -> None:
+    async def _start_components_and_nodes(
+        self, system: ActorSystem, store: Store, chance: SeededRandom
+    ) -> None:
         """Start the components and the nodes, and wait until pods can be created and bound."""
         steps = self._steps
-        steps.begin("the controllers were", is_election)
-        configs, candidacy = await register(self.config, store, self._session, system.clock, chance)
+        steps.begin("the controllers were", is_leader_election_request)
+        configs, candidacy = await register_control_plane(
+            self.config, store, self._session, system.clock, chance
+        )
         machines = self._machines = ClusterNodes(
             self.config,
             system,
@@ -222,18 +228,18 @@ class Cluster:
             self._controllers,
             self._api,
             self.component_transport,
-            machines=cast("Machines", Deferred(machines.fake_nodes)),
+            machines=cast("SimulatedMachines", LazyObject(machines.fake_nodes)),
             cloud=machines.cloud,
             candidacy=candidacy,
             scheduler=self._scheduler_configuration,
         )
         if (original := self.config.original) is not None:
-            await machines.resume(original.killed)
-        await machines.recover_autoscaled()
+            await machines.restore_from_snapshot(original.killed)
+        await machines.recover_autoscaled_nodes()
         if self._controllers:
             await steps.wait(self.start_component(CONTROLLER_MANAGER_NAME))
         if self.config.scheduler:
-            steps.begin("the scheduler was", is_election)
+            steps.begin("the scheduler was", is_leader_election_request)
             await steps.wait(self.start_component(SCHEDULER_NAME))
         steps.begin("the containers' runtimes were")
         await self._start_nodes(machines)
@@ -247,9 +253,9 @@ class Cluster:
         If the caller is cancelled, shutdown completes before CancelledError is raised. Raises
         StopTimeoutError if an actor ignored its cancellation.
         """
-        if self._ending is None:
-            self._ending = TaskOwner("cluster", on_error=lambda *_: None).start(self._stop(), name="stop")
-        ending, cancelled = self._ending, False
+        if self._stop_task is None:
+            self._stop_task = TaskOwner("cluster", on_error=lambda *_: None).start(self._stop(), name="stop")
+        ending, cancelled = self._stop_task, False
         while not ending.done():
             try:
                 await asyncio.shield(ending)
@@ -257,7 +263,7 @@ class Cluster:
                 cancelled = True
             except Exception:  # noqa: BLE001  # re-raised by result() below
                 break
-        self._ending = None
+        self._stop_task = None
         if cancelled:
             raise asyncio.CancelledError
         ending.result()
@@ -268,7 +274,7 @@ class Cluster:
         components, self._components = self._components, None
         machines = self._machines
         async with AsyncExitStack() as parts:
-            parts.callback(forget_all)
+            parts.callback(clear_memoized_caches)
             parts.callback(setattr, self, "_machines", None)
             if self._guard is not None:
                 parts.callback(self._guard.stop)
@@ -284,19 +290,19 @@ class Cluster:
                 parts.push_async_callback(self._host_access.aclose)
             if system is not None:
                 parts.push_async_callback(system.stop)
-            parts.push_async_callback(self._cluster_store.close_front)
+            parts.push_async_callback(self._cluster_store.stop_etcd_server)
             if machines is not None:
                 parts.push_async_callback(machines.shared.broadcaster.aclose)
             if self.loopback.instance is not None:
                 # Otherwise candidates in other processes would take the Leases through this API server.
-                parts.push_async_callback(self.loopback.instance.retire)
+                parts.push_async_callback(self.loopback.instance.stop_http)
             parts.push_async_callback(self._api.aclose)
             if system is not None:
                 # Stop the kubelets first, so that the rest of the shutdown doesn't wait behind thousands of
                 # busy nodes.
                 parts.push_async_callback(system.stop_all, KubeletActor)
             if machines is not None:
-                parts.push_async_callback(machines.end_failures)
+                parts.push_async_callback(machines.stop_failure_injection)
             parts.push_async_callback(self._steps.aclose)
             self._store = self._session = self._guard = self._tracing = self._host_access = None
         if components is not None and components.detector is not None:
@@ -322,13 +328,13 @@ class Cluster:
         several processes share the store. Raises KeyError for an unknown name, and NameTakenError if the
         component is already running.
         """
-        await _running(self._components).start(self.system, name)
+        await _require_running(self._components).start(self.system, name)
 
     async def stop_component(self, name: str) -> None:
         """Stop ``scheduler`` or ``controller-manager``; the rest of the cluster keeps running. Raises
         KeyError if the component is not running.
         """
-        await _running(self._components).stop(self.system, name)
+        await _require_running(self._components).stop(self.system, name)
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:  # noqa: ARG002  # for subclasses
         """Return the transport for ``scheduler``, ``controller-manager`` or ``kubelet``. Called each time the
@@ -337,25 +343,25 @@ class Cluster:
         return self.loopback.transport(user)
 
     async def _start_nodes(self, machines: ClusterNodes) -> None:
-        ranges = machines.first_ranges() if "nodeipam" in self._controllers else iter(())
+        ranges = machines.allocate_initial_pod_cidrs() if "nodeipam" in self._controllers else iter(())
         for config in machines.configs:
-            node = await self._add(config)
+            node = await self._create_node(config)
             node.spawn(self.system, first_range=next(ranges, ""))
 
     async def _start_host_access(self, machines: ClusterNodes, candidacy: Candidacy | None) -> None:
         from kube.actors.cluster.host_access import HostAccess  # noqa: PLC0415  # few clusters need it
 
         access = self._host_access = HostAccess(self.config, self.system, machines, self.nodes)
-        self.published.update(await access.publish())
+        self.published.update(await access.publish_ports())
         if self.config.load_balancers:
-            access.start_load_balancers(self.loopback.admin("service-controller"), candidacy)
+            access.start_load_balancers(self.loopback.admin_transport("service-controller"), candidacy)
 
     def node_parts(self, config: KubeletConfig) -> SimulatedNodes:  # noqa: ARG002  # for subclasses
         """Return the shared services for this node. By default all nodes of the cluster use the same ones."""
-        return _running(self._machines).shared
+        return _require_running(self._machines).shared
 
-    async def _add(self, config: KubeletConfig) -> KubeletNode:
-        node = await _running(self._machines).node(config, self.node_parts(config))
+    async def _create_node(self, config: KubeletConfig) -> KubeletNode:
+        node = await _require_running(self._machines).create_node(config, self.node_parts(config))
         self.nodes[config.node_name] = node
         return node
 
@@ -376,12 +382,12 @@ class Cluster:
     @property
     def system(self) -> ActorSystem:
         """The cluster's actor system. Raises RuntimeError if the cluster is not running."""
-        return _running(self._system)
+        return _require_running(self._system)
 
     @property
     def store(self) -> Store:
         """The key-value store of the running cluster."""
-        return _running(self._store)
+        return _require_running(self._store)
 
     @property
     def metrics(self) -> Metrics:
@@ -403,43 +409,45 @@ class Cluster:
         """Injects faults into requests and watches: ``with cluster.faults.fail(verb="update", status=409) as rule``."""
         from kube.apiserver.testbench.faults import Faults  # noqa: PLC0415  # only tests need it
 
-        return Faults(self._interceptor(), self.loopback.resources, self._clock)
+        return Faults(self._require_interceptor(), self.loopback.resources, self._clock)
 
     @property
     def requests(self) -> RequestLog:
         """A log of the most recent requests made over HTTPS or through ``client``."""
-        return self._interceptor().requests
+        return self._require_interceptor().requests
 
     async def settled(self, quiet: "Span" = 1.0, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
         """Wait until no client or component has sent a write for ``quiet`` seconds. Leases and node status
         updates from kubelets are ignored. Raises TimeoutError, whose message lists the remaining writers and
         what they write.
         """
-        from kube.apiserver.testbench.settling import settled  # noqa: PLC0415  # only tests need it
+        from kube.apiserver.testbench.settling import wait_for_settling  # noqa: PLC0415  # only tests need it
 
-        _running(self._system)
-        await settled(self._interceptor(), quiet, timeout)
+        _require_running(self._system)
+        await wait_for_settling(self._require_interceptor(), quiet, timeout)
 
     async def advance(self, duration: "Span") -> datetime:
         """Advance the cluster's clock by a number of seconds or a duration such as ``"2h"``, and return the
         new time. Timers fire in order. Raises ValueError for an invalid duration, and RuntimeError if the
         cluster does not support clock jumps.
         """
-        from kube.actors.cluster.advance import advance, check  # noqa: PLC0415  # only tests need it
+        from kube.actors.cluster.advance import advance_clock, check_can_advance  # noqa: PLC0415  # only tests need it
 
-        self._interceptor()
-        check(self.config, self.nodes, self.loopback)
-        return await advance(self._clock, lambda: _running(self._guard), self.loopback, duration)
+        self._require_interceptor()
+        check_can_advance(self.config, self.nodes, self.loopback)
+        return await advance_clock(
+            self._clock, lambda: _require_running(self._guard), self.loopback, duration
+        )
 
     async def snapshot(self) -> "Snapshot":
         """Return a snapshot of the current objects and nodes. ``Cluster(snapshot=snapshot)`` starts a copy; a
         snapshot can be reused.
         """
-        return await copies.take(
-            self.config, self.store, self._api, _running(self._machines), self.system.clock.now()
+        return await copies.take_snapshot(
+            self.config, self.store, self._api, _require_running(self._machines), self.system.clock.now()
         )
 
-    def _interceptor(self) -> Interceptor:
+    def _require_interceptor(self) -> Interceptor:
         if self.config.test_bench is False:
             raise RuntimeError("this cluster has no test bench: leave out test_bench=False")
         return self.loopback.interceptor
@@ -447,7 +455,7 @@ class Cluster:
     @property
     def kubernetes_version(self) -> str:
         """The Kubernetes version that the running cluster serves, such as ``"1.34"``."""
-        _running(self._system)
+        _require_running(self._system)
         return self._api.features.version
 
     @property
@@ -476,10 +484,10 @@ class Cluster:
         configuration.
         """
         if isinstance(config, str):
-            config = _running(self._machines).default_config(config)
-        await (await self._add(config)).start(self.system)
+            config = _require_running(self._machines).default_config(config)
+        await (await self._create_node(config)).start(self.system)
         await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=START_SECONDS)
-        _running(self._machines).plan_failures((config.node_name,))
+        _require_running(self._machines).schedule_failures((config.node_name,))
 
     async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
         """Cordon a node, evict its pods as their PodDisruptionBudgets allow, and wait until they are deleted.
@@ -495,7 +503,7 @@ class Cluster:
         move immediately: the node gets the taint ``node.kubernetes.io/out-of-service``, and its pods are
         deleted. Raises KeyError for an unknown node.
         """
-        await _running(self._machines).kill(name)
+        await _require_running(self._machines).kill(name)
         if evict:
             await take_out_of_service(self.reader, name)
 
@@ -504,19 +512,19 @@ class Cluster:
         ``delay`` applies to ``slow``. Raises KeyError for an unknown node, and TypeError for a node with real
         containers.
         """
-        await _running(self._machines).failures().begin(name, kind, delay)
+        await _require_running(self._machines).get_failure_injector().begin(name, kind, delay)
 
     async def mend_node(self, name: str, kind: "FailureKind" = "power") -> None:
         """Undo ``kill_node`` or ``fail_node``. A machine that was off starts again without containers. Raises KeyError."""
-        machines = _running(self._machines)
-        if kind == "power" and (config := machines.killed(name)) is not None:
+        machines = _require_running(self._machines)
+        if kind == "power" and (config := machines.get_killed_config(name)) is not None:
             await self.add_node(config)
             await return_to_service(self.reader, name)
         else:
-            await machines.failures().end(name, kind)
+            await machines.get_failure_injector().end(name, kind)
 
 
-def _running(part: T | None) -> T:
+def _require_running(part: T | None) -> T:
     if part is None:
         raise RuntimeError("the cluster is not running")
     return part

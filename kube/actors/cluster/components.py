@@ -10,25 +10,25 @@ from msgspec.structs import replace
 from kube.actors.cluster.api import ClusterApi
 from kube.actors.cluster.config import ClusterConfig
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import Candidacy, Elected, part
+from kube.actors.elected import Candidacy, Elected, controller_subset_name
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
-from kube.api.resources.table import complete_table
+from kube.api.resources.table import stored_resources_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, SCHEDULER, component_user
-from kube.apiserver.authentication.legacy_tokens import legacy_token
-from kube.base.clock import Clock, without_jumps
+from kube.apiserver.authentication.legacy_tokens import sign_legacy_token
+from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.logging import get_logger
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
 from kube.controllers.framework.interface import Controller, Environment
-from kube.controllers.initializers import Settings, initializers
+from kube.controllers.initializers import ControllerSettings, controller_factories
 from kube.kubelet.config import SteadyNodeConfig
 
 if TYPE_CHECKING:
     from kube.autoscaler.provider import CloudProvider
-    from kube.controllers.kwok.controller import Machines
+    from kube.controllers.kwok.controller import SimulatedMachines
     from kube.scheduler.config.load import SchedulerConfiguration
 
 SCHEDULER_NAME: Final = "scheduler"
@@ -48,7 +48,7 @@ class ClusterComponents:
         api: ClusterApi,
         transport: Callable[[str, UserInfo], Transport],
         *,
-        machines: "Machines",
+        machines: "SimulatedMachines",
         cloud: "CloudProvider | None",
         candidacy: Candidacy | None,
         scheduler: "SchedulerConfiguration | None",
@@ -69,28 +69,33 @@ class ClusterComponents:
         if name not in (SCHEDULER_NAME, CONTROLLER_MANAGER_NAME):
             raise KeyError(f"a component is {SCHEDULER_NAME} or {CONTROLLER_MANAGER_NAME}, not {name!r}")
         components: dict[str, tuple[Callable[[Transport], Actor[Any]], UserInfo]] = {
-            SCHEDULER_NAME: (self._scheduler, component_user(SCHEDULER)),
+            SCHEDULER_NAME: (self._create_scheduler, component_user(SCHEDULER)),
             CONTROLLER_MANAGER_NAME: (
-                partial(self._controller_manager, system.clock),
+                partial(self._create_controller_manager, system.clock),
                 component_user(CONTROLLER_MANAGER),
             ),
         }
         make, user = components[name]
         candidacy = self._candidacy
         if candidacy is not None and name == CONTROLLER_MANAGER_NAME:
-            candidacy = replace(candidacy, part=part(self._controllers, initializers(Settings(root_ca=""))))
+            candidacy = replace(
+                candidacy,
+                part=controller_subset_name(
+                    self._controllers, controller_factories(ControllerSettings(root_ca=""))
+                ),
+            )
 
-        def alone() -> Actor[Any]:
+        def create_without_election() -> Actor[Any]:
             return make(self._transport(name, user))
 
-        def elected() -> Actor[Any]:
+        def create_with_election() -> Actor[Any]:
             assert candidacy is not None
             return Elected(name, make, self._transport(name, user), candidacy)
 
         self._running[name] = (
-            await system.start(alone, name=name)
+            await system.start(create_without_election, name=name)
             if candidacy is None
-            else await system.start(elected, name=f"{name}-election")
+            else await system.start(create_with_election, name=f"{name}-election")
         )
 
     async def stop(self, system: ActorSystem, name: str) -> None:
@@ -101,22 +106,22 @@ class ClusterComponents:
             )
         await system.stop_actor(self._running.pop(name))
 
-    def _scheduler(self, transport: Transport) -> Actor[Any]:
+    def _create_scheduler(self, transport: Transport) -> Actor[Any]:
         from kube.actors.scheduler.actor import SchedulerActor  # noqa: PLC0415  # envtest's cluster needs no NumPy
 
         found = self._scheduler_configuration
-        options = {} if found is None else found.options()
-        resources = complete_table(self._api.features)
+        options = {} if found is None else found.to_actor_kwargs()
+        resources = stored_resources_table(self._api.features)
         return SchedulerActor(transport, resources=resources, detector=self.detector, **options)
 
-    def _controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
+    def _create_controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
         config, authority = self._config, self._api.authority
-        now = without_jumps(clock).now  # TLS validates certificates against the host's clock
+        now = get_non_jumping_clock(clock).now  # TLS validates certificates against the host's clock
         nodes = config.nodes if isinstance(config.nodes, Sequence) else ()
-        table = initializers(
-            Settings(
+        table = controller_factories(
+            ControllerSettings(
                 root_ca=authority.certificate.decode(),
-                sign_token=partial(legacy_token, self._api.signing_key),
+                sign_token=partial(sign_legacy_token, self._api.signing_key),
                 sign_certificate=lambda request, usages, seconds, _: authority.sign(
                     request, usages, seconds, now()
                 ),
@@ -132,19 +137,19 @@ class ClusterComponents:
             )
         )
         if not config.load_balancers:
-            table["service"] = _service_controller
+            table["service"] = _create_service_controller
         if self._cloud is not None:
-            table["cluster-autoscaler"] = partial(self._autoscaler, self._cloud)
+            table["cluster-autoscaler"] = partial(self._create_autoscaler, self._cloud)
         return ControllerManager(
             transport,
             table,
             controllers=config.controllers,
-            resources=complete_table(self._api.features),
+            resources=stored_resources_table(self._api.features),
             detector=self.detector,
             activated=self._activated,
         )
 
-    def _autoscaler(self, cloud: "CloudProvider", environment: Environment) -> Controller:
+    def _create_autoscaler(self, cloud: "CloudProvider", environment: Environment) -> Controller:
         from kube.autoscaler.controller import ClusterAutoscaler  # noqa: PLC0415  # few clusters have one
 
         found, script = self._scheduler_configuration, self._config.script
@@ -153,7 +158,7 @@ class ClusterComponents:
         return ClusterAutoscaler(environment, cloud, self._config.groups, options, **profiles)
 
 
-def _service_controller(environment: Environment) -> Controller:
+def _create_service_controller(environment: Environment) -> Controller:
     from kube.controllers.service import ServiceController  # noqa: PLC0415  # few Services are load balancers
 
     return ServiceController(environment)
@@ -164,12 +169,14 @@ def load_scheduler_configuration(config: ClusterConfig) -> "SchedulerConfigurati
     source = config.scheduler_config
     if source is None and not config.scheduler_plugins:
         return None
-    from kube.scheduler.config.load import load  # noqa: PLC0415  # most clusters have the default scheduler
+    from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # most clusters have the default scheduler
 
     if isinstance(source, (str, Path)):
-        found = load(Path(source).expanduser().read_bytes(), config.scheduler_plugins, str(source))
+        found = load_scheduler_config(
+            Path(source).expanduser().read_bytes(), config.scheduler_plugins, str(source)
+        )
     else:
-        found = load(source, config.scheduler_plugins)
+        found = load_scheduler_config(source, config.scheduler_plugins)
     for warning in found.warnings:
         get_logger(__name__).warning(warning)
     return found

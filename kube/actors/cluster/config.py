@@ -14,10 +14,10 @@ from msgspec import Struct, field
 from msgspec.structs import force_setattr
 
 from kube.api.helpers.services import DEFAULT_CIDR
-from kube.api.releases.features import features_of
-from kube.api.resources.table import switchable_names
+from kube.api.releases.features import resolve_features
+from kube.api.resources.table import runtime_config_keys
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.arguments import Conversions, accepted, as_given, unknown_argument
+from kube.apimachinery.arguments import Conversions, coerce_argument, no_conversion, unknown_argument_error
 from kube.apiserver.audit.options import AuditOptions
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
@@ -52,7 +52,7 @@ _IPV6_PODS: Final = "fd00:10:244::/48"
 File = str | os.PathLike[str]
 Configuration = File | Mapping[str, Any]
 """The path of a configuration file, as passed to a ``kube up`` flag, or the file's content as Python values."""
-_FILES: Final = (
+_FILE_ARGUMENTS: Final = (
     "audit",
     "authentication",
     "authorization",
@@ -64,7 +64,7 @@ _FILES: Final = (
     "tracing",
 )
 
-_TOLERATED: Final[Conversions] = {"max_events": int, "seed": as_given}
+_LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": no_conversion}
 """Conversions for arguments that also accept other types, because existing programs may rely on that."""
 
 
@@ -243,13 +243,13 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
 
     def __post_init__(self) -> None:
-        for name in _FILES:
-            if _is_unread(name, given := getattr(self, name)):
+        for name in _FILE_ARGUMENTS:
+            if _needs_parsing(name, given := getattr(self, name)):
                 from kube.actors.cluster.files import READERS  # noqa: PLC0415  # most clusters have no such files
 
                 force_setattr(self, name, READERS[name](given))
         if self.snapshot is not None:
-            force_setattr(self, "snapshot", _snapshot(self.snapshot))
+            force_setattr(self, "snapshot", _load_snapshot(self.snapshot))
             if self.data_dir is not None or self.store is not None:
                 raise ValueError("the copy of a snapshot is in memory: leave out data_dir and store")
         if isinstance(cast("object", self.nodes), str | float):
@@ -261,7 +261,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 )
         for name, parameter in SIGNATURE.parameters.items():
             if (value := getattr(self, name)) is not parameter.default:
-                force_setattr(self, name, accepted("Cluster", parameter, value, _TOLERATED))
+                force_setattr(self, name, coerce_argument("Cluster", parameter, value, _LENIENT_CONVERSIONS))
         if isinstance(self.clock, LoopClock):
             outside = {
                 "data_dir": self.data_dir is not None,
@@ -313,13 +313,13 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
         # Otherwise the version is read from the store.
         if self.kubernetes_version is not None or not self.is_kept:
-            features_of(self.kubernetes_version, self.feature_gates, self.runtime_config)
-        if self.runtime_config and (unknown := self.runtime_config.keys() - switchable_names()):
+            resolve_features(self.kubernetes_version, self.feature_gates, self.runtime_config)
+        if self.runtime_config and (unknown := self.runtime_config.keys() - runtime_config_keys()):
             raise ValueError(f"runtime_config: there is no API version or resource {min(unknown)!r} here")
         if self.enable_admission_plugins or self.disable_admission_plugins:
             from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # most clusters have the default ones
 
-            names.check(self.enable_admission_plugins, self.disable_admission_plugins)
+            names.validate_plugin_names(self.enable_admission_plugins, self.disable_admission_plugins)
         if self.service_cluster_ip_range != DEFAULT_CIDR:
             self._check_service_ranges()
 
@@ -349,9 +349,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                     "Services can have IPv6 addresses only on simulated nodes: give one IPv4 range"
                 )
             if not self.cluster_cidr:  # pods need IPv6 addresses to be endpoints of IPv6 Services
-                from kube.controllers.nodeipam import default_range  # noqa: PLC0415  # rarely needed
+                from kube.controllers.nodeipam import default_cluster_cidr  # noqa: PLC0415  # rarely needed
 
-                pods = default_range(len(self.node_configs()), self.node_mask)
+                pods = default_cluster_cidr(len(self.node_configs()), self.node_mask)
                 force_setattr(self, "cluster_cidr", f"{pods},{_IPV6_PODS}")
 
     def _check_host_images(self) -> None:
@@ -413,7 +413,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             return None
         from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # rarely needed
 
-        return RegistrySettings.of(self.plain_http, self.registry_mirrors)
+        return RegistrySettings.from_options(self.plain_http, self.registry_mirrors)
 
     def runtimes(self) -> set[str]:
         """Return the runtimes of all configured nodes, plus the default runtime for nodes added later."""
@@ -456,19 +456,23 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         """Return the configurations of the initial nodes. ``numbers`` is used to name nodes that ``nodes``
         only counts; the default starts at 0.
         """
-        given, original = self._given_nodes(numbers), self.original
+        given, original = self._explicit_node_configs(numbers), self.original
         for group in self.node_groups:
             names = {each.node_name for each in given}
-            own = group.configs(len(given), partial(node_config, grace_period=self.node_monitor_grace_period))
+            own = group.initial_node_configs(
+                len(given), partial(default_node_config, grace_period=self.node_monitor_grace_period)
+            )
             given += tuple(each for each in own if each.node_name not in names)
         if original is None:
             return given
         names = {each.node_name for each in (*original.nodes, *original.killed)}
         return *original.nodes, *(each for each in given if each.node_name not in names)
 
-    def _given_nodes(self, numbers: Iterable[int] | None) -> tuple[KubeletConfig, ...]:
+    def _explicit_node_configs(self, numbers: Iterable[int] | None) -> tuple[KubeletConfig, ...]:
         if self.script is not None and self.script.nodes:
-            return self.script.node_configs(partial(node_config, grace_period=self.node_monitor_grace_period))
+            return self.script.node_configs(
+                partial(default_node_config, grace_period=self.node_monitor_grace_period)
+            )
         if not isinstance(self.nodes, int | Mapping):
             return tuple(self.nodes)
         for given in (self.nodes,) if isinstance(self.nodes, int) else self.nodes.values():
@@ -476,22 +480,22 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 raise ValueError(f"nodes is 0 or more, not {given}")
         grace, runtimes = self.node_monitor_grace_period, self.numbered_runtimes()
         return tuple(
-            node_config(number, grace, runtime)
+            default_node_config(number, grace, runtime)
             for number, runtime in zip(count() if numbers is None else numbers, runtimes, strict=False)
         )
 
 
-def inherit(settings: Mapping[str, Any]) -> Mapping[str, Any]:
+def merge_snapshot_settings(settings: Mapping[str, Any]) -> Mapping[str, Any]:
     """Returns the ``Cluster`` arguments, with missing ones filled in from the snapshot's settings."""
     for name in settings.keys() - SIGNATURE.parameters.keys():
-        raise unknown_argument("Cluster", name, SIGNATURE.parameters)
+        raise unknown_argument_error("Cluster", name, SIGNATURE.parameters)
     if settings.get("snapshot") is None:
         return settings
-    snapshot = _snapshot(settings["snapshot"])
+    snapshot = _load_snapshot(settings["snapshot"])
     return {**snapshot.settings, **settings, "snapshot": snapshot}
 
 
-def _snapshot(given: object) -> Snapshot:
+def _load_snapshot(given: object) -> Snapshot:
     from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # rarely needed
 
     if isinstance(given, Snapshot):
@@ -509,7 +513,7 @@ def _snapshot(given: object) -> Snapshot:
 SIGNATURE: Final = inspect.signature(ClusterConfig)
 
 
-def _is_unread(name: str, given: object) -> bool:
+def _needs_parsing(name: str, given: object) -> bool:
     if name == "programs" and isinstance(given, tuple | list):
         return bool(given) and all(isinstance(each, Mapping) for each in given)
     if name == "serving_certificate":
@@ -526,7 +530,7 @@ def _is_address(given: object) -> bool:
     return False
 
 
-def node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:
+def default_node_config(number: int, grace_period: float = 50.0, runtime: str = "") -> KubeletConfig:
     """Returns the default configuration of a numbered node: ``node-0`` at 10.0.0.11 and so on.
 
     The Lease duration is four fifths of the grace period, matching upstream's 40 s and 50 s.

@@ -20,20 +20,20 @@ from kube.store.kv import Store
 _ROUNDING: Final = 0.001
 
 
-async def take(
+async def take_snapshot(
     config: ClusterConfig, store: Store, api: ClusterApi, machines: ClusterNodes, now: float
 ) -> Snapshot:
     """Implements ``Cluster.snapshot``. Raises StoreError."""
-    running, killed = map(_simulated, machines.present())
+    running, killed = map(_to_simulated_configs, machines.list_running_and_killed())
     settings = Settings(
         **{name: to_builtins(getattr(config, name), enc_hook=enc_hook) for name in Settings.__struct_fields__}
     )
-    contents = await stores.read(store, api.stored_keys())
+    contents = await stores.read_contents(store, api.stored_keys())
     whole = replace(contents, nodes=running, killed=killed, settings=settings, time=now)
     return Snapshot(whole, unsaved={"encryption": config.encryption})
 
 
-def clock_of_copy(given: Clock | None, taken: float) -> Clock:
+def clock_for_snapshot(given: Clock | None, taken: float) -> Clock:
     """Returns the clock for a cluster started from a snapshot. Raises ValueError if the given clock is behind
     the snapshot's time.
     """
@@ -48,6 +48,6 @@ def clock_of_copy(given: Clock | None, taken: float) -> Clock:
     return given
 
 
-def _simulated(configs: Iterable[KubeletConfig]) -> tuple[KubeletConfig, ...]:
+def _to_simulated_configs(configs: Iterable[KubeletConfig]) -> tuple[KubeletConfig, ...]:
     """Switches the nodes to the simulated runtime, because real containers and their files can't be copied."""
     return tuple(replace(each, runtime=RUNTIMES[0], port=0) for each in configs)

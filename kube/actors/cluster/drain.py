@@ -9,7 +9,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, ConflictError, NotFoundError, is_too_many_requests
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.apiserver.testbench.spans import Span, seconds_of
+from kube.apiserver.testbench.spans import Span, parse_positive_duration
 from kube.sdk.client import Client
 
 _POLL_SECONDS: Final = 0.1
@@ -17,7 +17,7 @@ _POLL_SECONDS: Final = 0.1
 
 async def drain(client: Client, name: str, limit: Span) -> None:
     """Implements ``Cluster.drain``."""
-    seconds = seconds_of(limit, "the timeout")
+    seconds = parse_positive_duration(limit, "the timeout")
     await client.patch(Node, name, {"spec": {"unschedulable": True}})
     left: list[str] = []
     try:
@@ -31,10 +31,10 @@ async def drain(client: Client, name: str, limit: Span) -> None:
 async def _evict_all(client: Client, node: str) -> list[str]:
     """Tries to evict the node's pods. Returns one line per remaining pod, with the reason."""
     pods = await client.list(Pod, field_selector=f"spec.nodeName={node}")
-    return [f"  {pod!r}: {await _evict(client, pod)}" for pod in pods if _must_leave(pod)]
+    return [f"  {pod!r}: {await _evict(client, pod)}" for pod in pods if _should_evict(pod)]
 
 
-def _must_leave(pod: Pod) -> bool:
+def _should_evict(pod: Pod) -> bool:
     owner = controller_of(pod.metadata)
     return not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet")
 

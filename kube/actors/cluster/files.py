@@ -19,18 +19,18 @@ from kube.apiserver.audit.options import AuditOptions, WebhookOptions
 from kube.apiserver.authentication import token_file
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.options import AuthenticationOptions
-from kube.apiserver.authentication.public_keys import public_keys
+from kube.apiserver.authentication.public_keys import load_public_keys
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
 from kube.apiserver.authorization.options import AuthorizationOptions, WebhookAuthorization
-from kube.apiserver.followed_file import Changes, changes_of
+from kube.apiserver.followed_file import Changes, make_file_poller
 from kube.apiserver.storage import encryption_configuration
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.apiserver.webhook.target import Target, clean_url
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.logging import get_logger
 from kube.base.wire import pem
 from kube.client.errors import KubeconfigError
-from kube.client.http.identity import basic
+from kube.client.http.identity import basic_auth_header
 from kube.client.kubeconfig import kubeconfig
 from kube.cri.programs.rules import parse_rules
 from kube.kubelet.simulated.cluster_script import ClusterScript
@@ -47,37 +47,37 @@ error messages.
 """
 
 
-def _read(given: Given, name: str, reader: Reader[T]) -> T:
+def _read_config(given: Given, name: str, reader: Reader[T]) -> T:
     if isinstance(given, Mapping):
         return reader(given, name)
     return reader(Path(given).expanduser().read_bytes(), os.fspath(given))
 
 
-def _followed(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
+def _read_and_watch(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
     """Returns the parsed configuration and, if it is a file, a source of its later changes."""
     if isinstance(given, Mapping):
         return reader(given, name), None
     path = Path(given).expanduser()
     data = path.read_bytes()
-    return reader(data, str(path)), changes_of(path, data, lambda new: reader(new, str(path)))
+    return reader(data, str(path)), make_file_poller(path, data, lambda new: reader(new, str(path)))
 
 
-def _tokens(given: Given) -> object:
-    users, warnings = _read(given, "tokens", token_file.read)
+def _read_tokens(given: Given) -> object:
+    users, warnings = _read_config(given, "tokens", token_file.parse_token_file)
     for warning in warnings:
         get_logger(__name__).warning(warning)
     return users
 
 
-def _programs(given: Any) -> object:
+def _read_programs(given: Any) -> object:
     return (
         parse_rules(given, "programs")
         if isinstance(given, list | tuple)
-        else _read(given, "programs", parse_rules)
+        else _read_config(given, "programs", parse_rules)
     )
 
 
-def _encryption(content: Any, source: str) -> bytes:
+def _read_encryption(content: Any, source: str) -> bytes:
     encryption_configuration.read(content, source)  # validate now, so that errors name the file
     if isinstance(content, bytes):
         return content
@@ -85,19 +85,21 @@ def _encryption(content: Any, source: str) -> bytes:
     return msgspec.json.encode({**header, **content})
 
 
-def _audit(given: Given) -> AuditOptions:
+def _read_audit(given: Given) -> AuditOptions:
     if not isinstance(given, Mapping) or not {"policy"} < given.keys() <= {"policy", "log", "webhook"}:
         raise ConfigurationError(
             'audit needs a policy and a log: audit={"policy": "policy.yaml", "log": "audit.log"}'
         )
     return AuditOptions(
-        policy=_read(given["policy"], "audit", policy.read),
+        policy=_read_config(given["policy"], "audit", policy.load_policy),
         log=LogOptions(path=os.fspath(given["log"])) if "log" in given else None,
-        webhook=WebhookOptions(target=_target(given["webhook"])) if "webhook" in given else None,
+        webhook=WebhookOptions(target=_read_webhook_kubeconfig(given["webhook"]))
+        if "webhook" in given
+        else None,
     )
 
 
-def _key_file(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
+def _read_key_file(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
     """Reads a key from a file or a PEM string. Treating PEM as a file name would leak the key in the error message."""
     if isinstance(given, bytes) or (isinstance(given, str) and "-----BEGIN" in given):
         source, data = "the PEM text", given if isinstance(given, bytes) else given.encode()
@@ -109,58 +111,62 @@ def _key_file(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T
         raise ConfigurationError(f"{source}: {error}") from None
 
 
-def _serving_certificate(given: Any) -> tuple[bytes, bytes]:
+def _read_serving_certificate(given: Any) -> tuple[bytes, bytes]:
     certificate, key = given
-    return _key_file(certificate, pem.certificates), _key_file(key, pem.private_key)
+    return _read_key_file(certificate, pem.normalize_certificates), _read_key_file(
+        key, pem.normalize_private_key
+    )
 
 
 _AUTHENTICATION_FILES: Final[Mapping[str, Callable[[Any], object]]] = {
-    "client_ca": lambda path: _key_file(path, pem.certificates),
-    "signing_key": lambda path: _key_file(path, lambda data: SigningKey(pem.private_key(data))),
+    "client_ca": lambda path: _read_key_file(path, pem.normalize_certificates),
+    "signing_key": lambda path: _read_key_file(
+        path, lambda data: SigningKey(pem.normalize_private_key(data))
+    ),
     "other_keys": lambda paths: tuple(
         key
         for path in ([paths] if isinstance(paths, bytes | str | os.PathLike) else paths)
-        for key in _key_file(path, public_keys)
+        for key in _read_key_file(path, load_public_keys)
     ),
-    "webhook": lambda path: ReviewWebhook(target=_target(path)),
+    "webhook": lambda path: ReviewWebhook(target=_read_webhook_kubeconfig(path)),
 }
 """Maps each AuthenticationOptions field that has its own file flag to the function that reads the file."""
 
 
-def _authentication(given: Given) -> AuthenticationOptions:
-    from kube.apiserver.authentication.configuration_file import read  # noqa: PLC0415  # imports CEL
+def _read_authentication(given: Given) -> AuthenticationOptions:
+    from kube.apiserver.authentication.configuration_file import load_configuration  # noqa: PLC0415  # imports CEL
 
     files: dict[str, Any] = {}
     if isinstance(given, Mapping):
         files = {name: reader(given[name]) for name, reader in _AUTHENTICATION_FILES.items() if name in given}
         given = {name: value for name, value in given.items() if name not in files}
-    found, changes = _followed(
-        given, "authentication", lambda content, source: read(content, DEFAULT_ISSUER, source)
+    found, changes = _read_and_watch(
+        given, "authentication", lambda content, source: load_configuration(content, DEFAULT_ISSUER, source)
     )
     return AuthenticationOptions(configuration=found, changes=changes, **files)
 
 
-def authorization(given: Given) -> AuthorizationOptions:
+def read_authorization(given: Given) -> AuthorizationOptions:
     from kube.apiserver.authorization import configuration_file  # noqa: PLC0415  # imports CEL
 
     def read(content: Any, source: str) -> AuthorizationOptions:
-        found = configuration_file.read(content, source).authorizers
-        webhooks = tuple(_webhook_authorization(each.webhook) for each in found if each.webhook)
+        found = configuration_file.load_configuration(content, source).authorizers
+        webhooks = tuple(_to_webhook_authorization(each.webhook) for each in found if each.webhook)
         return AuthorizationOptions(modes=tuple(each.type for each in found), webhooks=webhooks)
 
-    options, changes = _followed(given, "authorization", read)
+    options, changes = _read_and_watch(given, "authorization", read)
     return replace(options, changes=changes)
 
 
-def _target(path: str | os.PathLike[str]) -> Target:
+def _read_webhook_kubeconfig(path: str | os.PathLike[str]) -> Target:
     try:
-        return webhook_target(Path(path).expanduser())
+        return load_webhook_target(Path(path).expanduser())
     except KubeconfigError as error:
         raise ConfigurationError(str(error) if str(path) in str(error) else f"{path}: {error}") from None
 
 
-def _webhook_authorization(config: "Webhook") -> WebhookAuthorization:
-    target = _target(Path(config.connection_info.kube_config_file or ""))
+def _to_webhook_authorization(config: "Webhook") -> WebhookAuthorization:
+    target = _read_webhook_kubeconfig(Path(config.connection_info.kube_config_file or ""))
     authorized, unauthorized = (
         duration_seconds(kept) if is_kept else 0.0
         for kept, is_kept in (
@@ -178,13 +184,13 @@ def _webhook_authorization(config: "Webhook") -> WebhookAuthorization:
     )
 
 
-def webhook_target(path: Path) -> Target:
+def load_webhook_target(path: Path) -> Target:
     """Returns the server of a kubeconfig's current context as a webhook target. Raises KubeconfigError."""
     connection = kubeconfig.load(path).connection()
     login = f"Bearer {connection.token}" if connection.token else ""
     if connection.username:
-        login = basic(connection.username, connection.password)
-    trust = Trust(
+        login = basic_auth_header(connection.username, connection.password)
+    trust = TlsConfig(
         ca=connection.ca,
         server_name=connection.tls_server_name,
         insecure=connection.insecure,
@@ -196,16 +202,16 @@ def webhook_target(path: Path) -> Target:
 
 
 READERS: Final[Mapping[str, Callable[[Given], object]]] = {
-    "audit": _audit,
-    "authentication": _authentication,
-    "authorization": authorization,
-    "encryption": lambda given: _read(given, "encryption", _encryption),
-    "programs": _programs,
-    "serving_certificate": _serving_certificate,
-    "simulation": lambda given: _read(
+    "audit": _read_audit,
+    "authentication": _read_authentication,
+    "authorization": read_authorization,
+    "encryption": lambda given: _read_config(given, "encryption", _read_encryption),
+    "programs": _read_programs,
+    "serving_certificate": _read_serving_certificate,
+    "simulation": lambda given: _read_config(
         given, "simulation", lambda *file: ConfigFile(*file).decode(ClusterScript)
     ),
-    "tokens": _tokens,
-    "tracing": lambda given: _read(given, "tracing", tracing.read),
+    "tokens": _read_tokens,
+    "tracing": lambda given: _read_config(given, "tracing", tracing.read),
 }
 """Maps each ``Cluster`` argument name to the function that parses it."""

@@ -44,11 +44,11 @@ class HostAccess:
         self._system = system
         self._machines = machines
         self._by_name = nodes
-        self._nodes = RealNodes(partial(_real, nodes))
+        self._nodes = RealNodes(partial(_get_real_node_runtimes, nodes))
         self._has_real_nodes = config.runtimes() != {RUNTIMES[0]} and bool(self._nodes.ips())
         self._ports = LoopbackPorts("127.0.0.1", self._nodes, system.clock)
 
-    async def publish(self) -> dict[str, int]:
+    async def publish_ports(self) -> dict[str, int]:
         """Opens the host ports and returns the value for ``Cluster.published``. Raises ListenError or
         RuntimeUnavailableError.
         """
@@ -84,7 +84,7 @@ class HostAccess:
         await self._ports.aclose()
 
 
-def _real(nodes: Mapping[str, KubeletNode]) -> list["NodeRuntime"]:
+def _get_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list["NodeRuntime"]:
     from kube.actors.node.container_node import ContainerNode  # noqa: PLC0415  # most clusters are simulated
 
     return [node.machine for node in nodes.values() if isinstance(node, ContainerNode)]

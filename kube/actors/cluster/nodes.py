@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from msgspec.structs import replace
 
 from kube.actors.cluster.api import ClusterApi
-from kube.actors.cluster.config import RUNTIMES, ClusterConfig, node_config
+from kube.actors.cluster.config import RUNTIMES, ClusterConfig, default_node_config
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.pods import is_mirror_pod
@@ -19,18 +19,18 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_too_many_requests
 from kube.apiserver.authentication.interface import NODE_REGISTRAR, PROXY, component_user, node_user
 from kube.apiserver.endpoints.pods import kubelets
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
-from kube.controllers.nodeipam import CidrSet, default_range
+from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.server.streams import KubeletServer
 from kube.kubelet.simulated.node_connection import NodeConnection
 
 if TYPE_CHECKING:
-    from kube.actors.node.cloud import Cloud
+    from kube.actors.node.cloud import SimulatedCloud
     from kube.actors.node.container_node import ContainerNodes
     from kube.actors.node.failures import NodeFailures
     from kube.actors.node.fake_nodes import FakeNodes
@@ -39,23 +39,25 @@ if TYPE_CHECKING:
     from kube.cri.programs.runner import HostPrograms
 
 T = TypeVar("T", Node, Pod)
-TransportOf = Callable[[str, UserInfo], Transport]
+TransportFactory = Callable[[str, UserInfo], Transport]
 """A function that takes a component's name and user and returns its transport."""
 
 
 class ClusterNodes:
-    """The nodes of one run of a cluster. Call ``end_failures`` before the actors stop, and ``aclose`` after."""
+    """The nodes of one run of a cluster. Call ``stop_failure_injection`` before the actors stop, and
+    ``aclose`` after.
+    """
 
     def __init__(
         self,
         config: ClusterConfig,
         system: ActorSystem,
-        chance: Chance,
+        chance: SeededRandom,
         *,
         configs: Sequence[KubeletConfig],
         nodes: dict[str, KubeletNode],
         api: ClusterApi,
-        transport: TransportOf,
+        transport: TransportFactory,
     ) -> None:
         """``configs`` are the nodes to start with, and ``nodes`` is ``Cluster.nodes``."""
         self.configs = configs
@@ -63,26 +65,26 @@ class ClusterNodes:
         self._system = system
         self._nodes = nodes
         self._loopback = api.loopback
-        self._access = api.access
+        self._access = api.get_url_and_ca
         self._transport = transport
-        self._programs = _host_programs(config, system, api)
+        self._programs = _create_host_programs(config, system, api)
         self._containers: ContainerNodes | None = None
         self._failures: NodeFailures | None = None
         self._fakes: FakeNodes | None = None
         self._killed: dict[str, KubeletNode] = {}
         """The nodes that were switched off by ``kill``, by name."""
-        self._played: dict[str, KubeletServer] = {}
+        self._kwok_servers: dict[str, KubeletServer] = {}
         """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
         seed = None if self._config.script is None else self._config.script.seed
-        self._chance = chance.fork("failures") if seed is None else Chance(seed)
-        client = TypedClient(self._loopback.admin(KUBELET))
+        self._chance = chance.fork("failures") if seed is None else SeededRandom(seed)
+        client = TypedClient(self._loopback.admin_transport(KUBELET))
         broadcaster = EventBroadcaster(client, system.clock, chance.fork("events"), metrics=system.metrics)
         self.shared = SimulatedNodes(
             TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
             broadcaster,
             chance.fork("nodes"),
             self._programs,
-            self._client_of_node,
+            self._create_node_client,
             simulation=self._config.script,
         )
         """The parts that all nodes share."""
@@ -90,38 +92,38 @@ class ClusterNodes:
         """The labels of the Nodes restored from a snapshot. Kubelet configurations created from a dump lack them."""
         self.cloud = self._make_cloud(chance) if config.autoscales else None
 
-    def _make_cloud(self, chance: Chance) -> "Cloud":
-        from kube.actors.node.cloud import Cloud  # noqa: PLC0415  # few clusters have an autoscaler
+    def _make_cloud(self, chance: SeededRandom) -> "SimulatedCloud":
+        from kube.actors.node.cloud import SimulatedCloud  # noqa: PLC0415  # few clusters have an autoscaler
 
         async def start(config: KubeletConfig) -> None:
-            node = self._nodes[config.node_name] = await self.node(config, self.shared)
+            node = self._nodes[config.node_name] = await self.create_node(config, self.shared)
             node.spawn(self._system)
-            self.plan_failures((config.node_name,))
+            self.schedule_failures((config.node_name,))
 
         original = self._config.original
-        return Cloud(
+        return SimulatedCloud(
             self._config.groups,
             (*self.configs, *(() if original is None else original.killed)),
             self._nodes,
             clock=self._system.clock,
             chance=chance.fork("cloud"),
-            make=partial(node_config, grace_period=self._config.node_monitor_grace_period),
+            make=partial(default_node_config, grace_period=self._config.node_monitor_grace_period),
             start=start,
-            stop=self._discard,
+            stop=self._remove_node,
         )
 
-    async def _discard(self, name: str) -> None:
+    async def _remove_node(self, name: str) -> None:
         self._killed.pop(name, None)
         if self._fakes is not None:
-            await self._fakes.leave(name)
+            await self._fakes.stop_machine(name)
         if name in self._nodes:
             await self._nodes.pop(name).kill()
 
-    async def recover_autoscaled(self) -> None:
+    async def recover_autoscaled_nodes(self) -> None:
         if self.cloud is not None and self._config.data_dir is not None:
-            self.cloud.recover(await self._stored(Node))
+            self.cloud.recover_nodes(await self._list_with_retry(Node))
 
-    def first_ranges(self) -> Iterator[str]:
+    def allocate_initial_pod_cidrs(self) -> Iterator[str]:
         """Yields the pod CIDRs that the nodeipam controller would allocate to a new cluster's initial nodes,
         so that they can register as Ready. This is safe because no other node exists yet.
         """
@@ -135,21 +137,21 @@ class ClusterNodes:
         for each in self.configs:
             yield "" if each.pod_cidr else ranges.allocate() or ""
 
-    def _client_of_node(self, name: str) -> TypedClient:
+    def _create_node_client(self, name: str) -> TypedClient:
         return TypedClient(
-            NodeConnection(name, self._transport_of_node, self._system.clock),
+            NodeConnection(name, self._create_node_transport, self._system.clock),
             resources=self.shared.client.resources,
         )
 
-    def _transport_of_node(self, name: str) -> Transport:
+    def _create_node_transport(self, name: str) -> Transport:
         return self._transport("kubelet", node_user(name))
 
-    async def node(self, config: KubeletConfig, shared: SimulatedNodes) -> KubeletNode:
+    async def create_node(self, config: KubeletConfig, shared: SimulatedNodes) -> KubeletNode:
         """Raises RuntimeUnavailableError, RuntimeServiceError, OSError."""
         runtime = config.runtime or self._config.runtime
         if runtime == RUNTIMES[0]:
-            return shared.node(config)
-        return await self._container_nodes().node(config, shared, runtime, self._system)
+            return shared.create_node(config)
+        return await self._ensure_container_nodes().create_node(config, shared, runtime, self._system)
 
     def default_config(self, name: str) -> KubeletConfig:
         """Returns the configuration for an additional node, with an unused IP address. Raises ValueError if
@@ -158,7 +160,7 @@ class ClusterNodes:
         if name in self._nodes:
             raise ValueError(f"the node {name} is running already")
         taken = {node.config.node_ip for node in (*self._nodes.values(), *self._killed.values())}
-        usual = (node_config(number, self._config.node_monitor_grace_period) for number in count())
+        usual = (default_node_config(number, self._config.node_monitor_grace_period) for number in count())
         return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
 
     async def kill(self, name: str) -> None:
@@ -168,45 +170,49 @@ class ClusterNodes:
         node = self._killed[name] = self._nodes.pop(name)
         await node.kill()
 
-    def killed(self, name: str) -> KubeletConfig | None:
+    def get_killed_config(self, name: str) -> KubeletConfig | None:
         """Returns the configuration of a node stopped by ``kill``, or None if it was not killed or is running again."""
         return self._killed[name].config if name in self._killed and name not in self._nodes else None
 
-    def present(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:
+    def list_running_and_killed(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:
         """Returns the configurations of the running nodes and of the killed nodes. KWOK nodes are excluded,
         because their controller starts them.
         """
         fakes = self._fakes
-        running = [node.config for name, node in self._nodes.items() if not (fakes and fakes.runs(name))]
-        return running, list(filter(None, map(self.killed, self._killed)))
+        running = [
+            node.config for name, node in self._nodes.items() if not (fakes and fakes.has_kubelet(name))
+        ]
+        return running, list(filter(None, map(self.get_killed_config, self._killed)))
 
-    async def resume(self, killed: Iterable[KubeletConfig]) -> None:
+    async def restore_from_snapshot(self, killed: Iterable[KubeletConfig]) -> None:
         """Prepares nodes restored from a snapshot so that they start with the containers of their pods
         already running.
         """
-        self._killed |= {config.node_name: self.shared.node(config) for config in killed}
+        self._killed |= {config.node_name: self.shared.create_node(config) for config in killed}
         if self._config.script is not None and self._config.script.failures:
-            self._labels = {node.metadata.name: node.metadata.labels for node in await self._stored(Node)}
-        for pod in await self._stored(Pod):
+            self._labels = {
+                node.metadata.name: node.metadata.labels for node in await self._list_with_retry(Node)
+            }
+        for pod in await self._list_with_retry(Pod):
             if pod.spec.node_name not in ("", *self._killed) and not is_mirror_pod(pod):
                 self.shared.resumed.setdefault(pod.spec.node_name, []).append(pod)
 
-    async def _stored(self, kind: type[T]) -> Iterable[T]:
+    async def _list_with_retry(self, kind: type[T]) -> Iterable[T]:
         """Lists all objects of a kind. Retries on 429, because the watch cache can be slow to initialize on a
         busy machine.
         """
         while True:
             try:
-                return await TypedClient(self._loopback.admin(KUBELET)).list(kind)
+                return await TypedClient(self._loopback.admin_transport(KUBELET)).list(kind)
             except ApiError as error:
                 if not is_too_many_requests(error):
                     raise
 
     def find_kubelet(self, name: str) -> kubelets.Kubelet | None:
         found = self._nodes.get(name) or self._killed.get(name)
-        return self._played.get(name) if found is None else found.reachable
+        return self._kwok_servers.get(name) if found is None else found.kubelet_endpoint
 
-    def failures(self) -> "NodeFailures":
+    def get_failure_injector(self) -> "NodeFailures":
         if self._failures is None:
             from kube.actors.node.failures import NodeFailures  # noqa: PLC0415  # few nodes fail
 
@@ -219,19 +225,26 @@ class ClusterNodes:
             from kube.actors.node.fake_nodes import FakeNodes  # noqa: PLC0415  # few clusters have any
 
             self._fakes = FakeNodes(
-                self._system, self._nodes, self._played, lambda: self.shared, node_config, killed=self.killed
+                self._system,
+                self._nodes,
+                self._kwok_servers,
+                lambda: self.shared,
+                default_node_config,
+                killed=self.get_killed_config,
             )
         return self._fakes
 
-    def plan_failures(self, names: Iterable[str]) -> None:
+    def schedule_failures(self, names: Iterable[str]) -> None:
         """Schedules the failures that the simulation script defines for these nodes."""
         simulation = self._config.script
         if simulation is not None and simulation.failures:
-            failures = self.failures()
+            failures = self.get_failure_injector()
             for name in names:
-                failures.follow(self._nodes[name], simulation.failures, self._chance, self._labels.get(name))
+                failures.schedule(
+                    self._nodes[name], simulation.failures, self._chance, self._labels.get(name)
+                )
 
-    def _container_nodes(self) -> "ContainerNodes":
+    def _ensure_container_nodes(self) -> "ContainerNodes":
         if self._containers is None:
             from kube.actors.network.network import ClusterNetwork, host_address  # noqa: PLC0415  # most clusters are simulated
             from kube.actors.node.container_node import ContainerNodes  # noqa: PLC0415  # as above
@@ -241,13 +254,13 @@ class ClusterNodes:
             config, system = self._config, self._system
             network = ClusterNetwork(
                 system,
-                self._loopback.admin(),
-                self._loopback.enter,
+                self._loopback.admin_transport(),
+                self._loopback.serve_on_network,
                 service_ip=cluster_ip(config.service_cluster_ip_range),
                 service_cidr=config.service_cluster_ip_range,
                 upstreams=config.dns_upstreams,
                 host="" if config.listen is None else host_address(config.listen[0]),
-                cluster_cidr=config.cluster_cidr or default_range(len(self.configs), config.node_mask),
+                cluster_cidr=config.cluster_cidr or default_cluster_cidr(len(self.configs), config.node_mask),
             )
             self._containers = ContainerNodes(
                 system,
@@ -258,11 +271,11 @@ class ClusterNodes:
                 host_images=parse_host_images(config.host_images),
                 network=network,
                 proxy=self._transport("kube-proxy", component_user(PROXY)),
-                make_api=self._kubelet_api,
+                make_api=self._create_kubelet_api,
             )
         return self._containers
 
-    def _kubelet_api(self) -> "KubeletApi":
+    def _create_kubelet_api(self) -> "KubeletApi":
         """Creates the kubelet API server for a node with real containers."""
         from kube.actors.node.kubelet_api import KubeletApi  # noqa: PLC0415  # most clusters are simulated
 
@@ -276,7 +289,7 @@ class ClusterNodes:
             self._config, self.configs, {} if self._containers is None else self._containers.choices
         )
 
-    async def end_failures(self) -> None:
+    async def stop_failure_injection(self) -> None:
         """Call this before the actors stop, because planned failures and the cloud stop and start them."""
         if self.cloud is not None:
             await self.cloud.aclose()
@@ -295,12 +308,14 @@ class ClusterNodes:
                 await self._programs.aclose()
 
 
-def _host_programs(config: ClusterConfig, system: ActorSystem, api: ClusterApi) -> "HostPrograms | None":
+def _create_host_programs(
+    config: ClusterConfig, system: ActorSystem, api: ClusterApi
+) -> "HostPrograms | None":
     if not config.programs:
         return None
     from kube.cri.programs.runner import HostPrograms  # noqa: PLC0415  # most clusters have no programs
 
-    return HostPrograms(cast("Sequence[ImageRule]", config.programs), system.clock, api.access)
+    return HostPrograms(cast("Sequence[ImageRule]", config.programs), system.clock, api.get_url_and_ca)
 
 
 def describe_runtime(

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME
-from kube.actors.cluster.start import START_SECONDS, Steps
+from kube.actors.cluster.start import START_SECONDS, StartupSteps
 from kube.actors.controller_manager import WaitSynced
 from kube.actors.runtime.errors import ActorStoppedError
 from kube.actors.runtime.system import ActorSystem
@@ -14,14 +14,14 @@ from kube.api.types.core_v1 import ConfigMap, Namespace, Node, ServiceAccount
 from kube.apiserver.bootstrap.objects import NAMESPACES
 from kube.client.interface import Request
 from kube.client.typed import TypedClient
-from kube.client.wait import until_seen
+from kube.client.wait import wait_until_observed
 from kube.controllers.root_ca_certificate_publisher import CONFIG_MAP
 from kube.controllers.serviceaccount import DEFAULT_NAME
 from kube.kubelet.config import KubeletConfig
 
 
 async def wait_until_usable(
-    steps: Steps,
+    steps: StartupSteps,
     system: ActorSystem,
     reader: TypedClient,
     controllers: Collection[str],
@@ -37,7 +37,7 @@ async def wait_until_usable(
         lambda: next((f"node {name} {why}" for name, why in late.items()), ""),
     )
     await steps.wait(_wait_for_nodes(reader, controllers, late))
-    steps.begin("the system namespaces were", _fills_namespace)
+    steps.begin("the system namespaces were", _is_namespace_setup_request)
     await steps.wait(_wait_for_namespaces(reader, controllers, has_data=steps.has_data))
 
 
@@ -57,13 +57,17 @@ async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], lat
     def is_usable(node: Node) -> bool:
         name = node.metadata.name
         # Without the nodeipam controller, a node only becomes Ready once the user assigns a pod CIDR.
-        if name in late and (ranged or node.spec.pod_cidr) and (why := _lack(node, tainted=tainted)):
+        if (
+            name in late
+            and (ranged or node.spec.pod_cidr)
+            and (why := _get_not_ready_reason(node, tainted=tainted))
+        ):
             late[name] = why
             return False
         late.pop(name, None)
         return True
 
-    await until_seen(reader, Node, [("", name) for name in late], is_usable)
+    await wait_until_observed(reader, Node, [("", name) for name in late], is_usable)
 
 
 async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str], *, has_data: bool) -> None:
@@ -73,12 +77,12 @@ async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str]
         found = (await reader.list(Namespace)).items
         spaces &= {each.metadata.name for each in found if each.status.phase == "Active"}
     if "serviceaccount" in controllers:
-        await until_seen(reader, ServiceAccount, ((space, DEFAULT_NAME) for space in spaces))
+        await wait_until_observed(reader, ServiceAccount, ((space, DEFAULT_NAME) for space in spaces))
     if "root-ca-certificate-publisher" in controllers:
-        await until_seen(reader, ConfigMap, ((space, CONFIG_MAP) for space in spaces))
+        await wait_until_observed(reader, ConfigMap, ((space, CONFIG_MAP) for space in spaces))
 
 
-def _lack(node: Node, *, tainted: bool) -> str:
+def _get_not_ready_reason(node: Node, *, tainted: bool) -> str:
     """Returns the reason why pods can't be bound to a new node yet, or an empty string."""
     if not is_node_ready(node):
         said = "".join(f": {each.message}" for each in node.status.conditions if each.type == "Ready")
@@ -88,11 +92,11 @@ def _lack(node: Node, *, tainted: bool) -> str:
     return ""
 
 
-def is_election(request: Request) -> bool:
+def is_leader_election_request(request: Request) -> bool:
     return request.resource.plural == "leases" and request.namespace == "kube-system"
 
 
-def _fills_namespace(request: Request) -> bool:
+def _is_namespace_setup_request(request: Request) -> bool:
     """Returns whether the request is needed to create the default ServiceAccounts or publish the root CA."""
     is_content = request.resource.plural in ("serviceaccounts", "configmaps")
-    return (is_content and request.namespace in ("", *NAMESPACES)) or is_election(request)
+    return (is_content and request.namespace in ("", *NAMESPACES)) or is_leader_election_request(request)

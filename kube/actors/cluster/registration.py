@@ -8,30 +8,32 @@ from typing import Final
 
 from kube.actors.cluster.config import ClusterConfig
 from kube.actors.elected import Candidacy, new_identity
-from kube.apiserver.coordination.control_planes import ControlPlane, Register
+from kube.apiserver.coordination.control_planes import ControlPlane, ControlPlaneRegistry
 from kube.apiserver.coordination.session import Session
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.processes import process_mark
+from kube.base.processes import process_identity
 from kube.kubelet.config import KubeletConfig, node_number
 from kube.store.kv import Store, prefix_end
 
 _NODES: Final = b"/registry/minions/"
 
 
-async def register(
-    config: ClusterConfig, store: Store, session: Session | None, clock: Clock, chance: Chance
+async def register_control_plane(
+    config: ClusterConfig, store: Store, session: Session | None, clock: Clock, chance: SeededRandom
 ) -> tuple[Sequence[KubeletConfig], Candidacy | None]:
     """Return the nodes of this control plane, and its candidacy in elections."""
     identity = new_identity(chance.fork("identity"))
     configs = config.node_configs()
     predecessors: tuple[str, ...] = ()
     if config.is_kept:
-        process = process_mark() if config.clock is None else ""
+        process = process_identity() if config.clock is None else ""
         me = ControlPlane(identity=identity, place=config.place(), process=process)
         wanted = len(config.numbered_runtimes())
-        entered = await Register(store, session, clock).enter(me, wanted, partial(_read_node_numbers, store))
-        configs = config.node_configs(entered.numbers())
+        entered = await ControlPlaneRegistry(store, session, clock).register(
+            me, wanted, partial(_read_node_numbers, store)
+        )
+        configs = config.node_configs(entered.node_numbers())
         predecessors = entered.predecessors
     election = config.election()
     if election is None:

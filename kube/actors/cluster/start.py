@@ -11,13 +11,13 @@ from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.instance import Instance
-from kube.apiserver.obstacles import Concerns, Obstacles
+from kube.apiserver.obstacles import Concerns, FailureTrackingBackend
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 
 START_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
-LOOK_SECONDS: Final = 1.0
+CHECK_INTERVAL_SECONDS: Final = 1.0
 """The interval between checks. A step is blocked if one of its requests is rejected or stuck on a webhook in
 two consecutive checks.
 """
@@ -25,34 +25,38 @@ TIMEOUT_SECONDS: Final = 20.0
 """The total time allowed for steps that are slow but not blocked. It is long enough for a dead leader's Lease
 to expire.
 """
-_SHOWN: Final = 3
+_MAX_REASONS: Final = 3
 
 
-def _any_request(_: object) -> bool:
+def _match_any_request(_: object) -> bool:
     return True
 
 
-class Steps:
+class StartupSteps:
     def __init__(self, *, has_data: bool = False) -> None:
         self.has_data = has_data
         """Whether the store has the objects of an earlier cluster."""
-        self._obstacles: Obstacles | None = None
+        self._obstacles: FailureTrackingBackend | None = None
         self._seen: set[str] = set()
         self._waited = 0.0
         # Errors are reported by `wait`, or by the actors if startup has moved on from the step.
         self._tasks = TaskOwner("start", on_error=lambda *_: None)
         self.begin("the store was")
 
-    def begin(self, subject: str, concerns: Concerns = _any_request, state: Callable[[], str] = str) -> None:
+    def begin(
+        self, subject: str, concerns: Concerns = _match_any_request, state: Callable[[], str] = str
+    ) -> None:
         """Begins a step. ``subject`` precedes "not ready" in messages, ``concerns`` selects the requests that
         the step depends on, and ``state`` describes what is missing.
         """
         self._subject, self._concerns, self._state = subject, concerns, state
 
     @contextmanager
-    def observing(self, instance: Instance) -> Iterator[None]:
+    def observe_requests(self, instance: Instance) -> Iterator[None]:
         """Intercept the requests of this process's components during the block. Later requests have no overhead."""
-        instance.local = self._obstacles = obstacles = Obstacles(instance.local, instance.outgoing.unanswered)
+        instance.local = self._obstacles = obstacles = FailureTrackingBackend(
+            instance.local, instance.outgoing.overdue_requests
+        )
         try:
             yield
         finally:
@@ -63,33 +67,33 @@ class Steps:
         if not self.has_data:
             return await work
         task = self._tasks.start(work, name=self._subject)
-        while not await ended(task, LOOK_SECONDS):
-            self._waited += LOOK_SECONDS
-            if self._is_held_up() or self._waited >= TIMEOUT_SECONDS:
-                return self._warn(self._reason())
+        while not await wait_for_task(task, CHECK_INTERVAL_SECONDS):
+            self._waited += CHECK_INTERVAL_SECONDS
+            if self._is_blocked() or self._waited >= TIMEOUT_SECONDS:
+                return self._warn_not_ready(self._describe_delay())
         try:
             return task.result()
         except ApiError as error:  # stored objects can't be read
-            return self._warn(error.message)
+            return self._warn_not_ready(error.message)
 
-    def failure(self, seconds: float) -> TimeoutError:
+    def timeout_error(self, seconds: float) -> TimeoutError:
         """Returns the error to raise when startup times out."""
-        why = self._reason()
+        why = self._describe_delay()
         return TimeoutError(f"{self._subject} not ready within {seconds:g} s{why and f': {why}'}")
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
 
-    def _is_held_up(self) -> bool:
+    def _is_blocked(self) -> bool:
         assert self._obstacles is not None
-        before, self._seen = self._seen, set(self._obstacles.among(self._concerns))
+        before, self._seen = self._seen, set(self._obstacles.find_failures(self._concerns))
         return not before.isdisjoint(self._seen)
 
-    def _reason(self) -> str:
-        found = {} if self._obstacles is None else self._obstacles.among(self._concerns, outages=True)
-        reasons = [f"{request}: {why}" for request, why in found.items()][:_SHOWN]
+    def _describe_delay(self) -> str:
+        found = {} if self._obstacles is None else self._obstacles.find_failures(self._concerns, outages=True)
+        reasons = [f"{request}: {why}" for request, why in found.items()][:_MAX_REASONS]
         return "; ".join(reasons) or self._state()
 
-    def _warn(self, why: str) -> None:
+    def _warn_not_ready(self, why: str) -> None:
         event = f"{self._subject} not ready, and the cluster starts anyway"
         get_logger(__name__).warning(event, reason=why or "no request has failed")

@@ -10,9 +10,9 @@ from kube.actors.cluster.config import ClusterConfig
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
 from kube.apiserver.server import ListenError
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.etcd.client.config import Etcd3Config, parse_url
 from kube.etcd.protobuf.extra import MESSAGES, require_etcd_extra
 from kube.store.config import StoreConfig
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
     from kube.store.wal import directory as directories
     from kube.store.wal.directory import StoreDirectory
 else:
-    directories = OnDemand("kube.store.wal.directory")
+    directories = LazyModule("kube.store.wal.directory")
 
 
 class ClusterStore:
-    """Owns a cluster's store. Call ``close_front`` to stop its gRPC server before the actors stop, and
+    """Owns a cluster's store. Call ``stop_etcd_server`` to stop its gRPC server before the actors stop, and
     ``aclose`` afterwards.
     """
 
@@ -39,16 +39,16 @@ class ClusterStore:
         self._parts = AsyncExitStack()
         self._front = AsyncExitStack()
 
-    async def open(self, system: ActorSystem, chance: Chance) -> Store:
+    async def open(self, system: ActorSystem, chance: SeededRandom) -> Store:
         """Raises DataDirectoryError, ListenError, EtcdURLError, MissingExtraError, SnapshotError, and StoreError
         when etcd cannot be reached.
         """
         given = self._config.store
         if isinstance(given, (str, Etcd3Config)):
             return await self._connect(given, system.clock)
-        return given if given is not None else await self._start(system, chance)
+        return given if given is not None else await self._start_local_store(system, chance)
 
-    async def close_front(self) -> None:
+    async def stop_etcd_server(self) -> None:
         self.etcd_address = None
         await self._front.aclose()
 
@@ -65,7 +65,7 @@ class ClusterStore:
         await store.ready()
         return store
 
-    async def _start(self, system: ActorSystem, chance: Chance) -> Store:
+    async def _start_local_store(self, system: ActorSystem, chance: SeededRandom) -> Store:
         directory = await self._open_directory(chance)
         if directory is not None:
             self._parts.callback(directory.close)
@@ -82,10 +82,10 @@ class ClusterStore:
             restore(store.front, original, cast("bytes", self._config.encryption), chance.fork("snapshot"))
         await start_members(system, store)
         if self._config.etcd_listen is not None:
-            await self._serve(store, system.clock, *self._config.etcd_listen)
+            await self._start_etcd_server(store, system.clock, *self._config.etcd_listen)
         return store
 
-    async def _serve(self, store: LocalStore, clock: Clock, host: str, port: int) -> None:
+    async def _start_etcd_server(self, store: LocalStore, clock: Clock, host: str, port: int) -> None:
         require_etcd_extra(MESSAGES)
         from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # imports protobuf
 
@@ -98,21 +98,23 @@ class ClusterStore:
             # Name resolution errors have a negative errno.
             why = os.strerror(number) if number > 0 else str(error)
             raise ListenError(host, port, why) from None
-        await store.front.publish("member", (f"http://{self.etcd_address[0]}:{self.etcd_address[1]}",))
+        await store.front.publish_attributes(
+            "member", (f"http://{self.etcd_address[0]}:{self.etcd_address[1]}",)
+        )
 
-    async def _open_directory(self, chance: Chance) -> "StoreDirectory | None":
+    async def _open_directory(self, chance: SeededRandom) -> "StoreDirectory | None":
         """Open the data directory in a thread, because reading a large one takes seconds."""
         path = self._config.data_dir
         if path is None:
             return None
         opened: list[StoreDirectory] = []
 
-        def work() -> None:
+        def open_in_thread() -> None:
             opened.append(directories.open_store(Path(path), self._config.replicas, chance.fork("data-dir")))
 
         thread = ThreadSyncer("store-open")
         try:
-            await thread.run(work)
+            await thread.run(open_in_thread)
         except asyncio.CancelledError:
             thread.close()
             for directory in opened:  # the thread finishes its work even if this is cancelled

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from kube.actors.object_changes import Changed, follow
+from kube.actors.object_changes import ObjectChanged, watch_kind
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec
@@ -19,12 +19,12 @@ from kube.api.types.core_v1 import Namespace, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.errors import ApiError
 from kube.base.backoff import Backoff
-from kube.base.tasks import ended
+from kube.base.tasks import wait_for_task
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.dns.index import Index
 from kube.dns.server import Address, DnsServer, Listen
-from kube.dns.service import publish
+from kube.dns.service import publish_dns_service
 from kube.dns.zone import Zone
 from kube.kubelet.containers.network import parse_resolv_conf
 
@@ -51,7 +51,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """
 
 
-def upstreams(servers: Sequence[str] | None) -> tuple[Address, ...]:
+def upstream_addresses(servers: Sequence[str] | None) -> tuple[Address, ...]:
     """Returns the addresses of the given DNS servers, or of the host's resolvers if ``servers`` is None."""
     if servers is None:
         try:
@@ -61,7 +61,7 @@ def upstreams(servers: Sequence[str] | None) -> tuple[Address, ...]:
     return tuple((each, 53) for each in servers)
 
 
-class Ready(Request[tuple[str, int]]):
+class WaitReady(Request[tuple[str, int]]):
     """Answered with the server's address when the initial lists are indexed."""
 
 
@@ -74,14 +74,14 @@ class ClusterDns(Actor[Any]):
         self._settings = settings
         self._index = Index()
         self._zone = Zone(self._index, settings.domain, verify_pods=settings.verify_pods)
-        self._take: dict[type[Any], Callable[[Any, Any], None]] = {
+        self._handlers: dict[type[Any], Callable[[Any, Any], None]] = {
             Service: self._index.service_changed,
             EndpointSlice: self._index.endpoint_slice_changed,
             Namespace: self._index.namespace_changed,
         }
         if settings.verify_pods:
-            self._take[Pod] = self._index.pod_changed
-        self._awaited = set(self._take)
+            self._handlers[Pod] = self._index.pod_changed
+        self._unsynced_kinds = set(self._handlers)
         """The kinds whose initial list has not arrived yet."""
         self._waiting: list[Reply[tuple[str, int]]] = []
 
@@ -89,19 +89,23 @@ class ClusterDns(Actor[Any]):
         """Raises OSError if the address can't be used."""
         self._server = DnsServer(self._respond)
         await self._server.start(self._listen)
-        for kind in self._take:
-            follow(self, self._client, kind)
+        for kind in self._handlers:
+            watch_kind(self, self._client, kind)
         if self._settings.service_ip:
-            await ended(self.context.tasks.start(self._publish(), name="publish"), _PUBLISH_SECONDS)
+            await wait_for_task(
+                self.context.tasks.start(self._publish_service(), name="publish"), _PUBLISH_SECONDS
+            )
 
-    async def _publish(self) -> None:
+    async def _publish_service(self) -> None:
         """Writes the kube-dns Service. Retries on errors, so that a policy or quota that rejects it does not
         fail cluster startup.
         """
         attempt, said = 0, ""
         while True:
             try:
-                return await publish(self._client, self._settings.service_ip, self._server.address)
+                return await publish_dns_service(
+                    self._client, self._settings.service_ip, self._server.address
+                )
             except ApiError as error:
                 if error.message != said:
                     said = error.message
@@ -120,29 +124,31 @@ class ClusterDns(Actor[Any]):
 
         context = self.context
         forwarder = Forwarder(self._settings.upstreams, context.clock)
-        return Responder(self._zone, forwarder, context.chance.fork("answers"), lambda: not self._awaited)
+        return Responder(
+            self._zone, forwarder, context.chance.fork("answers"), lambda: not self._unsynced_kinds
+        )
 
     async def on_stop(self) -> None:
         await self._server.aclose()
 
     def receive(self, message: Any) -> Reply[tuple[str, int]] | None:
         match message:
-            case Ready():
+            case WaitReady():
                 reply = self.context.defer()
                 self._waiting.append(reply)
-                self._answer_waiting()
+                self._reply_if_synced()
                 return reply
-            case Changed(to, kind, old, new) if to is self:
+            case ObjectChanged(to, kind, old, new) if to is self:
                 self._zone.serial = int(self.context.clock.now())
                 if old is new is None:
-                    self._awaited.discard(kind)
-                    self._answer_waiting()
+                    self._unsynced_kinds.discard(kind)
+                    self._reply_if_synced()
                 else:
-                    self._take[kind](old, new)
+                    self._handlers[kind](old, new)
         return None
 
-    def _answer_waiting(self) -> None:
-        if not self._awaited:
+    def _reply_if_synced(self) -> None:
+        if not self._unsynced_kinds:
             waiting, self._waiting = self._waiting, []
             for reply in waiting:
                 reply.answer(self._server.address)

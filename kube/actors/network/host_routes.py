@@ -21,10 +21,10 @@ from kube.client.cache.store import Indexer
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.network.vxlan import Host, Tunnels
+from kube.cri.network.vxlan import TunnelEndpoint, VxlanTunnels
 
 HOST: Final = "network.kube-actors.dev/host"
-"""The Node annotation that holds a serialized ``Host``."""
+"""The Node annotation that holds a serialized ``TunnelEndpoint``."""
 RETRY: Final = Backoff(1.0, 30.0)
 
 
@@ -35,7 +35,7 @@ class _Retry(msgspec.Struct, frozen=True):
 class HostRoutes(Actor[StreamMessage | _Retry]):
     mailbox = MailboxSpec(capacity=256, overflow=Overflow.CLOSE)
 
-    def __init__(self, transport: Transport, tunnels: Tunnels) -> None:
+    def __init__(self, transport: Transport, tunnels: VxlanTunnels) -> None:
         self._client = TypedClient(transport)
         self._tunnels = tunnels
         self._has_changes = False
@@ -64,7 +64,7 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
             self._has_changes = True
         else:
             for old, new in self._nodes.receive(message):
-                self._has_changes |= _routes(old) != _routes(new)
+                self._has_changes |= _routes_for_node(old) != _routes_for_node(new)
         if self._has_changes and not self._is_busy:
             self._is_busy = True
             self.context.tasks.start(self._install(), name="install routes")
@@ -73,11 +73,11 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
         try:
             while self._has_changes:
                 self._has_changes = False
-                routes: dict[str, Host] = {}
+                routes: dict[str, TunnelEndpoint] = {}
                 for node in self._nodes.lister.list():
-                    routes |= _routes(node)
+                    routes |= _routes_for_node(node)
                 own = self._tunnels.own
-                await self._tunnels.lead({cidr: host for cidr, host in routes.items() if host != own})
+                await self._tunnels.set_routes({cidr: host for cidr, host in routes.items() if host != own})
             self._backoff.reset()
             self._last_error = ""
         except RuntimeServiceError as error:
@@ -89,9 +89,9 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
             self._is_busy = False
 
 
-def _routes(node: Node | None) -> Mapping[str, Host]:
+def _routes_for_node(node: Node | None) -> Mapping[str, TunnelEndpoint]:
     """Maps a node's IP addresses and pod CIDRs to the host that runs the node."""
-    host = None if node is None else Host.parse(node.metadata.annotations.get(HOST, ""))
+    host = None if node is None else TunnelEndpoint.parse(node.metadata.annotations.get(HOST, ""))
     if node is None or host is None:
         return {}
     ips = map(parse_ip, addresses(node, "InternalIP"))  # the API does not validate node addresses

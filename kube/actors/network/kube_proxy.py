@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kube.actors.object_changes import Changed, follow
+from kube.actors.object_changes import ObjectChanged, watch_kind
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec
@@ -23,9 +23,9 @@ from kube.client.typed import TypedClient
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.endpoints import Address
 from kube.proxy.proxier import Proxier, ProxierError
-from kube.proxy.proxy_health import ProxyHealth
+from kube.proxy.proxy_health import ProxyHealthServer
 from kube.proxy.service_port import IPV4, IPV6
-from kube.proxy.settings import settings
+from kube.proxy.settings import build_proxier_settings
 
 RETRY: Final = Backoff(1.0, 30.0)
 ZONE: Final = "topology.kubernetes.io/zone"
@@ -36,7 +36,7 @@ _NO_OTHER_PROXY: Final = "!service.kubernetes.io/service-proxy-name"
 _NOT_HEADLESS: Final = "!service.kubernetes.io/headless"
 
 
-class Settled(Request[None]):
+class WaitUntilSynced(Request[None]):
     """Answered when all changes that the API server has reported so far have taken effect."""
 
 
@@ -46,7 +46,7 @@ class _Retry(msgspec.Struct, frozen=True):
 
 class KubeProxy(Actor[Any]):
     """The kube-proxy of one node. ``make_proxier`` takes the IP family. ``node_port_addresses`` is passed to
-    ``settings``.
+    ``build_proxier_settings``.
 
     ``api`` overrides the API server endpoint of the ``kubernetes`` Service for this node's pods.
     """
@@ -58,7 +58,7 @@ class KubeProxy(Actor[Any]):
         transport: Transport,
         node_name: str,
         make_proxier: Callable[[str], Proxier],
-        health: ProxyHealth,
+        health: ProxyHealthServer,
         node_port_addresses: Sequence[str] = (),
         *,
         api: Address | None = None,
@@ -73,7 +73,7 @@ class KubeProxy(Actor[Any]):
         self._trackers = tuple(ChangeTracker(family, node_name) for family in (IPV4, IPV6))
         self._node: Node | None = None
         self._service_cidrs: dict[str, tuple[str, ...]] = {}
-        self._awaited: set[type[Any]] = {Service, EndpointSlice, Node, ServiceCIDR}
+        self._unsynced_kinds: set[type[Any]] = {Service, EndpointSlice, Node, ServiceCIDR}
         """The kinds whose initial list has not arrived yet."""
         self._has_changes = True
         self._is_syncing = False
@@ -85,10 +85,12 @@ class KubeProxy(Actor[Any]):
     async def on_start(self) -> None:
         await self._health.start()
         client = self._client
-        follow(self, client, Service, label_selector=_NO_OTHER_PROXY, field_selector="spec.clusterIP!=None")
-        follow(self, client, EndpointSlice, label_selector=_NOT_HEADLESS)
-        follow(self, client, Node, field_selector=f"metadata.name={self._node_name}")
-        follow(self, client, ServiceCIDR)
+        watch_kind(
+            self, client, Service, label_selector=_NO_OTHER_PROXY, field_selector="spec.clusterIP!=None"
+        )
+        watch_kind(self, client, EndpointSlice, label_selector=_NOT_HEADLESS)
+        watch_kind(self, client, Node, field_selector=f"metadata.name={self._node_name}")
+        watch_kind(self, client, ServiceCIDR)
 
     async def on_stop(self) -> None:
         self._health.close()
@@ -96,10 +98,10 @@ class KubeProxy(Actor[Any]):
             await proxier.aclose()
 
     def receive(self, message: Any) -> Reply[None] | None:
-        if isinstance(message, Settled):
+        if isinstance(message, WaitUntilSynced):
             reply = self.context.defer()
             self._waiting.append(reply)
-            self._sync_soon()
+            self._schedule_sync()
             return reply
         self.receive_batch([message])
         return None
@@ -107,24 +109,26 @@ class KubeProxy(Actor[Any]):
     def receive_batch(self, messages: list[Any]) -> None:
         for message in messages:
             match message:
-                case Changed(to, kind, old, new) if to is self:
-                    self._take(kind, old, new)
+                case ObjectChanged(to, kind, old, new) if to is self:
+                    self._apply_change(kind, old, new)
                 case _Retry():
                     self._has_failed = False
-        self._sync_soon()
+        self._schedule_sync()
 
-    def _take(self, kind: type[Any], old: Any, new: Any) -> None:
+    def _apply_change(self, kind: type[Any], old: Any, new: Any) -> None:
         self._has_changes = True
-        self._health.queued()
-        self._health.metrics.changed(kind, new)
+        self._health.record_queued()
+        self._health.metrics.record_change(kind, new)
         if old is new is None:
-            self._awaited.discard(kind)
+            self._unsynced_kinds.discard(kind)
         elif kind is Service:
             for tracker in self._trackers:
                 tracker.service_changed(old, new)
         elif kind is EndpointSlice:
             for tracker in self._trackers:
-                tracker.endpoint_slice_changed(self._redirected(old), self._redirected(new))
+                tracker.endpoint_slice_changed(
+                    self._redirect_api_endpoints(old), self._redirect_api_endpoints(new)
+                )
         elif kind is Node:
             self._node = self._health.node = new
             for tracker in self._trackers:
@@ -134,7 +138,7 @@ class KubeProxy(Actor[Any]):
         else:
             self._service_cidrs[new.metadata.name] = new.spec.cidrs
 
-    def _redirected(self, piece: EndpointSlice | None) -> EndpointSlice | None:
+    def _redirect_api_endpoints(self, piece: EndpointSlice | None) -> EndpointSlice | None:
         """Rewrites the API server's EndpointSlice to point at ``api``, because its original addresses may be
         unreachable from pods.
         """
@@ -147,8 +151,8 @@ class KubeProxy(Actor[Any]):
             ports=tuple(replace(each, port=port) for each in piece.ports),
         )
 
-    def _sync_soon(self) -> None:
-        is_blocked = self._awaited or self._is_syncing or self._has_failed
+    def _schedule_sync(self) -> None:
+        is_blocked = self._unsynced_kinds or self._is_syncing or self._has_failed
         if not is_blocked and (self._has_changes or self._waiting):
             self._is_syncing = True
             self.context.tasks.start(self._sync(), name="sync")
@@ -160,7 +164,7 @@ class KubeProxy(Actor[Any]):
                 for tracker in self._trackers:
                     await self._sync_family(tracker)
             self._backoff.reset()
-            self._health.settled()
+            self._health.record_all_synced()
             waiting, self._waiting = self._waiting, []
             for reply in waiting:
                 reply.answer(None)
@@ -174,19 +178,19 @@ class KubeProxy(Actor[Any]):
 
     async def _sync_family(self, tracker: ChangeTracker) -> None:
         """Syncs the proxier of one IP family. The IPv6 proxier is only created once a Service has an IPv6 address."""
-        family, changes = tracker.family, tracker.changes()
+        family, changes = tracker.family, tracker.pop_changes()
         if family not in self._proxiers:
             if family == IPV6 and not changes:
                 return
             self._proxiers[family] = self._make_proxier(family)
         cidrs = (cidr for cidrs in self._service_cidrs.values() for cidr in cidrs)
-        wanted = settings(family, self._node, cidrs, self._node_port_addresses)
+        wanted = build_proxier_settings(family, self._node, cidrs, self._node_port_addresses)
         clock, metrics = self.context.clock, self._health.metrics
         began = clock.monotonic()
         try:
             await self._proxiers[family].sync(changes, wanted, began)
         except ProxierError:
-            metrics.failed(family)
+            metrics.record_sync_failure(family)
             raise
-        metrics.synced(family, changes, clock.monotonic() - began, clock.now())
-        self._health.updated(family)
+        metrics.record_sync(family, changes, clock.monotonic() - began, clock.now())
+        self._health.record_updated(family)

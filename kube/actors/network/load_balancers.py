@@ -40,7 +40,9 @@ class LoadBalancers(Controller):
     """Gives each Service of type LoadBalancer an address. Pass ``nodes=None`` for a cluster without real nodes."""
 
     def __init__(self, transport: Transport, recorder: EventRecorder, nodes: RealNodes | None) -> None:
-        super().__init__(NAME, self, subscribe=self._follow, rate_limiter=partial(RateLimiter, 1.0, 30.0))
+        super().__init__(
+            NAME, self, subscribe=self._watch_services, rate_limiter=partial(RateLimiter, 1.0, 30.0)
+        )
         self._client = TypedClient(transport)
         self._recorder = recorder
         self._nodes = nodes
@@ -48,13 +50,13 @@ class LoadBalancers(Controller):
         """The address assigned to each Service key. The informer cache may not reflect it yet."""
         self._ports: dict[str, LoopbackPorts] = {}
 
-    def _follow(self, ref: Ref[Message]) -> Sequence[str]:
-        def changed(old: Service | None, new: Service | None) -> Sequence[Tell]:
+    def _watch_services(self, ref: Ref[Message]) -> Sequence[str]:
+        def on_change(old: Service | None, new: Service | None) -> Sequence[Tell]:
             return [(ref, key) for key in own_key(old, new)]
 
         selection = Selection(self._client.resource(Service), field_selector=f"spec.type={LOAD_BALANCER}")
         informer: Informer[Service] = Informer(self.context, self._client.transport, selection)
-        informer.add_handler(NAME, changed, on_synced=((ref, Synced(NAME)),))
+        informer.add_handler(NAME, on_change, on_synced=((ref, Synced(NAME)),))
         self._services = informer.lister
         self.context.tasks.start(informer.run(), name="informer")
         return (NAME,)
@@ -62,20 +64,20 @@ class LoadBalancers(Controller):
     async def on_stop(self) -> None:  # type: ignore[override]  # hooks may be sync or async
         super().on_stop()
         for key in tuple(self._ports):
-            await self._release(key)
+            await self._release_address(key)
 
     async def reconcile(self, key: str) -> Result:
         service = self._services.get_by_key(key)
         if service is None or not wants_load_balancer(service):
-            await self._release(key)
+            await self._release_address(key)
             return Result()
         if self._nodes is None:
-            await self._simulate(key, service)
+            await self._assign_simulated_address(key, service)
             return Result()
         try:
-            self._addresses[key] = await self._serve(key, service, self._nodes)
+            self._addresses[key] = await self._open_service_ports(key, service, self._nodes)
         except NotYetError as error:
-            await self._release(key)
+            await self._release_address(key)
             await self._write_status(service)
             self._recorder.event(
                 service, WARNING, LOAD_BALANCER_FAILED, f"Error syncing load balancer: {error}"
@@ -85,28 +87,30 @@ class LoadBalancers(Controller):
         await self._write_status(service, LoadBalancerIngress(ip=self._addresses[key], ip_mode="Proxy"))
         return Result()
 
-    async def _simulate(self, key: str, service: Service) -> None:
+    async def _assign_simulated_address(self, key: str, service: Service) -> None:
         """Assigns an address on a cluster without real nodes. An existing address from a test or dump is
         kept, unless it is a loopback address.
         """
         asked, present = parse_ip(service.spec.load_balancer_ip), service.status.load_balancer.ingress
         if asked is None and present and not any(each.ip.startswith("127.") for each in present):
             return
-        address = str(asked or next(self._candidates(key, service, SIMULATED_RANGE)))
+        address = str(asked or next(self._candidate_addresses(key, service, SIMULATED_RANGE)))
         self._addresses[key] = address
         await self._write_status(service, LoadBalancerIngress(ip=address, ip_mode="VIP"))
 
-    async def _serve(self, key: str, service: Service, nodes: RealNodes) -> str:
+    async def _open_service_ports(self, key: str, service: Service, nodes: RealNodes) -> str:
         """Open all ports of the Service at one address, and return it. Raises NotYetError."""
-        wanted, asked = _targets(service), service.spec.load_balancer_ip
+        wanted, asked = _forwarding_targets(service), service.spec.load_balancer_ip
         if asked and not (is_plain_ipv4(asked) and ip_address(asked).is_loopback):
             raise NotYetError(
                 f"spec.loadBalancerIP {asked} is not in 127.0.0.0/8; remove it, or choose such an address"
             )
         problem = ""
-        for address in (asked,) if asked else islice(self._candidates(key, service, REAL_RANGE), ATTEMPTS):
+        for address in (
+            (asked,) if asked else islice(self._candidate_addresses(key, service, REAL_RANGE), ATTEMPTS)
+        ):
             if key not in self._ports or self._ports[key].address != address:
-                await self._release(key)
+                await self._release_address(key)
                 self._ports[key] = LoopbackPorts(address, nodes, self.context.clock)
             try:
                 await self._ports[key].update(wanted)
@@ -118,21 +122,21 @@ class LoadBalancers(Controller):
                 return address
         raise NotYetError(f"{problem}; give the Service another port, or use kube up --publish")
 
-    def _candidates(self, key: str, service: Service, network: IPv4Network) -> Iterator[str]:
+    def _candidate_addresses(self, key: str, service: Service, network: IPv4Network) -> Iterator[str]:
         """Yields the Service's current address, then free addresses. The order depends only on the Service's
         name, so it gets the same address in every run.
         """
-        for own in (self._addresses.get(key, ""), *_ips(service)):
+        for own in (self._addresses.get(key, ""), *_ingress_ips(service)):
             if is_plain_ipv4(own) and ip_address(own) in network:
                 yield own
-        taken = {*self._addresses.values(), *(ip for each in self._services for ip in _ips(each))}
+        taken = {*self._addresses.values(), *(ip for each in self._services for ip in _ingress_ips(each))}
         first, size = crc32(key.encode()), network.num_addresses
         for step in range(size):
             address = str(network[(first + step) % size])
             if address not in taken and not address.endswith((".0", ".255")):
                 yield address
 
-    async def _release(self, key: str) -> None:
+    async def _release_address(self, key: str) -> None:
         self._addresses.pop(key, None)
         if key in self._ports:
             await self._ports[key].aclose()
@@ -146,11 +150,11 @@ class LoadBalancers(Controller):
                 self._recorder.event(service, NORMAL, "EnsuredLoadBalancer", "Ensured load balancer")
 
 
-def _ips(service: Service) -> list[str]:
+def _ingress_ips(service: Service) -> list[str]:
     return [each.ip for each in service.status.load_balancer.ingress]
 
 
-def _targets(service: Service) -> dict[Port, Target]:
+def _forwarding_targets(service: Service) -> dict[Port, Target]:
     """Maps each Service port to its node port, or to the cluster IP if it has no node port. Raises NotYetError."""
     found = {}
     for each in service_ports(service, IPV4).values():

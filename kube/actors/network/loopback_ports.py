@@ -117,11 +117,11 @@ class LoopbackPorts:
         listening = socket.socket(socket.AF_INET, socket.SOCK_STREAM if is_tcp else socket.SOCK_DGRAM)
         opened = port
 
-        def choose(client: str) -> Sequence[Address]:
+        def choose_endpoints(client: str) -> Sequence[Address]:
             return self._endpoints(self._targets.get(opened), client)
 
         make = TcpListener if is_tcp else partial(UdpListener, clock=self._clock)
-        listener = make(self._nodes, choose, self._tasks)
+        listener = make(self._nodes, choose_endpoints, self._tasks)
         try:
             await listener.listen(listening, (self.address, port.number))
         except BaseException as error:

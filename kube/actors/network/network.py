@@ -17,11 +17,11 @@ from kube.actors.network.host_routes import HOST, HostRoutes
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.apiserver.http.address import Entrance, advertised
+from kube.apiserver.http.address import NetworkListener, advertised_address
 from kube.client.interface import Transport
 from kube.cri.network.node_network import NODE_CIDRS, NodeNetwork
 from kube.cri.network.policy_rules import Family
-from kube.cri.network.vxlan import LARGEST_NUMBER, Host, Tunnels
+from kube.cri.network.vxlan import MAX_VNI, TunnelEndpoint, VxlanTunnels
 
 API_PORT: Final = 6443
 """The port of the API server in the network of the nodes."""
@@ -43,7 +43,7 @@ class ClusterNetwork:
         self,
         system: ActorSystem,
         transport: Transport | None,
-        enter: Callable[[Entrance], Awaitable[None]],
+        enter: Callable[[NetworkListener], Awaitable[None]],
         *,
         service_ip: str = "",
         service_cidr: str = DEFAULT_CIDR,
@@ -60,8 +60,8 @@ class ClusterNetwork:
         self._service_ip = service_ip
         self._service_cidr = service_cidr
         self._upstreams = upstreams
-        number = number or system.chance.fork("host").randint(1, LARGEST_NUMBER)
-        self._host = Host(host, number) if host else None
+        number = number or system.chance.fork("host").randint(1, MAX_VNI)
+        self._host = TunnelEndpoint(host, number) if host else None
         self._is_lasting = lasting
         self._node_ips = node_ips
         self._pod_cidrs = cluster_cidr.split(",")
@@ -90,19 +90,21 @@ class ClusterNetwork:
                 await network.start()
                 self._network = network
                 await self._enter(
-                    Entrance(await network.listen(API_PORT), network.addresses[0], network.dial)
+                    NetworkListener(await network.listen(API_PORT), network.addresses[0], network.dial)
                 )
                 if self._transport is not None:
                     await self._start_dns_and_routes(network, self._transport)
             return self._network
 
     async def _start_dns_and_routes(self, network: NodeNetwork, transport: Transport) -> None:
-        settings = dns.Settings(upstreams=dns.upstreams(self._upstreams), service_ip=self._service_ip)
+        settings = dns.Settings(
+            upstreams=dns.upstream_addresses(self._upstreams), service_ip=self._service_ip
+        )
         listen = partial(network.listen, 53)
         await self._system.start(lambda: dns.ClusterDns(transport, listen, settings), name=dns.NAME)
         self.dns_ips = (self._service_ip or network.addresses[0],)
         if self._host is not None:
-            tunnels = Tunnels(network.router, self._host)
+            tunnels = VxlanTunnels(network.router, self._host)
             self._system.spawn(lambda: HostRoutes(transport, tunnels), name="host-routes")
 
     async def aclose(self) -> None:
@@ -115,6 +117,6 @@ def host_address(listening: str) -> str:
     returned unchanged, because all processes of the cluster then run on this host.
     """
     try:
-        return listening if ip_address(listening).is_loopback else advertised(listening)
+        return listening if ip_address(listening).is_loopback else advertised_address(listening)
     except ValueError:
-        return advertised(listening)
+        return advertised_address(listening)

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.actors.object_changes import Changed, follow
+from kube.actors.object_changes import ObjectChanged, watch_kind
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec
@@ -23,7 +23,7 @@ from kube.client.events import WARNING, EventRecorder, reference_to
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.network.nftables import Table, changes, replacement
+from kube.cri.network.nftables import Table, replace_table_script, update_table_script
 from kube.cri.network.policy import PolicyTable
 from kube.cri.network.policy_rules import Family
 
@@ -32,7 +32,7 @@ NOT_ENFORCED: Final = "NetworkPolicyNotEnforced"
 RETRY: Final = Backoff(1.0, 30.0)
 
 
-class Isolate(Request[None]):
+class IsolatePod(Request[None]):
     """A request that is answered once the rules for a pod's new sandbox are in effect, so that its containers
     can start. Fails with RuntimeServiceError if the rules can't be loaded.
     """
@@ -70,12 +70,12 @@ class NetworkPolicies(Actor[Any]):
         self._rules = PolicyTable(node_name, families)
         self._loaded: Table | None = None
         """The kernel's table, or None if it is unknown."""
-        self._followed: set[type[Any]] = set()
-        self._awaited: set[type[Any]] = set()
+        self._watched_kinds: set[type[Any]] = set()
+        self._unsynced_kinds: set[type[Any]] = set()
         """The kinds whose initial list has not arrived yet."""
         self._has_changes = True
         self._is_loading = False
-        self._waiting: list[tuple[Isolate, Reply[None]]] = []
+        self._waiting: list[tuple[IsolatePod, Reply[None]]] = []
         self._backoff = BackoffState(RETRY)
         self._has_loaded = False
         self._will_retry = False
@@ -87,19 +87,19 @@ class NetworkPolicies(Actor[Any]):
         """The UIDs of the policies for which a warning Event was recorded since the last retry."""
 
     def on_start(self) -> None:
-        self._follow(NetworkPolicy)
+        self._ensure_watch(NetworkPolicy)
 
-    def _follow(self, kind: type[Any]) -> None:
-        if kind not in self._followed:
-            self._followed.add(kind)
-            self._awaited.add(kind)
-            follow(self, self._client, kind)
+    def _ensure_watch(self, kind: type[Any]) -> None:
+        if kind not in self._watched_kinds:
+            self._watched_kinds.add(kind)
+            self._unsynced_kinds.add(kind)
+            watch_kind(self, self._client, kind)
 
     def receive(self, message: Any) -> Reply[None] | None:
-        if isinstance(message, Isolate):
+        if isinstance(message, IsolatePod):
             reply = self.context.defer()
             self._waiting.append((message, reply))
-            self._load_soon()
+            self._schedule_load()
             return reply
         self.receive_batch([message])
         return None
@@ -107,18 +107,18 @@ class NetworkPolicies(Actor[Any]):
     def receive_batch(self, messages: list[Any]) -> None:
         for message in messages:
             match message:
-                case Changed(to, kind, old, new) if to is self:
-                    self._take(kind, old, new)
+                case ObjectChanged(to, kind, old, new) if to is self:
+                    self._apply_change(kind, old, new)
                 case _Retry():
                     self._has_changes, self._will_retry = True, False
                     self._warned.clear()
-        self._load_soon()
+        self._schedule_load()
 
-    def _take(self, kind: type[Any], old: Any, new: Any) -> None:
+    def _apply_change(self, kind: type[Any], old: Any, new: Any) -> None:
         self._has_changes = True
         rules = self._rules
         if old is new is None:
-            self._awaited.discard(kind)
+            self._unsynced_kinds.discard(kind)
         elif kind is NetworkPolicy:
             if old is not None:
                 self._policies.pop(old.metadata.uid, None)
@@ -127,8 +127,8 @@ class NetworkPolicies(Actor[Any]):
             else:
                 self._policies[new.metadata.uid] = reference_to(new)
                 rules.set_policy(new)
-                self._follow(Namespace)
-                self._follow(Pod)
+                self._ensure_watch(Namespace)
+                self._ensure_watch(Pod)
         elif kind is Pod:
             if old is not None and (new is None or new.metadata.uid != old.metadata.uid):
                 rules.remove_pod(old)
@@ -139,28 +139,28 @@ class NetworkPolicies(Actor[Any]):
         else:
             rules.set_namespace(new)
 
-    def _load_soon(self) -> None:
-        if not self._awaited and not self._rules.has_policies:
+    def _schedule_load(self) -> None:
+        if not self._unsynced_kinds and not self._rules.has_policies:
             # Without policies, pods need not wait for the rules to load, which may be impossible on this
             # kernel.
             for _, reply in self._waiting:
                 reply.answer(None)
             self._waiting.clear()
-        if not self._awaited and not self._is_loading and (self._has_changes or self._waiting):
+        if not self._unsynced_kinds and not self._is_loading and (self._has_changes or self._waiting):
             self._is_loading = True
             self.context.tasks.start(self._load_rules(), name="load rules")
 
     async def _load_rules(self) -> None:
         try:
-            while (self._has_changes or self._waiting) and not self._awaited:
+            while (self._has_changes or self._waiting) and not self._unsynced_kinds:
                 self._has_changes = False
                 waiting, self._waiting = self._waiting, []
                 try:
                     await self._load_changes([message for message, _ in waiting])
                 except RuntimeServiceError as error:
-                    self._report(str(error))
+                    self._handle_load_failure(str(error))
                     for message, reply in waiting:
-                        if self._rules.selects(message.pod):
+                        if self._rules.is_pod_selected(message.pod):
                             reply.fail(RuntimeServiceError(str(error)))
                 else:
                     self._last_error = ""
@@ -170,7 +170,7 @@ class NetworkPolicies(Actor[Any]):
         finally:
             self._is_loading = False
 
-    def _report(self, why: str) -> None:
+    def _handle_load_failure(self, why: str) -> None:
         """Reports a failure to load the rules. Schedules a retry if a policy exists or rules were loaded before."""
         if why != self._last_error:
             self._last_error = why
@@ -184,11 +184,11 @@ class NetworkPolicies(Actor[Any]):
             self._will_retry = True
             self.context.after(self._backoff.next(), _Retry())
 
-    async def _load_changes(self, isolated: Iterable[Isolate]) -> None:
+    async def _load_changes(self, isolated: Iterable[IsolatePod]) -> None:
         for each in isolated:
-            self._rules.isolate(each.pod, each.ips)
-        old, new = self._loaded, self._rules.table()
-        commands = replacement(NAME, new) if old is None else changes(NAME, old, new)
+            self._rules.set_sandbox_ips(each.pod, each.ips)
+        old, new = self._loaded, self._rules.build_table()
+        commands = replace_table_script(NAME, new) if old is None else update_table_script(NAME, old, new)
         if commands:
             self._loaded = None
             await self._load(commands)

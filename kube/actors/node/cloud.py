@@ -8,16 +8,16 @@ from itertools import count
 from kube.actors.node.machine import KubeletNode
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types.core_v1 import Node
-from kube.autoscaler.provider import Upcoming, template
-from kube.base.chance import Chance
+from kube.autoscaler.provider import UpcomingNode, build_template_node
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
-from kube.cri.simulated.distributions import drawn
+from kube.cri.simulated.distributions import sample_value
 from kube.kubelet.config import KubeletConfig
-from kube.kubelet.simulated.node_groups import NodeGroup, group_of
+from kube.kubelet.simulated.node_groups import NodeGroup, find_node_group
 
 
-class Cloud:
+class SimulatedCloud:
     def __init__(
         self,
         groups: Sequence[NodeGroup],
@@ -25,7 +25,7 @@ class Cloud:
         nodes: Mapping[str, KubeletNode],
         *,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
         make: Callable[[int], KubeletConfig],
         start: Callable[[KubeletConfig], Awaitable[None]],
         stop: Callable[[str], Awaitable[None]],
@@ -42,28 +42,28 @@ class Cloud:
         self._stop = stop
         self._tasks = TaskOwner("cloud")
         self.aclose = self._tasks.aclose
-        self.upcoming: dict[str, Upcoming] = {}
+        self.upcoming: dict[str, UpcomingNode] = {}
         self._addresses: dict[str, str] = {}
         """The IP address of every existing machine, by node name."""
         self._last: dict[str, int] = {}
         """The highest node number used in each group, so that names are never reused."""
         for config in first:
-            self._note(config)
-            group = group_of(groups, config.node_name, config.labels)
+            self._record_machine(config)
+            group = find_node_group(groups, config.node_name, config.labels)
             if group is not None and group.max is not None and config.register_node:
-                self.upcoming[config.node_name] = Upcoming(template(config), clock.monotonic())
+                self.upcoming[config.node_name] = UpcomingNode(build_template_node(config), clock.monotonic())
 
     def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
-        for zone, usual in zip(zones, self._unused(), strict=False):
+        for zone, usual in zip(zones, self._unused_node_configs(), strict=False):
             name = f"{group.name}-{self._last.get(group.name, -1) + 1}"
-            self._launch(group.config(name, zone, usual), drawn(group.boot, self._chance))
+            self._launch(group.config(name, zone, usual), sample_value(group.boot, self._chance))
 
-    def recover(self, nodes: Iterable[Node]) -> None:
+    def recover_nodes(self, nodes: Iterable[Node]) -> None:
         """Start the machines of the Nodes that were added in an earlier run of the cluster."""
-        unused = self._unused()
+        unused = self._unused_node_configs()
         for node in nodes:
             name, zone = node.metadata.name, node.metadata.labels.get(ZONE_LABEL, "")
-            group = group_of(self._groups, name, {})
+            group = find_node_group(self._groups, name, {})
             if group is not None and group.max is not None and name not in self._addresses:
                 self._launch(group.config(name, zone, next(unused)), 0.0)
 
@@ -72,11 +72,11 @@ class Cloud:
         self._addresses.pop(name, None)
         await self._stop(name)
 
-    def _unused(self) -> Iterator[KubeletConfig]:
+    def _unused_node_configs(self) -> Iterator[KubeletConfig]:
         taken = {*self._addresses.values(), *(node.config.node_ip for node in self._nodes.values())}
         return (each for each in map(self._make, count(len(taken))) if each.node_ip not in taken)
 
-    def _note(self, config: KubeletConfig) -> None:
+    def _record_machine(self, config: KubeletConfig) -> None:
         self._addresses[config.node_name] = config.node_ip
         group, _, number = config.node_name.rpartition("-")
         if number.isdecimal():
@@ -84,8 +84,10 @@ class Cloud:
 
     def _launch(self, config: KubeletConfig, boot: float) -> None:
         if not self._tasks.closed:
-            self._note(config)
-            self.upcoming[config.node_name] = Upcoming(template(config), self._clock.monotonic())
+            self._record_machine(config)
+            self.upcoming[config.node_name] = UpcomingNode(
+                build_template_node(config), self._clock.monotonic()
+            )
             self._tasks.start(self._boot(config, boot), name=config.node_name)
 
     async def _boot(self, config: KubeletConfig, seconds: float) -> None:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kube.actors import volume_reclaimer
 from kube.actors.network.kube_proxy import KubeProxy
 from kube.actors.network.network import API_PORT, ClusterNetwork
-from kube.actors.network.policies import Isolate, NetworkPolicies
+from kube.actors.network.policies import IsolatePod, NetworkPolicies
 from kube.actors.node.kubelet import Kubelet
 from kube.actors.node.kubelet_api import KubeletApi
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
@@ -28,28 +28,28 @@ from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.policy_rules import Family
-from kube.cri.node_folder import NodeFolder
+from kube.cri.node_folder import NodeDirectories
 from kube.cri.node_runtime import NodeOptions, NodeRuntime
-from kube.cri.observed import observed
-from kube.cri.runtimes import SIMULATED, Choice, choose, make
+from kube.cri.observed import instrument_service
+from kube.cri.runtimes import SIMULATED, RuntimeChoice, choose_runtime, create_node_runtime
 from kube.kubelet.config import KubeletConfig, node_number
 from kube.kubelet.containers.container_prober import ContainerProber
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.node.container_manager import ContainerManager
-from kube.kubelet.node.machine_info import described
-from kube.kubelet.node.runtime_operations import RuntimeOperations
+from kube.kubelet.node.machine_info import add_machine_info
+from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ObjectReader
 from kube.kubelet.pods.table import PodTable
-from kube.kubelet.runtimes.real import RealHelper
+from kube.kubelet.runtimes.real import RealRuntimeHelper
 from kube.kubelet.server.host import HostServer
-from kube.kubelet.stats.host_pages import HostPages
-from kube.kubelet.stats.pod_disks import PodDisks
-from kube.kubelet.volumes.manager import Memory, MountedVolumes
+from kube.kubelet.stats.host_pages import HostStatsHandler
+from kube.kubelet.stats.pod_disks import PodDiskStats
+from kube.kubelet.volumes.manager import ContainerVolumeManager, MemoryStorage
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.proxy.endpoints import Address
-from kube.proxy.modes import proxiers
-from kube.proxy.proxy_health import ProxyHealth
+from kube.proxy.modes import select_proxier_factory
+from kube.proxy.proxy_health import ProxyHealthServer
 from kube.proxy.settings import PRIMARY
 
 if TYPE_CHECKING:
@@ -64,9 +64,9 @@ command -v nft >/dev/null || { echo "the program nft is missing: install the pac
 errors=$(nft -f - 2>&1) || { echo "$errors" | head -n 1 >&2; exit 1; }
 """
 """A shell script that loads nftables rules. On failure it prints only nft's first line, which has the reason."""
-_NUMBERED: Final = 2000
+_FIRST_HASHED_NUMBER: Final = 2000
 """The first number assigned to nodes whose names are not of the form ``node-7``."""
-_OTHERS: Final = 2000
+_HASHED_NUMBER_COUNT: Final = 2000
 _VOLUMES: Final = "persistent_volumes"
 """The directory for PersistentVolume data, next to the node directories. It is not a valid node name, so it
 can't collide.
@@ -97,7 +97,7 @@ class ContainerNodes:
         self._system = system
         self._images = images
         self._registries = registries
-        self._folder = NodeFolder(folder)
+        self._folder = NodeDirectories(folder)
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
@@ -109,25 +109,25 @@ class ContainerNodes:
         self._apis: list[KubeletApi] = []
         self._router: Machine | None = None
         self._volumes: ProvisionedVolumes | None = None
-        self.choices: dict[str, Choice] = {}
+        self.choices: dict[str, RuntimeChoice] = {}
         """Maps each requested runtime name, such as ``auto``, to the runtime that was chosen."""
 
-    async def node(
+    async def create_node(
         self, config: KubeletConfig, shared: SimulatedNodes, runtime: str, system: ActorSystem
     ) -> KubeletNode:
         """Starts a node's runtime and returns the node. ``shared`` holds the services common to all nodes.
         Raises RuntimeUnavailableError, RuntimeServiceError or OSError.
         """
         if runtime not in self.choices:
-            self.choices[runtime] = await choose(runtime, self._folder.kept)
+            self.choices[runtime] = await choose_runtime(runtime, self._folder.kept)
         name = self.choices[runtime].name
         if name == SIMULATED:
-            return shared.node(config)
-        root = self._folder.path(config.node_name)
-        network = await self._network.start(self._folder.path("network"))
+            return shared.create_node(config)
+        root = self._folder.ensure_node_dir(config.node_name)
+        network = await self._network.start(self._folder.ensure_node_dir("network"))
         self._router = network.router
-        volumes = self._provisioned_volumes(network.router, shared.client.transport)
-        machine = make(
+        volumes = self._ensure_provisioned_volumes(network.router, shared.client.transport)
+        machine = create_node_runtime(
             name,
             NodeOptions(
                 name=config.node_name,
@@ -153,9 +153,14 @@ class ContainerNodes:
             port=config.port or (KUBELET_PORT if machine.node_ip else 0),
         )
         node = ContainerNode(
-            described(config, root, machine.node_ip), shared, machine, root, self._proxy, volumes=volumes
+            add_machine_info(config, root, machine.node_ip),
+            shared,
+            machine,
+            root,
+            self._proxy,
+            volumes=volumes,
         )
-        await node.prepare(system, self._network.families, (network.addresses[0], API_PORT))
+        await node.start_networking(system, self._network.families, (network.addresses[0], API_PORT))
         if machine.node_ip:
             self._apis.append(self._make_api())
             await node.listen(self._apis[-1])
@@ -165,14 +170,16 @@ class ContainerNodes:
         """Assigns a unique number to a node. The number determines its address, so collisions are resolved by
         incrementing.
         """
-        number = _number(name)
+        number = _number_from_name(name)
         while self._names.setdefault(number, name) != name:
             number += 1
         return number
 
-    def _provisioned_volumes(self, router: "Machine", transport: Transport) -> ProvisionedVolumes:
+    def _ensure_provisioned_volumes(self, router: "Machine", transport: Transport) -> ProvisionedVolumes:
         if self._volumes is None:
-            volumes = self._volumes = ProvisionedVolumes(self._folder.path(_VOLUMES), router.remove)
+            volumes = self._volumes = ProvisionedVolumes(
+                self._folder.ensure_node_dir(_VOLUMES), router.remove_directories
+            )
             if self._proxy is not None:
                 self._system.spawn(
                     lambda: volume_reclaimer.VolumeReclaimer(transport, volumes), name=volume_reclaimer.NAME
@@ -187,18 +194,18 @@ class ContainerNodes:
             if self._router is not None and not self._router.is_root:
                 # Files owned by container users can only be removed inside their user namespace.
                 with suppress(RuntimeServiceError):
-                    await self._router.remove(*self._folder.ending())
+                    await self._router.remove_directories(*self._folder.list_temporary_dirs())
             await self._network.aclose()
         finally:
             self._folder.close()
 
 
-def _number(name: str) -> int:
+def _number_from_name(name: str) -> int:
     """Derives a number from a node's name, so that all processes of a cluster agree on it and collisions are
     unlikely.
     """
     number = node_number(name)
-    return _NUMBERED + crc32(name.encode()) % _OTHERS if number is None else number
+    return _FIRST_HASHED_NUMBER + crc32(name.encode()) % _HASHED_NUMBER_COUNT if number is None else number
 
 
 class ContainerNode(KubeletNode):
@@ -225,15 +232,17 @@ class ContainerNode(KubeletNode):
         self._proxy_ref: Ref[Any] | None = None
         self._policies: Ref[Any] | None = None
 
-    async def prepare(self, system: ActorSystem, families: tuple[Family, ...], api: Address) -> None:
+    async def start_networking(self, system: ActorSystem, families: tuple[Family, ...], api: Address) -> None:
         """Starts the node's kube-proxy and NetworkPolicy enforcer. Pods reach the API server at ``api``.
         Raises ProxierError.
         """
         name, machine, proxy = self.config.node_name, self.machine.machine, self._proxy
         if proxy is None:
             return
-        mode, make = await proxiers(machine, system.clock, self.nodes.chance.fork(f"proxy of {name}"))
-        health = ProxyHealth(mode, system.clock, machine)
+        mode, make = await select_proxier_factory(
+            machine, system.clock, self.nodes.chance.fork(f"proxy of {name}")
+        )
+        health = ProxyHealthServer(mode, system.clock, machine)
         self._proxy_ref = system.spawn(
             lambda: KubeProxy(proxy, name, make, health, (PRIMARY,), api=api), name=f"kube-proxy-{name}"
         )
@@ -253,11 +262,13 @@ class ContainerNode(KubeletNode):
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listening.bind((ip, port))
         listening.listen()
-        await api.enter(listening)
+        await api.serve_socket(listening)
         self._api = api
 
-    def _prepare(self, parent: ActorSystem | Context[Any], first_range: str = "") -> Callable[[], Kubelet]:
-        made = super()._prepare(parent, first_range)
+    def _make_kubelet_factory(
+        self, parent: ActorSystem | Context[Any], first_range: str = ""
+    ) -> Callable[[], Kubelet]:
+        made = super()._make_kubelet_factory(parent, first_range)
         if self._api is not None and self.server is not None:
             self._api.serve(self.server, self.config)
         return made
@@ -265,15 +276,15 @@ class ContainerNode(KubeletNode):
     async def _load_rules(self, commands: str) -> None:
         await self.machine.machine.run("sh", "-c", _NFT, stdin=commands.encode())
 
-    async def _isolate(self, pod: Pod, ips: tuple[str, ...]) -> None:
+    async def _wait_for_network_policies(self, pod: Pod, ips: tuple[str, ...]) -> None:
         """Wait until the NetworkPolicies for a new sandbox are in force. Raises RuntimeServiceError."""
         if self._policies is not None and ips:
             try:
-                await self._policies.ask(Isolate(pod, ips), timeout=_ISOLATION_SECONDS)
+                await self._policies.ask(IsolatePod(pod, ips), timeout=_ISOLATION_SECONDS)
             except (ActorError, RuntimeServiceError) as error:
                 raise RuntimeServiceError(f"network policies can't be enforced: {error}") from error
 
-    def _parts(
+    def _create_state_and_server(
         self,
         system: ActorSystem,
         client: TypedClient,
@@ -281,11 +292,15 @@ class ContainerNode(KubeletNode):
         workers: PodTable,
         first_range: str,
     ) -> tuple[NodeState, HostServer]:
-        machine, operations = self.machine, RuntimeOperations(system.stopwatch)
-        manager = ContainerManager(self.config, self._root, machine, client, isolate=self._isolate)
-        memory = Memory(manager.memory_folder, lambda path: machine.machine.path(path.absolute()))
-        volumes = MountedVolumes(
-            manager.pod_folder,
+        machine, operations = self.machine, RuntimeMetrics(system.stopwatch)
+        manager = ContainerManager(
+            self.config, self._root, machine, client, isolate=self._wait_for_network_policies
+        )
+        memory = MemoryStorage(
+            manager.memory_directory, lambda path: machine.machine.resolve_path(path.absolute())
+        )
+        volumes = ContainerVolumeManager(
+            manager.pod_directory,
             memory,
             client,
             reader,
@@ -295,14 +310,14 @@ class ContainerNode(KubeletNode):
         )
         hooks = HandlerRunner(machine.runtime, machine.streams, system.clock.sleep)
         services = (
-            observed(machine.runtime, operations.measured),
-            observed(machine.images, operations.measured),
+            instrument_service(machine.runtime, operations.measure_call),
+            instrument_service(machine.images, operations.measure_call),
             ContainerProber(machine.runtime, machine.streams),
         )
-        helper = partial(RealHelper, manager, volumes, hooks, operations)
-        state = self._state(system, client, services, helper, first_range=first_range)
-        disks = PodDisks(manager, volumes.place)
-        stats = HostPages(
+        helper = partial(RealRuntimeHelper, manager, volumes, hooks, operations)
+        state = self._create_node_state(system, client, services, helper, first_range=first_range)
+        disks = PodDiskStats(manager, volumes.get_volume_path)
+        stats = HostStatsHandler(
             state, workers.pods, workers.probers, manager=manager, disks=disks, metrics=operations.metrics
         )
         return state, HostServer(state, workers, machine.streams, stats, self._root / "logs")

@@ -6,29 +6,29 @@ from collections.abc import Callable, Iterable
 
 from kube.actors.jq_process import JqProcess
 from kube.api.types.core_v1 import Node, Pod
-from kube.kubelet.node.state import Declare
+from kube.kubelet.node.state import UsageProvider
 
 
 class ExternalNodes:
     def __init__(self) -> None:
         jq = JqProcess()
-        self.evaluate = jq.evaluate
+        self.evaluate_jq = jq.evaluate
         self.aclose = jq.aclose
 
     async def start(self, node: Node) -> None:
         pass
 
-    async def play(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
+    async def serve_kubelet_api(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
         pass
 
-    async def leave(self, name: str) -> None:
+    async def stop_machine(self, name: str) -> None:
         pass
 
-    def names(self) -> Iterable[str]:
+    def node_names(self) -> Iterable[str]:
         return ()
 
-    def declare(self, usage: Declare) -> None:
+    def set_usage_source(self, usage: UsageProvider) -> None:
         pass
 
-    def address(self, _: str) -> str:
+    def node_address(self, _: str) -> str:
         return ""

@@ -7,9 +7,9 @@ from typing import NamedTuple, get_args
 
 from kube.actors.node.machine import KubeletNode, SimulatedNode
 from kube.actors.runtime.system import ActorSystem
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
-from kube.cri.simulated.distributions import drawn
+from kube.cri.simulated.distributions import sample_value
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 
 
@@ -31,28 +31,28 @@ class NodeFailures:
 
     async def begin(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
         """Raises KeyError for an unknown node, TypeError for one with real containers, and ValueError for an unknown kind."""
-        node = self._node(name, kind)
+        node = self._get_simulated_node(name, kind)
         self._active[node, kind] += 1
         if kind == "slow":
             self._delays[node] = delay
         if kind != "power":
-            await self._disturb(node)
+            await self._apply_active_failures(node)
         elif self._active[node, kind] == 1:
             await node.kill()
 
     async def end(self, name: str, kind: FailureKind) -> None:
         """Ends a failure, if one of this kind is active. Raises KeyError for an unknown node."""
-        node = self._node(name, kind)
+        node = self._get_simulated_node(name, kind)
         if not self._active[node, kind]:
             return
         self._active[node, kind] -= 1
         if kind != "power":
-            await self._disturb(node)
+            await self._apply_active_failures(node)
         elif not self._active[node, kind]:
             node.spawn(self._system)
-            await self._disturb(node)  # reapply other active failures to the new connection
+            await self._apply_active_failures(node)  # reapply other active failures to the new connection
 
-    def _node(self, name: str, kind: FailureKind) -> SimulatedNode:
+    def _get_simulated_node(self, name: str, kind: FailureKind) -> SimulatedNode:
         """Returns the node. Raises ValueError for an unknown kind, KeyError for an unknown node, and
         TypeError for a real node.
         """
@@ -65,8 +65,8 @@ class NodeFailures:
             raise TypeError(f"{name} has real containers, and only simulated nodes can fail on request")
         return node
 
-    async def _disturb(self, node: SimulatedNode) -> None:
-        await node.disturb(
+    async def _apply_active_failures(self, node: SimulatedNode) -> None:
+        await node.set_faults(
             is_cut=self._active[node, "partition"] > 0,
             is_mute=self._active[node, "heartbeats"] > 0,
             delay=self._delays[node] if self._active[node, "slow"] else 0.0,
@@ -74,11 +74,11 @@ class NodeFailures:
 
     # Scheduled failures
 
-    def follow(
+    def schedule(
         self,
         node: KubeletNode,
         plans: Sequence[NodeFailure],
-        chance: Chance,
+        chance: SeededRandom,
         labels: Mapping[str, str] | None = None,
     ) -> None:
         """Schedules the node's failures from ``plans``, with times relative to now. ``labels`` override the
@@ -86,38 +86,38 @@ class NodeFailures:
         """
         name, now = node.config.node_name, self._system.clock.monotonic()
         for number, plan in enumerate(plans):
-            if plan.concerns(name, labels or node.config.labels):
+            if plan.matches_node(name, labels or node.config.labels):
                 own = chance.fork(f"failure {number} of {name}")
-                self._wait(_Course(node, plan, now, plan.times(own), own))
+                self._schedule_next(_FailureSchedule(node, plan, now, plan.times(own), own))
 
-    def _wait(self, course: "_Course") -> None:
+    def _schedule_next(self, course: "_FailureSchedule") -> None:
         found = next(course.times, None)
         if found is not None:
             begin, end = (course.start + each for each in found)
             wait = begin - self._system.clock.monotonic()
-            self._system.timers.after(wait, self._fail, course, end)
+            self._system.timers.call_later(wait, self._start_failure, course, end)
 
-    def _fail(self, course: "_Course", end: float) -> None:
+    def _start_failure(self, course: "_FailureSchedule", end: float) -> None:
         name = course.node.config.node_name
         if not self._tasks.closed and self._nodes.get(name) is course.node:
-            self._tasks.start(self._run(course, end), name=f"{course.plan.kind} of {name}")
+            self._tasks.start(self._run_failure(course, end), name=f"{course.plan.kind} of {name}")
 
-    async def _run(self, course: "_Course", end: float) -> None:
+    async def _run_failure(self, course: "_FailureSchedule", end: float) -> None:
         """Injects one failure, ends it at ``end`` and schedules the next one."""
         name, kind, clock = course.node.config.node_name, course.plan.kind, self._system.clock
-        await self.begin(name, kind, drawn(course.plan.delay, course.chance))
+        await self.begin(name, kind, sample_value(course.plan.delay, course.chance))
         if end < inf:
             await clock.sleep(max(end - clock.monotonic(), 0.0))
             if self._nodes.get(name) is course.node:  # the node may have been replaced
                 await self.end(name, kind)
-                self._wait(course)
+                self._schedule_next(course)
 
 
-class _Course(NamedTuple):
+class _FailureSchedule(NamedTuple):
     """The schedule of one failure plan for one node. ``start`` is monotonic time."""
 
     node: KubeletNode
     plan: NodeFailure
     start: float
     times: Iterator[tuple[float, float]]
-    chance: Chance
+    chance: SeededRandom

@@ -19,12 +19,12 @@ from kube.cri.simulated.images import SimulatedImages
 from kube.cri.simulated.probes import SimulatedProbes
 from kube.cri.simulated.streams import SimulatedStreams
 from kube.kubelet.config import COMPONENT, KubeletConfig
-from kube.kubelet.node.state import Declare, NodeState
+from kube.kubelet.node.state import NodeState, UsageProvider
 from kube.kubelet.node.status import default_labels
 from kube.kubelet.server.streams import KubeletServer
-from kube.kubelet.simulated.played_pods import PlayedPods
+from kube.kubelet.simulated.played_pods import KwokPodRuntime
 
-FIRST: Final = 30_000
+FIRST_NODE_NUMBER: Final = 30_000
 """The first number assigned to a fake node. A node's IP address is derived from its number."""
 CAPACITY: Final = {"cpu": "1k", "memory": "1Ti", "pods": "1M"}
 """The default capacity of a KWOK node."""
@@ -47,19 +47,19 @@ class FakeNodes:
         """
         self._system = system
         self._nodes = nodes
-        self._played = played
+        self._kwok_servers = played
         self._shared = shared
         self._make = make
         self._killed = killed
         self._numbers: dict[str, int] = {}
         self._free: list[int] = []
         """A heap of the numbers of deleted nodes, available for reuse."""
-        self._unused = itertools.count(FIRST)
+        self._unused = itertools.count(FIRST_NODE_NUMBER)
         self._addresses: dict[str, str] = {}
         self._running: dict[str, str] = {}
         """The uids of the nodes that have a kubelet, by name."""
         self._jq = JqProcess()
-        self.evaluate = self._jq.evaluate
+        self.evaluate_jq = self._jq.evaluate
         self.aclose = self._jq.aclose
 
     async def start(self, node: Node) -> None:
@@ -70,20 +70,20 @@ class FakeNodes:
         killed = self._killed(name)
         if name in self._nodes or (killed is not None and killed.register_node):
             return
-        self._played.pop(name, None)
-        machine = self._nodes[name] = self._shared().node(self._config(node))
+        self._kwok_servers.pop(name, None)
+        machine = self._nodes[name] = self._shared().create_node(self._build_config(node))
         self._running[name] = node.metadata.uid
         machine.spawn(self._system)
 
-    async def play(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
+    async def serve_kubelet_api(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
         name = node.metadata.name
         await self._stop(name)
         if name in self._nodes:
             return
         shared, clock = self._shared(), self._system.clock
-        runtime = PlayedPods(clock, self._system.timers.after, shared.chance, pods)
+        runtime = KwokPodRuntime(clock, self._system.timers.call_later, shared.chance, pods)
         state = NodeState(
-            self._config(node),
+            self._build_config(node),
             runtime,
             SimulatedImages(clock, shared.chance),
             SimulatedProbes(runtime, clock),
@@ -91,40 +91,40 @@ class FakeNodes:
             clock=clock,
             declared=shared.declared,
         )
-        state.see(node)
-        self._played[name] = KubeletServer(state, runtime, SimulatedStreams(runtime, clock))
+        state.observe_node(node)
+        self._kwok_servers[name] = KubeletServer(state, runtime, SimulatedStreams(runtime, clock))
 
-    async def leave(self, name: str) -> None:
+    async def stop_machine(self, name: str) -> None:
         await self._stop(name)
-        self._played.pop(name, None)
+        self._kwok_servers.pop(name, None)
         self._addresses.pop(name, None)
         if (number := self._numbers.pop(name, None)) is not None:
             heapq.heappush(self._free, number)
 
-    def names(self) -> Iterable[str]:
+    def node_names(self) -> Iterable[str]:
         return self._numbers.keys()
 
-    def runs(self, name: str) -> bool:
+    def has_kubelet(self, name: str) -> bool:
         """Whether the node's kubelet was started here."""
         return name in self._running
 
-    def declare(self, usage: Declare) -> None:
+    def set_usage_source(self, usage: UsageProvider) -> None:
         self._shared().declared.of = usage
 
-    def address(self, name: str) -> str:
-        return self._make(self._number(name)).node_ip
+    def node_address(self, name: str) -> str:
+        return self._make(self._assign_number(name)).node_ip
 
     async def _stop(self, name: str) -> None:
         if self._running.pop(name, None) is not None:
             await self._nodes.pop(name).kill()
 
-    def _config(self, node: Node) -> KubeletConfig:
+    def _build_config(self, node: Node) -> KubeletConfig:
         name = node.metadata.name
-        config = described_config(node, self._make(self._number(name)))
+        config = config_from_node(node, self._make(self._assign_number(name)))
         self._addresses[name] = config.node_ip
         return config
 
-    def _number(self, name: str) -> int:
+    def _assign_number(self, name: str) -> int:
         """Returns the node's number, allocating one if needed. Skips numbers whose address is in use, for
         example by a node from an earlier run.
         """
@@ -135,7 +135,7 @@ class FakeNodes:
         return self._numbers[name]
 
 
-def described_config(node: Node, usual: KubeletConfig) -> KubeletConfig:
+def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """Builds a kubelet configuration from a Node, which may come from a real cluster. ``usual`` supplies the
     defaults.
     """

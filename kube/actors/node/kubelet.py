@@ -17,16 +17,16 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.logging import Logger
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.base.timers import Timer, Timers
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient
 from kube.cri.interface import ContainerEvent, RuntimeServiceError
 from kube.kubelet import events
-from kube.kubelet.node.admission import is_counted
+from kube.kubelet.node.admission import uses_node_resources
 from kube.kubelet.node.heartbeat import Heartbeat
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ObjectManager, ObjectReader
@@ -37,9 +37,9 @@ from kube.kubelet.pods.worker import PodWorker
 
 if TYPE_CHECKING:
     from kube.actors.node import traced_pods
-    from kube.kubelet.pods.static_pods import StaticPods
+    from kube.kubelet.pods.static_pods import StaticPodManager
 else:
-    traced_pods = OnDemand("kube.actors.node.traced_pods")
+    traced_pods = LazyModule("kube.actors.node.traced_pods")
 
 RETRY: Final = Backoff(1.0, 10.0)
 
@@ -70,7 +70,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
         state: NodeState,
         client: TypedClient,
         manager: StatusManager,
-        chance: Chance,
+        chance: SeededRandom,
         reader: ObjectReader | None = None,
         *,
         workers: PodTable | None = None,
@@ -85,19 +85,21 @@ class Kubelet(Actor[StreamMessage | Compare]):
         self._stream: WatchStream[Pod] | None = None
         self._heartbeat: Heartbeat | None = None
         self._cleaned = False
-        self._static: StaticPods | None = None
+        self._static: StaticPodManager | None = None
 
     async def on_start(self) -> None:
         state, chance = self._state, self._chance
         self._workers.clear()  # drop the workers left over from before a restart
-        state.begin(ObjectManager(self._client, self._reader, self, chance, self._object_changed))
-        self._heartbeat = Heartbeat(state, self._client, self, chance, self._node_changed)
+        state.on_kubelet_start(
+            ObjectManager(self._client, self._reader, self, chance, self._on_object_changed)
+        )
+        self._heartbeat = Heartbeat(state, self._client, self, chance, self._on_node_changed)
         await self._heartbeat.register()
         self._heartbeat.start()
-        state.runtime.listen(self._container_changed)
+        state.runtime.listen(self._on_container_event)
         state.helper.start(self)
         if state.config.static_pod_path:
-            self._static_pods().start()
+            self._ensure_static_pods().start()
         self._stream = WatchStream(
             self.context,
             self._client.transport,
@@ -128,51 +130,51 @@ class Kubelet(Actor[StreamMessage | Compare]):
         stream = self._stream
         assert stream is not None
         if isinstance(message, Compare):
-            return self.context.answer_later(self._differences(message.pods), name="compare")
+            return self.context.answer_later(self._find_inconsistencies(message.pods), name="compare")
         for old, new in stream.receive(message):
             pod = new if new is not None else old
             assert pod is not None
-            self._dispatch(pod, gone=new is None)
+            self._dispatch_pod_change(pod, gone=new is None)
         if not self._cleaned and stream.reflector.synced:
             self._cleaned = True
-            self.start(self._clean_up(), "clean up")
+            self.start(self._remove_orphaned_sandboxes(), "clean up")
         return None
 
-    def _dispatch(self, pod: Pod, *, gone: bool) -> None:
+    def _dispatch_pod_change(self, pod: Pod, *, gone: bool) -> None:
         """Pass a change to the pod's worker. A failure affects no other pod."""
         if is_mirror_pod(pod):
-            self._static_pods().see(pod, gone=gone)
+            self._ensure_static_pods().on_mirror_pod_event(pod, gone=gone)
             return
         worker = self._workers.get(pod.metadata.uid)
         if worker is None:
             if not gone:
-                self._add(pod)
+                self._add_pod(pod)
             return
         try:
             if gone:
-                worker.remove(pod)
+                worker.on_pod_deleted(pod)
             else:
                 worker.update(pod)
         except Exception as error:  # noqa: BLE001  # `_report_failure` reports it
             self._report_failure(pod, error)
-            worker.wake()
+            worker.request_sync()
 
-    def _add(self, pod: Pod, attempts: int = 0) -> None:
+    def _add_pod(self, pod: Pod, attempts: int = 0) -> None:
         uid = pod.metadata.uid
         try:
             worker = self._new_worker(pod, self._manager)
-            if is_counted(pod):
+            if uses_node_resources(pod):
                 # The pod was admitted before this kubelet started, so count its resources before admitting
                 # new pods.
-                self._state.usage.add(worker.as_granted(pod))
+                self._state.usage.add(worker.with_allocated_resources(pod))
         except Exception as error:  # noqa: BLE001  # reported and retried
             self._state.usage.remove(uid)
             if not attempts:
                 self._report_failure(pod, error)
-            self.after(RETRY.delay(attempts), lambda: self._retry_add(pod, attempts + 1))
+            self.call_later(RETRY.delay(attempts), lambda: self._retry_add(pod, attempts + 1))
             return
         self._workers[uid] = worker
-        worker.wake()
+        worker.request_sync()
 
     def _retry_add(self, pod: Pod, attempts: int) -> None:
         """Try again with the newest version, if the pod still exists and has no worker."""
@@ -180,14 +182,14 @@ class Kubelet(Actor[StreamMessage | Compare]):
         assert self._stream is not None
         current = self._stream.lister.get(metadata.namespace, metadata.name)
         if current is not None and current.metadata.uid == metadata.uid and metadata.uid not in self._workers:
-            self._add(current, attempts)
+            self._add_pod(current, attempts)
 
     def _report_failure(self, pod: Pod, error: Exception) -> None:
         self.log.error("pod could not be admitted", pod=pod.metadata.name, exc_info=error)
-        reference = events.reference(pod)
-        self._state.warn(reference, events.FAILED_SYNC, f"error syncing pod: {error!r}")
+        reference = events.pod_reference(pod)
+        self._state.record_warning(reference, events.FAILED_SYNC, f"error syncing pod: {error!r}")
 
-    async def _clean_up(self) -> None:
+    async def _remove_orphaned_sandboxes(self) -> None:
         """Remove the containers of pods that were deleted while the kubelet did not run."""
         runtime = self._state.runtime
         try:
@@ -197,31 +199,31 @@ class Kubelet(Actor[StreamMessage | Compare]):
                     await runtime.remove_pod_sandbox(sandbox_id)
         except RuntimeServiceError as error:
             self.log.warning("deleted pods could not be cleaned up", error=str(error))
-            self.after(RETRY.cap, lambda: self.start(self._clean_up(), "clean up"))
+            self.call_later(RETRY.cap, lambda: self.start(self._remove_orphaned_sandboxes(), "clean up"))
 
-    def _object_changed(self, uid: str) -> None:
+    def _on_object_changed(self, uid: str) -> None:
         worker = self._workers.get(uid)
         if worker is not None:
-            worker.release()
+            worker.on_dependency_changed()
 
-    def _container_changed(self, event: ContainerEvent) -> None:
-        self.wake(event.pod_uid)
+    def _on_container_event(self, event: ContainerEvent) -> None:
+        self.request_sync(event.pod_uid)
 
-    async def _differences(self, pods: Iterable[Pod] | None) -> list[str]:
+    async def _find_inconsistencies(self, pods: Iterable[Pod] | None) -> list[str]:
         """Computes the reply to a ``Compare`` request."""
         assert self._stream is not None
         sandboxes = await self._state.runtime.list_pod_sandboxes()
         known = self._stream.lister.list() if pods is None else pods
         static = () if self._static is None else self._static.uids
-        return list(comparer.differences(self._state, self._workers, sandboxes.keys(), known, static))
+        return list(comparer.find_differences(self._state, self._workers, sandboxes.keys(), known, static))
 
     # Static pods
 
-    def _static_pods(self) -> "StaticPods":
+    def _ensure_static_pods(self) -> "StaticPodManager":
         if self._static is None:
-            from kube.kubelet.pods.static_pods import StaticPods  # noqa: PLC0415  # most nodes have none
+            from kube.kubelet.pods.static_pods import StaticPodManager  # noqa: PLC0415  # most nodes have none
 
-            self._static = StaticPods(self._state, self._client, self)
+            self._static = StaticPodManager(self._state, self._client, self)
         return self._static
 
     def _new_worker(self, pod: Pod, manager: StatusManager) -> PodWorker:
@@ -229,28 +231,28 @@ class Kubelet(Actor[StreamMessage | Compare]):
             return PodWorker(pod, self._state, manager, self)
         return traced_pods.TracedPodWorker(tracer, pod, self._state, manager, self)
 
-    def run_static(self, pod: Pod, manager: StatusManager) -> None:
+    def run_static_pod(self, pod: Pod, manager: StatusManager) -> None:
         worker = self._workers[pod.metadata.uid] = self._new_worker(pod, manager)
-        worker.wake()
+        worker.request_sync()
 
-    def end_static(self, uid: str) -> None:
-        self._workers[uid].remove(self._workers[uid].pod)
+    def stop_static_pod(self, uid: str) -> None:
+        self._workers[uid].on_pod_deleted(self._workers[uid].pod)
 
     # The node
 
-    def _node_changed(self) -> None:
+    def _on_node_changed(self) -> None:
         """Wakes the pod workers once the Node has a pod CIDR."""
         state = self._state
-        if state.connect(",".join(state.node.spec.pod_cidrs)):
+        if state.set_pod_cidr(",".join(state.node.spec.pod_cidrs)):
             assert self._heartbeat is not None
-            self._heartbeat.beat_now()
+            self._heartbeat.send_now()
             for worker in self._workers.values():
-                worker.wake()
+                worker.request_sync()
 
     async def read_node(self) -> None:
         """Refreshes the Node from the API server. If it was deleted, the last known version is kept."""
         try:
-            self._state.see(await self._client.get(Node, self._state.config.node_name))
+            self._state.observe_node(await self._client.get(Node, self._state.config.node_name))
         except ApiError as error:
             if not errors.is_not_found(error):
                 raise
@@ -268,21 +270,21 @@ class Kubelet(Actor[StreamMessage | Compare]):
     def start(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
         return self.context.tasks.start(work, name=name)
 
-    def after(self, seconds: float, call: Callable[[], object]) -> Timer:
-        return self.context.system.timers.after(seconds, self._unless_stopping, call)
+    def call_later(self, seconds: float, call: Callable[[], object]) -> Timer:
+        return self.context.system.timers.call_later(seconds, self._call_unless_stopping, call)
 
     @property
     def timers(self) -> Timers:
         return self.context.system.timers
 
-    def _unless_stopping(self, call: Callable[[], object]) -> None:
+    def _call_unless_stopping(self, call: Callable[[], object]) -> None:
         if not self.stopping:
             call()
 
-    def wake(self, uid: str) -> None:
+    def request_sync(self, uid: str) -> None:
         worker = self._workers.get(uid)
         if worker is not None:
-            worker.wake()
+            worker.request_sync()
 
     def pods(self) -> list[Pod]:
         return self._workers.pods()
@@ -292,7 +294,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
         if worker is not None:
             worker.evict(reason, message, disruption)
 
-    def gone(self, uid: str) -> None:
+    def remove_worker(self, uid: str) -> None:
         self._workers.pop(uid, None)
         if self._static is not None:
-            self._static.ended(uid)
+            self._static.on_pod_removed(uid)

@@ -14,8 +14,8 @@ from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod
 from kube.base.cache import LruCache
-from kube.base.chance import Chance
-from kube.base.on_demand import OnDemand
+from kube.base.chance import SeededRandom
+from kube.base.on_demand import LazyModule
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.typed import TypedClient
 from kube.cri.interface import ImageService, RuntimeService
@@ -26,7 +26,7 @@ from kube.cri.simulated.streams import SimulatedStreams
 from kube.kubelet.config import COMPONENT, KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
 from kube.kubelet.node.runtime_helper import RuntimeHelper
-from kube.kubelet.node.state import DeclaredUsage, NodeState, Scripts
+from kube.kubelet.node.state import DeclaredUsage, NodeState, ScriptProvider
 from kube.kubelet.objects.manager import MAX_NAMESPACES, ObjectReader
 from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.table import PodTable
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from kube.kubelet.simulated import resumed_pods
     from kube.kubelet.simulated.cluster_script import ClusterScript
 else:
-    resumed_pods = OnDemand("kube.kubelet.simulated.resumed_pods")
+    resumed_pods = LazyModule("kube.kubelet.simulated.resumed_pods")
 
 
 class SimulatedNodes:
@@ -49,7 +49,7 @@ class SimulatedNodes:
         self,
         client: TypedClient,
         broadcaster: EventBroadcaster,
-        chance: Chance,
+        chance: SeededRandom,
         programs: "HostPrograms | None" = None,
         client_of: Callable[[str], TypedClient] | None = None,
         *,
@@ -72,7 +72,7 @@ class SimulatedNodes:
         starts.
         """
 
-    def node(self, config: KubeletConfig) -> "SimulatedNode":
+    def create_node(self, config: KubeletConfig) -> "SimulatedNode":
         return SimulatedNode(config, self)
 
 
@@ -92,22 +92,28 @@ class KubeletNode(ABC):
         """The node's own connection to the API server, or None if it uses a shared client."""
 
     @property
-    def reachable(self) -> KubeletServer | UnreachableKubelet:
+    def kubelet_endpoint(self) -> KubeletServer | UnreachableKubelet:
         if self.server is None or (self._connection is not None and self._connection.is_cut):
             return UnreachableKubelet(self.config)
         return self.server
 
     async def start(self, parent: ActorSystem | Context[Any]) -> Ref[Any]:
         """Starts the kubelet and waits until the Node is registered. Raises NameTakenError."""
-        self.ref = await parent.start(self._prepare(parent), name=f"kubelet-{self.config.node_name}")
+        self.ref = await parent.start(
+            self._make_kubelet_factory(parent), name=f"kubelet-{self.config.node_name}"
+        )
         return self.ref
 
     def spawn(self, parent: ActorSystem | Context[Any], *, first_range: str = "") -> Ref[Any]:
         """Starts the kubelet without waiting. See ``NodeState`` for ``first_range``. Raises NameTakenError."""
-        self.ref = parent.spawn(self._prepare(parent, first_range), name=f"kubelet-{self.config.node_name}")
+        self.ref = parent.spawn(
+            self._make_kubelet_factory(parent, first_range), name=f"kubelet-{self.config.node_name}"
+        )
         return self.ref
 
-    def _prepare(self, parent: ActorSystem | Context[Any], first_range: str = "") -> Callable[[], Kubelet]:
+    def _make_kubelet_factory(
+        self, parent: ActorSystem | Context[Any], first_range: str = ""
+    ) -> Callable[[], Kubelet]:
         system = parent if isinstance(parent, ActorSystem) else parent.system
         nodes = self.nodes
         self._system = system
@@ -118,11 +124,11 @@ class KubeletNode(ABC):
                 self._connection = client.transport
         reader = ObjectReader(client, system.clock, nodes.root_cas)
         workers = PodTable()
-        state, self.server = self._parts(system, client, reader, workers, first_range)
+        state, self.server = self._create_state_and_server(system, client, reader, workers, first_range)
         return lambda: Kubelet(state, client, StatusManager(client), nodes.chance, reader, workers=workers)
 
     @abstractmethod
-    def _parts(
+    def _create_state_and_server(
         self,
         system: ActorSystem,
         client: TypedClient,
@@ -132,7 +138,7 @@ class KubeletNode(ABC):
     ) -> tuple[NodeState, KubeletServer]:
         """Creates the node's state, including its container runtime, and its kubelet server."""
 
-    def _state(
+    def _create_node_state(
         self,
         system: ActorSystem,
         client: TypedClient,
@@ -140,7 +146,7 @@ class KubeletNode(ABC):
         helper: Callable[[NodeState], RuntimeHelper] | None,
         *,
         first_range: str,
-        scripts: Scripts | None = None,
+        scripts: ScriptProvider | None = None,
         declared: DeclaredUsage | None = None,
     ) -> NodeState:
         nodes, (runtime, images, probes) = self.nodes, services
@@ -177,7 +183,7 @@ class SimulatedNode(KubeletNode):
         super().__init__(config, nodes)
         self.runtime: SimulatedRuntime | None = None
 
-    def _parts(
+    def _create_state_and_server(
         self,
         system: ActorSystem,
         client: TypedClient,
@@ -186,14 +192,16 @@ class SimulatedNode(KubeletNode):
         first_range: str,
     ) -> tuple[NodeState, KubeletServer]:
         nodes, clock, helper = self.nodes, system.clock, None
-        rules = () if nodes.simulation is None else nodes.simulation.images_of(self.config.node_name)
-        self.runtime = runtime = SimulatedRuntime(clock, system.timers.after, nodes.chance, nodes.programs)
+        rules = () if nodes.simulation is None else nodes.simulation.images_for_node(self.config.node_name)
+        self.runtime = runtime = SimulatedRuntime(
+            clock, system.timers.call_later, nodes.chance, nodes.programs
+        )
         if nodes.programs is not None:
-            from kube.kubelet.runtimes.programs import ProgramHelper  # noqa: PLC0415  # most clusters have no programs
+            from kube.kubelet.runtimes.programs import ProgramRuntimeHelper  # noqa: PLC0415  # most clusters have no programs
 
-            helper = partial(ProgramHelper, nodes.programs, client, reader)
+            helper = partial(ProgramRuntimeHelper, nodes.programs, client, reader)
         services = runtime, SimulatedImages(clock, nodes.chance, rules), SimulatedProbes(runtime, clock)
-        state = self._state(
+        state = self._create_node_state(
             system,
             client,
             services,
@@ -203,18 +211,18 @@ class SimulatedNode(KubeletNode):
             declared=nodes.declared,
         )
         for pod in nodes.resumed.pop(self.config.node_name, ()):
-            resumed_pods.resume(runtime, pod, state.script(pod))
+            resumed_pods.resume_pod(runtime, pod, state.script(pod))
         return state, KubeletServer(state, workers, SimulatedStreams(runtime, clock))
 
-    async def disturb(self, *, is_cut: bool, is_mute: bool, delay: float) -> None:
+    async def set_faults(self, *, is_cut: bool, is_mute: bool, delay: float) -> None:
         """Applies injected faults to the API server connection, and sets the container start delay."""
         if self._connection is not None:
-            await self._connection.disturb(is_cut=is_cut, is_mute=is_mute, delay=delay)
+            await self._connection.set_faults(is_cut=is_cut, is_mute=is_mute, delay=delay)
         if self.runtime is not None:
             self.runtime.delay = delay
 
     async def kill(self) -> None:
         if self.runtime is not None:
-            self.runtime.vanish()
+            self.runtime.simulate_power_loss()
         await super().kill()
         self.runtime = None

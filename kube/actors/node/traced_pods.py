@@ -5,20 +5,20 @@ from typing import Final, TypeVar
 
 from kube.api.types.core_v1 import Pod
 from kube.base.cause import Tracer
-from kube.cri.observed import observed
+from kube.cri.observed import instrument_service
 from kube.kubelet.host import WorkerHost
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.status_manager import StatusManager
-from kube.kubelet.pods.worker import PodWorker, Stage
+from kube.kubelet.pods.worker import PodWorker, PodWorkerStage
 
 SERVICE: Final = "kubelet"
 _NAMES: Final = {
-    Stage.ADMISSION: "syncPod",
-    Stage.SYNC: "syncPod",
-    Stage.TERMINATING: "syncTerminatingPod",
-    Stage.TERMINATED: "syncTerminatedPod",
+    PodWorkerStage.ADMISSION: "syncPod",
+    PodWorkerStage.SYNC: "syncPod",
+    PodWorkerStage.TERMINATING: "syncTerminatingPod",
+    PodWorkerStage.TERMINATED: "syncTerminatedPod",
 }
-_QUIET: Final = frozenset({"pod_status", "status", "list_pod_sandboxes", "image_status"})
+_UNTRACED_METHODS: Final = frozenset({"pod_status", "status", "list_pod_sandboxes", "image_status"})
 """Read-only CRI calls that are not traced. Every sync makes them, so their spans would be noise."""
 
 S = TypeVar("S")
@@ -31,7 +31,7 @@ class TracedPodWorker(PodWorker):
         super().__init__(pod, node, manager, host)
         self._tracer = tracer
 
-    async def _pass(self) -> None:
+    async def _advance_lifecycle(self) -> None:
         metadata = self.pod.metadata
         attributes = {
             "k8s.pod.uid": metadata.uid,
@@ -39,7 +39,7 @@ class TracedPodWorker(PodWorker):
             "k8s.namespace.name": metadata.namespace,
         }
         with self._tracer.span(SERVICE, _NAMES[self.stage], attributes):
-            await super()._pass()
+            await super()._advance_lifecycle()
 
 
 def traced_service(service: S, name: str, tracer: Tracer) -> S:
@@ -47,6 +47,6 @@ def traced_service(service: S, name: str, tracer: Tracer) -> S:
 
     def span(method: str) -> AbstractContextManager[object] | None:
         called = f"runtime.v1.{name}/{method.title().replace('_', '')}"
-        return None if method in _QUIET else tracer.span(SERVICE, called)
+        return None if method in _UNTRACED_METHODS else tracer.span(SERVICE, called)
 
-    return observed(service, span)
+    return instrument_service(service, span)

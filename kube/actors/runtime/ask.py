@@ -66,7 +66,7 @@ and is None outside of actors.
 """
 
 
-def expect(mailbox: Address, future: "asyncio.Future[Any]") -> Reply[Any]:
+def create_reply(mailbox: Address, future: "asyncio.Future[Any]") -> Reply[Any]:
     """Creates the ``Reply`` for a new ask.
 
     Raises AskCycleError if the receiver is waiting, directly or indirectly, for the asking actor. An answered

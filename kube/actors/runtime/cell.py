@@ -13,20 +13,20 @@ from kube.actors.runtime.behavior import Behavior
 from kube.actors.runtime.errors import (
     ActorFailedError,
     ActorStoppedError,
-    HopelessError,
     NameTakenError,
     RestartIntensityError,
+    UnrecoverableError,
 )
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, State, Strategy
-from kube.actors.runtime.turns import Turns
+from kube.actors.runtime.turns import MessageDispatcher
 from kube.base.callbacks import require_sync
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, ended, lenient_timeout
+from kube.base.tasks import TaskOwner, lenient_timeout, wait_for_task
 from kube.base.timers import Timer
 
 C = TypeVar("C")
@@ -41,14 +41,14 @@ class System(Protocol):
     """The part of `ActorSystem` that cells depend on."""
 
     clock: Clock
-    jitter: Chance
+    jitter: SeededRandom
     stopwatch: Callable[[], float]
     hooks: TaskOwner
     left_over: list[str]
 
-    def root_failed(self, error: BaseException) -> None: ...
+    def on_root_failed(self, error: BaseException) -> None: ...
 
-    def retire(self, cell: "Cell") -> None: ...
+    def on_actor_stopped(self, cell: "Cell") -> None: ...
 
 
 class Cell:
@@ -81,7 +81,7 @@ class Cell:
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
         self.info = ActorInfo(path, type(actor).__name__, self.mailbox.capacity)
         self.ref: Ref[Any] = Ref(self.mailbox, self._stopped)
-        self._adopt(actor)
+        self._attach_actor(actor)
 
     def describe(self) -> ActorInfo:
         """Returns an up-to-date copy of `info`."""
@@ -90,62 +90,62 @@ class Cell:
         info.high_water = max(info.high_water, depth)
         return copy(info)
 
-    def _adopt(self, actor: Behavior[Any]) -> None:
+    def _attach_actor(self, actor: Behavior[Any]) -> None:
         """Attaches a new actor instance and resets all per-instance state."""
         self.actor = actor
         self.tasks = TaskOwner(self.path, on_error=lambda task, error: self.fail(error, task=task.get_name()))
         self.timers: list[Timer] = []
         self.children = Supervisor(self)
         self._starting: asyncio.Task[None] | None = None
-        self._last_hook: asyncio.Task[None] | None = None
-        self._is_over = False
+        self._stop_hook_task: asyncio.Task[None] | None = None
+        self._stop_hook_called = False
         """Whether `on_stop` or `on_failure` has been called."""
         self._variables = copy_context()
         self._variables.run(HANDLING.set, Reply(self.mailbox))
-        self.turns = Turns(
+        self.turns = MessageDispatcher(
             self, actor, self.mailbox, self.info, self._variables, stopwatch=self.system.stopwatch
         )
         actor._attach(self)  # noqa: SLF001  # internal to the runtime
 
     # Starting
 
-    def begin(self, *, again: bool = False) -> None:
+    def start_nowait(self, *, again: bool = False) -> None:
         """Runs `on_start`, then starts handling messages. With `again`, it first creates a new actor instance."""
         self.state, self.failure = State.STARTING, None
         try:
             if again:
                 self.info.restarts += 1
-                self._adopt(self._factory())
+                self._attach_actor(self._factory())
             waiting = self._variables.run(self.actor.on_start)
         except Exception as error:  # noqa: BLE001  # it fails the actor
             self.fail(error)
             return
         if waiting is None:
-            self._run()
+            self._enter_running_state()
         else:
-            self._starting = self._variables.run(self.run_task, waiting, "on_start", self._started)
+            self._starting = self._variables.run(self.run_task, waiting, "on_start", self._on_start_done)
 
     async def start(self, *, again: bool = False) -> None:
         """Like `begin`, but waits until the actor is running, and raises the error if startup fails."""
         starter = self._starter = asyncio.get_running_loop().create_future()
         try:
-            self.begin(again=again)
+            self.start_nowait(again=again)
             await starter
         except asyncio.CancelledError:
-            self.leave(State.RESTARTING)
+            self.stop_dispatching(State.RESTARTING)
             raise
         finally:
             self._starter = None
 
-    def _started(self, task: "asyncio.Task[None]") -> None:
+    def _on_start_done(self, task: "asyncio.Task[None]") -> None:
         if self.state is State.STARTING:
             error = ActorStoppedError(self.path) if task.cancelled() else task.exception()
             if error is None:
-                self._run()
+                self._enter_running_state()
             else:
                 self.fail(error)
 
-    def _run(self) -> None:
+    def _enter_running_state(self) -> None:
         if self.state is State.STARTING:  # `on_start` may have stopped the actor
             self.state = State.RUNNING
             if self._starter is not None and not self._starter.done():
@@ -155,14 +155,14 @@ class Cell:
     def run_task(
         self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
     ) -> "asyncio.Task[Any]":
-        work = waiting if asyncio.iscoroutine(waiting) else _result(waiting)
+        work = waiting if asyncio.iscoroutine(waiting) else _as_coroutine(waiting)
         task = self.system.hooks.start(work, name=f"{self.path[1:]}/{name}")
         task.add_done_callback(done, context=self._variables)
         return task
 
     # Failing and stopping
 
-    def leave(self, state: State) -> None:
+    def stop_dispatching(self, state: State) -> None:
         """Stops handling messages and moves to ``state``."""
         if self.state is not State.STOPPED:
             self.state = state
@@ -172,22 +172,22 @@ class Cell:
         """Stops handling messages and asks the supervisor to restart this actor."""
         log = get_logger(__name__).bind(actor=self.path, **where)
         if self.state not in (State.STARTING, State.RUNNING):
-            if not isinstance(error, HopelessError):
+            if not isinstance(error, UnrecoverableError):
                 log.warning("actor failed again while it stopped", exc_info=error)
             return
-        self.leave(State.RESTARTING)
+        self.stop_dispatching(State.RESTARTING)
         self.failure = error
         if self._starter is not None and not self._starter.done():
             self._starter.set_exception(error)
             return
         try:
-            if isinstance(error, (HopelessError, ActorStoppedError)):
+            if isinstance(error, (UnrecoverableError, ActorStoppedError)):
                 log.info("actor failed", reason=str(error))
             else:
                 log.error("actor failed", exc_info=error)
         finally:  # even if the log can't be written
             if self.parent is None:
-                self.system.root_failed(error)
+                self.system.on_root_failed(error)
             else:
                 self.parent.children.recover(self)
 
@@ -198,24 +198,24 @@ class Cell:
         if self.restart is Restart.ALWAYS:
             self.fail(ActorStoppedError(self.path))
         else:
-            self.leave(State.STOPPING)
+            self.stop_dispatching(State.STOPPING)
             siblings = self.parent.children
             self.parent.tasks.start(siblings.stop(self), name=f"stop {self.path}")
 
-    async def end(self, deadline: float | None = None) -> None:
+    async def shut_down_instance(self, deadline: float | None = None) -> None:
         """Shuts down the actor instance: first its running handler, then its tasks and children, and finally
         calls `on_stop`.
 
         Concurrent calls are safe. `deadline` is in event loop time. A failed actor's handler is cancelled
         immediately.
         """
-        self.leave(State.STOPPING if self.state is State.STOPPING else State.RESTARTING)
+        self.stop_dispatching(State.STOPPING if self.state is State.STOPPING else State.RESTARTING)
         error, turns = self.failure, self.turns
         reason = ActorStoppedError(self.path) if error is None else ActorFailedError(self.path, error)
         if self._starter is not None and not self._starter.done():
             self._starter.set_exception(reason)
-        await self._finish(self._starting, 0)
-        await self._finish(turns.handler, self._stop_timeout(deadline) if error is None else 0)
+        await self._wait_or_cancel(self._starting, 0)
+        await self._wait_or_cancel(turns.handler, self._stop_timeout(deadline) if error is None else 0)
         turns.fail_unanswered(reason)
         for timer in self.timers:
             timer.cancel()
@@ -225,16 +225,16 @@ class Cell:
         except TimeoutError:
             self.system.left_over.append(self.path)
         await self.children.close(deadline)
-        if not self._is_over:
-            self._is_over = True
-            self._last_hook = self._variables.run(self._end_object, error)
-        await self._finish(self._last_hook, self._stop_timeout(deadline))
+        if not self._stop_hook_called:
+            self._stop_hook_called = True
+            self._stop_hook_task = self._variables.run(self._call_stop_hook, error)
+        await self._wait_or_cancel(self._stop_hook_task, self._stop_timeout(deadline))
 
-    def _end_object(self, error: BaseException | None) -> "asyncio.Task[None] | None":
+    def _call_stop_hook(self, error: BaseException | None) -> "asyncio.Task[None] | None":
         """Calls `on_stop` or `on_failure`. If the hook is async, returns the task that runs it."""
         log = get_logger(__name__).bind(actor=self.path)
 
-        async def finish(waiting: Awaitable[None]) -> None:
+        async def await_hook(waiting: Awaitable[None]) -> None:
             try:
                 await waiting
             except Exception:
@@ -245,17 +245,17 @@ class Cell:
         except Exception:
             log.exception("on_stop failed")
             return None
-        return None if waiting is None else self.run_task(finish(waiting), "last hook", lambda _: None)
+        return None if waiting is None else self.run_task(await_hook(waiting), "last hook", lambda _: None)
 
     async def stop(self, deadline: float | None = None) -> None:
         """Stops the actor permanently. Concurrent calls wait for the same shutdown."""
-        self.leave(State.STOPPING)
+        self.stop_dispatching(State.STOPPING)
         self.mailbox.close()
-        await self.end(deadline)
+        await self.shut_down_instance(deadline)
         if self.state is not State.STOPPED:
             self.state = State.STOPPED
             self._stopped.set_result(None)
-            self.system.retire(self)
+            self.system.on_actor_stopped(self)
 
     def _stop_timeout(self, deadline: float | None) -> float:
         """Returns the timeout for one shutdown step. It is never 0, because the deadline may have passed
@@ -266,15 +266,15 @@ class Cell:
             timeout = min(timeout, max(GRACE, deadline - asyncio.get_running_loop().time()))
         return timeout
 
-    async def _finish(self, task: "asyncio.Task[Any] | None", seconds: float) -> None:
+    async def _wait_or_cancel(self, task: "asyncio.Task[Any] | None", seconds: float) -> None:
         """Waits up to ``seconds`` for a task, then cancels it. Records the task if it ignores the
         cancellation.
 
         Even with a timeout of 0 the event loop runs once, so the task has started before it is cancelled.
         """
-        if task is not None and not await ended(task, seconds):
+        if task is not None and not await wait_for_task(task, seconds):
             task.cancel()
-            if not await ended(task, GRACE):
+            if not await wait_for_task(task, GRACE):
                 self.system.left_over.append(task.get_name())
 
 
@@ -300,8 +300,8 @@ class Supervisor:
         mailbox: MailboxSpec | None = None,
     ) -> Ref[C]:
         """See `Context.spawn`."""
-        cell = self._add(factory, name, restart, mailbox)
-        cell.begin()
+        cell = self._add_child(factory, name, restart, mailbox)
+        cell.start_nowait()
         return cell.ref
 
     async def start(
@@ -313,7 +313,7 @@ class Supervisor:
         mailbox: MailboxSpec | None = None,
     ) -> Ref[C]:
         """See `Context.start`."""
-        cell = self._add(factory, name, restart, mailbox)
+        cell = self._add_child(factory, name, restart, mailbox)
         try:
             await cell.start()
         except BaseException:
@@ -321,7 +321,7 @@ class Supervisor:
             raise
         return cell.ref
 
-    def _add(
+    def _add_child(
         self, factory: Callable[[], Behavior[Any]], name: str, restart: Restart, mailbox: MailboxSpec | None
     ) -> Cell:
         """Add a child without starting it. Raises NameTakenError, and exceptions of the factory."""
@@ -347,11 +347,11 @@ class Supervisor:
 
     async def stop(self, cell: Cell, deadline: float | None = None) -> None:
         """Stops a child permanently, even if it is restarting."""
-        cell.leave(State.STOPPING)
-        recovery = self._recoveries.pop(self._scope(cell), None)
+        cell.stop_dispatching(State.STOPPING)
+        recovery = self._recoveries.pop(self._recovery_key(cell), None)
         if recovery is not None:
             recovery.cancel()
-            await ended(recovery)
+            await wait_for_task(recovery)
             # Under REST_FOR_ONE, the cancelled recovery also stopped siblings.
             for other in self.cells.values():
                 if other.state is State.RESTARTING:
@@ -366,14 +366,14 @@ class Supervisor:
 
     def recover(self, cell: Cell) -> None:
         """Starts a task to restart a failed child, unless a running recovery task already covers it."""
-        scope, tasks = self._scope(cell), self._owner.tasks
+        scope, tasks = self._recovery_key(cell), self._owner.tasks
         if scope not in self._recoveries and not tasks.closed:
             self._recoveries[scope] = tasks.start(self._recover(scope), name=f"recover {cell.path}")
 
-    def _scope(self, cell: Cell) -> Cell | None:
+    def _recovery_key(self, cell: Cell) -> Cell | None:
         return cell if self._owner.actor.supervision.strategy is Strategy.ONE_FOR_ONE else None
 
-    def _down(self, scope: Cell | None) -> list[Cell]:
+    def _children_to_restart(self, scope: Cell | None) -> list[Cell]:
         """Returns the children to restart, in order: the failed child, or under REST_FOR_ONE also all later
         children.
         """
@@ -384,9 +384,9 @@ class Supervisor:
         return [cell for cell in cells[first:] if cell.state not in (State.STOPPING, State.STOPPED)]
 
     async def _recover(self, scope: Cell | None) -> None:
-        while cells := self._down(scope):
+        while cells := self._children_to_restart(scope):
             for cell in reversed(cells):
-                await cell.end()
+                await cell.shut_down_instance()
             first = cells[0]
             if first.failure is not None:
                 if first.restart is Restart.NEVER:
@@ -394,7 +394,7 @@ class Supervisor:
                     continue
                 if not await self._back_off(first, first.failure):
                     return
-                if self._down(scope) != cells:
+                if self._children_to_restart(scope) != cells:
                     continue  # an earlier child has failed meanwhile
             for cell in cells:
                 if cell.state is State.RESTARTING and not await self._restart(cell):
@@ -405,7 +405,7 @@ class Supervisor:
         log = get_logger(__name__).bind(actor=cell.path)
         try:
             await cell.start(again=True)
-        except HopelessError:
+        except UnrecoverableError:
             return False
         except Exception:
             log.exception("restart failed")
@@ -420,7 +420,7 @@ class Supervisor:
         plan, system = self._owner.actor.supervision, self._owner.system
         now = system.clock.monotonic()
         recent = [at for at in cell.restart_times if now - at < plan.period]
-        if isinstance(failure, HopelessError):
+        if isinstance(failure, UnrecoverableError):
             self._owner.fail(failure)
         elif len(recent) >= plan.max_restarts:
             self._owner.fail(RestartIntensityError(cell.path, plan.max_restarts, plan.period, failure))
@@ -437,5 +437,5 @@ class Supervisor:
             del self.cells[name]
 
 
-async def _result(waiting: Awaitable[Any]) -> Any:
+async def _as_coroutine(waiting: Awaitable[Any]) -> Any:
     return await waiting

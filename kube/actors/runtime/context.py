@@ -12,7 +12,7 @@ from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart
 from kube.actors.runtime.system import ActorSystem
 from kube.base.cause import Cause
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.logging import Logger, get_logger
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timer
@@ -52,7 +52,7 @@ class Context(Generic[M]):
         return self._turns.causes
 
     @cached_property
-    def chance(self) -> Chance:
+    def chance(self) -> SeededRandom:
         """The actor's own random source. It is determined by the system's seed and the order in which actors start."""
         return self.system.chance.fork(f"{self.path}#{self._number}")
 
@@ -130,6 +130,6 @@ class Context(Generic[M]):
         if len(self._timers) >= self._prune_at:  # amortized, to avoid quadratic time with many timers
             self._timers[:] = [each for each in self._timers if each.active]
             self._prune_at = 2 * len(self._timers)
-        timer = self.system.timers.after(seconds, self._cell.mailbox.add, message)
+        timer = self.system.timers.call_later(seconds, self._cell.mailbox.force_put, message)
         self._timers.append(timer)
         return timer

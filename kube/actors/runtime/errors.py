@@ -60,7 +60,7 @@ class RestartIntensityError(ActorError):
         self.__cause__ = error
 
 
-class HopelessError(ActorError):
+class UnrecoverableError(ActorError):
     """Raised by an actor for an error that a restart can't fix. The message is meant for the user.
 
     It immediately fails all ancestors up to the root, and no traceback is logged.

@@ -32,7 +32,7 @@ class ActorInfo:
         return self.state != State.STOPPED.value
 
 
-def draw(actors: Iterable[ActorInfo]) -> str:
+def format_tree(actors: Iterable[ActorInfo]) -> str:
     lines = []
     for info in actors:
         *parents, name = info.path[1:].split("/")
@@ -45,7 +45,7 @@ def draw(actors: Iterable[ActorInfo]) -> str:
     return "\n".join(lines)
 
 
-_READINGS: Final = (
+_METRICS: Final = (
     ("kube_actors", "lives", "Running actors"),
     ("kube_actor_mailbox_depth", "depth", "Queued messages"),
     ("kube_actor_mailbox_high_water", "high_water", "The most messages that ever waited in one mailbox"),
@@ -55,10 +55,10 @@ _READINGS: Final = (
     ("kube_actor_slowest_handler_seconds", "slowest", "The longest that one message or batch took"),
 )
 """The name, `ActorInfo` attribute and help text of each metric. Values are summed per actor class (or
-maximized, for `_LARGEST`), because a series per actor would grow with the cluster.
+maximized, for `_MAX_AGGREGATED`), because a series per actor would grow with the cluster.
 """
 
-_LARGEST: Final = ("high_water", "slowest")
+_MAX_AGGREGATED: Final = ("high_water", "slowest")
 
 
 class ActorMetrics:
@@ -66,24 +66,26 @@ class ActorMetrics:
 
     def __init__(self, metrics: Metrics, describe: Callable[[], Iterable[ActorInfo]]) -> None:
         self._describe = describe
-        self._stopped: dict[str, dict[str, float]] = {attribute: {} for _, attribute, _ in _READINGS}
+        self._stopped: dict[str, dict[str, float]] = {attribute: {} for _, attribute, _ in _METRICS}
         """The totals of stopped actors, by attribute and actor class."""
-        for name, attribute, help_ in _READINGS:
+        for name, attribute, help_ in _METRICS:
             kind = "counter" if name.endswith("_total") else "gauge"
-            metrics.reading(name, help_, partial(self._read, attribute), labels=("actor",), kind=kind)
+            metrics.register_callback(
+                name, help_, partial(self._collect_samples, attribute), labels=("actor",), kind=kind
+            )
 
-    def retire(self, info: ActorInfo) -> None:
+    def record_stopped(self, info: ActorInfo) -> None:
         """Adds a stopped actor's statistics to the totals."""
         for attribute, values in self._stopped.items():
-            _include(values, info, attribute)
+            _accumulate(values, info, attribute)
 
-    def _read(self, attribute: str) -> Iterator[tuple[tuple[str, ...], float]]:
+    def _collect_samples(self, attribute: str) -> Iterator[tuple[tuple[str, ...], float]]:
         values = dict(self._stopped[attribute])
         for info in self._describe():
-            _include(values, info, attribute)
+            _accumulate(values, info, attribute)
         return (((kind,), value) for kind, value in values.items())
 
 
-def _include(values: dict[str, float], info: ActorInfo, attribute: str) -> None:
+def _accumulate(values: dict[str, float], info: ActorInfo, attribute: str) -> None:
     before, value = values.get(info.kind, 0), getattr(info, attribute)
-    values[info.kind] = max(before, value) if attribute in _LARGEST else before + value
+    values[info.kind] = max(before, value) if attribute in _MAX_AGGREGATED else before + value

@@ -81,7 +81,7 @@ class Mailbox:
         """Implements `Ref.tell`."""
         queue = self.queue
         if len(queue) >= self._limit:
-            return self._refuse()
+            return self._reject_message()
         queue.append((message, _current_cause(), None))
         if not self.awake:
             self.awake = True
@@ -100,20 +100,20 @@ class Mailbox:
         self.senders.append((message, _current_cause(), room))
         return await room
 
-    def add(self, message: Any, reply: Reply[Any] | None = None) -> None:
+    def force_put(self, message: Any, reply: Reply[Any] | None = None) -> None:
         """Queue a message even if the mailbox is full.
 
         This is for asks, whose senders wait anyway, and for an actor's own timers.
         """
-        self._enter((message, _current_cause(), reply))
+        self._enqueue((message, _current_cause(), reply))
 
-    def admit(self) -> None:
+    def admit_blocked_senders(self) -> None:
         """Moves blocked senders' messages into the queue while there is room."""
         while self.senders and len(self.queue) < self._limit:
             message, cause, room = self.senders.pop(0)
             if not room.done():
                 room.set_result(True)
-                self._enter((message, cause, None))
+                self._enqueue((message, cause, None))
 
     def reopen(self) -> int:
         """Accepts messages again after an overflow. Returns the number of dropped messages."""
@@ -137,13 +137,13 @@ class Mailbox:
                 room.set_exception(ActorStoppedError(self.path))
         self.senders.clear()
 
-    def _enter(self, entry: Entry) -> None:
+    def _enqueue(self, entry: Entry) -> None:
         self.queue.append(entry)
         if not self.awake:
             self.awake = True
             self.wake()
 
-    def _refuse(self) -> bool:
+    def _reject_message(self) -> bool:
         """Handles a `tell` to a full or closed mailbox."""
         if self.closed:
             self.dead_letters += 1
@@ -152,7 +152,7 @@ class Mailbox:
             raise MailboxFullError(self.path, self.capacity)
         if not self.lost:
             self._limit = 0
-            self.queue.append((None, _current_cause(), BREAK))
+            self.queue.append((None, _current_cause(), OVERFLOW_MARKER))
         self.lost += 1
         return False
 
@@ -175,7 +175,7 @@ class CoalescingMailbox(Mailbox):
             newest[key] = message, _current_cause(), None
             return True
         if len(self.queue) >= self._limit:
-            return self._refuse()
+            return self._reject_message()
         newest[key] = message, _current_cause(), None
         self.queue.append((key, None, None))
         if not self.awake:
@@ -183,7 +183,7 @@ class CoalescingMailbox(Mailbox):
             self.wake()
         return True
 
-    def _enter(self, entry: Entry) -> None:
+    def _enqueue(self, entry: Entry) -> None:
         if entry[2] is None:
             key = self._key(entry[0])
             waits = key in self._newest
@@ -191,14 +191,14 @@ class CoalescingMailbox(Mailbox):
             if waits:
                 return
             entry = (key, None, None)
-        super()._enter(entry)
+        super()._enqueue(entry)
 
     def _pop(self) -> Entry:
         entry: Entry = self.queue.popleft()
         return self._newest.pop(entry[0]) if entry[2] is None else entry
 
 
-BREAK: Final[Reply[Any]] = Reply(Mailbox(MailboxSpec(), ""))
+OVERFLOW_MARKER: Final[Reply[Any]] = Reply(Mailbox(MailboxSpec(), ""))
 """A sentinel that marks the position in the queue at which messages were dropped."""
 
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Final, Generic, TypeVar, overload
 
-from kube.actors.runtime.ask import Reply, Request, expect
+from kube.actors.runtime.ask import Reply, Request, create_reply
 from kube.actors.runtime.errors import ActorStoppedError, AskTimeoutError
 from kube.actors.runtime.mailbox import Mailbox
 
@@ -55,10 +55,10 @@ class Ref(Generic[M_contra]):
         if mailbox.closed:
             raise ActorStoppedError(self.path)
         loop = asyncio.get_running_loop()
-        reply = expect(mailbox, loop.create_future())
-        reply.deadline = loop.call_later(timeout, _expire, reply, message, timeout)
+        reply = create_reply(mailbox, loop.create_future())
+        reply.deadline = loop.call_later(timeout, _on_ask_timeout, reply, message, timeout)
         try:
-            mailbox.add(message, reply)
+            mailbox.force_put(message, reply)
             assert reply.future is not None
             return await reply.future
         finally:
@@ -77,13 +77,13 @@ class Ref(Generic[M_contra]):
         return f"<Ref {self.path}>"
 
 
-def _expire(reply: Reply[Any], message: object, seconds: float) -> None:
+def _on_ask_timeout(reply: Reply[Any], message: object, seconds: float) -> None:
     """Fails an ask at its deadline. If the event loop was blocked, the actor had no chance to reply, so the
     timeout restarts.
     """
     loop = asyncio.get_running_loop()
     assert reply.deadline is not None
     if loop.time() - reply.deadline.when() > STALL:
-        reply.deadline = loop.call_later(seconds, _expire, reply, message, seconds)
+        reply.deadline = loop.call_later(seconds, _on_ask_timeout, reply, message, seconds)
     else:
         reply.fail(AskTimeoutError(reply.mailbox.path, message, seconds))

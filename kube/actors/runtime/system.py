@@ -9,14 +9,14 @@ from typing import Any, Final, Self
 from kube.actors.runtime.behavior import Behavior
 from kube.actors.runtime.cell import Cell
 from kube.actors.runtime.errors import StopTimeoutError
-from kube.actors.runtime.introspection import ActorInfo, ActorMetrics, draw
+from kube.actors.runtime.introspection import ActorInfo, ActorMetrics, format_tree
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, Supervision
 from kube.base.callbacks import require_sync
-from kube.base.cause import Causes
-from kube.base.chance import Chance
+from kube.base.cause import CauseFactory
+from kube.base.chance import SeededRandom
 from kube.base.checkpoints import loop_scheduler
-from kube.base.clock import Clock, SystemClock, stopwatch_of
+from kube.base.clock import Clock, SystemClock, get_stopwatch
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timers
@@ -39,19 +39,19 @@ class ActorSystem:
         self,
         *,
         clock: Clock | None = None,
-        chance: Chance | None = None,
+        chance: SeededRandom | None = None,
         supervision: Supervision | None = None,
         stopwatch: Callable[[], float] | None = None,
         metrics: Metrics | None = None,
-        causes: Causes | None = None,
+        causes: CauseFactory | None = None,
     ) -> None:
         self.clock: Clock = clock if clock is not None else SystemClock()
-        self.chance = chance if chance is not None else Chance.system()
+        self.chance = chance if chance is not None else SeededRandom.system()
         self.jitter = self.chance.fork("supervision")
         self.metrics = metrics if metrics is not None else Metrics()
-        self.causes = causes if causes is not None else Causes()
+        self.causes = causes if causes is not None else CauseFactory()
         require_sync("stopwatch", stopwatch)
-        self.stopwatch = stopwatch if stopwatch is not None else stopwatch_of(self.clock)
+        self.stopwatch = stopwatch if stopwatch is not None else get_stopwatch(self.clock)
         self.loop_scheduler = loop_scheduler()
         self.loop_scheduler.stopwatch = self.stopwatch
         self.objects = itertools.count(1)
@@ -65,16 +65,16 @@ class ActorSystem:
         self._tasks = TaskOwner("actors")
         self.timers = Timers(self.clock, self._tasks)
         self._failure: BaseException | None = None
-        self._numbers = ActorMetrics(self.metrics, self.describe)
+        self._actor_metrics = ActorMetrics(self.metrics, self.describe)
         plan = supervision if supervision is not None else Supervision()
         self._root = Cell(self, None, "/", lambda: _Root(plan), restart=Restart.NEVER)
-        self._root.begin()
+        self._root.start_nowait()
         self.spawn = self._root.children.spawn
         self.start = self._root.children.start
 
     async def stop_actor(self, ref: Ref[Any]) -> None:
         """Stop any actor, and wait until it has stopped. An actor can't call this in its own handler."""
-        cell = self._find(ref.path)
+        cell = self._find_cell(ref.path)
         if cell is not None and cell.parent is not None:
             await cell.parent.children.stop(cell)
 
@@ -110,21 +110,21 @@ class ActorSystem:
 
     def describe(self) -> tuple[ActorInfo, ...]:
         """Return a snapshot of all actors except the root, with parents before children and siblings in start order."""
-        return tuple(cell.describe() for cell in self._cells())
+        return tuple(cell.describe() for cell in self._walk_cells())
 
     def draw(self) -> str:
         """Return the actor tree as text, one line per actor."""
-        return draw(self.describe())
+        return format_tree(self.describe())
 
     def lookup(self, path: str) -> Ref[Any] | None:
         """Return the actor at this path, or None."""
-        cell = self._find(path)
+        cell = self._find_cell(path)
         return None if cell is None else cell.ref
 
-    def _find(self, path: str) -> Cell | None:
-        return next((cell for cell in self._cells() if cell.path == path), None)
+    def _find_cell(self, path: str) -> Cell | None:
+        return next((cell for cell in self._walk_cells() if cell.path == path), None)
 
-    def _cells(self) -> Iterator[Cell]:
+    def _walk_cells(self) -> Iterator[Cell]:
         stack = [self._root]
         while stack:
             cell = stack.pop()
@@ -134,17 +134,17 @@ class ActorSystem:
 
     # Callbacks used by Cell
 
-    def root_failed(self, error: BaseException) -> None:
+    def on_root_failed(self, error: BaseException) -> None:
         """Stops all actors after a failure has reached the root. `wait` then raises the error."""
         self._failure = error
         self._tasks.start(
             self._root.stop(asyncio.get_running_loop().time() + STOP_TIMEOUT), name="stop after failure"
         )
 
-    def retire(self, cell: Cell) -> None:
+    def on_actor_stopped(self, cell: Cell) -> None:
         """Records the final statistics of a stopped actor."""
         if cell.parent is not None:
-            self._numbers.retire(cell.describe())
+            self._actor_metrics.record_stopped(cell.describe())
 
 
 class _Root(Behavior[None]):

@@ -15,7 +15,7 @@ from kube.actors.runtime.ask import HANDLING, Reply
 from kube.actors.runtime.behavior import Behavior
 from kube.actors.runtime.errors import ActorFailedError
 from kube.actors.runtime.introspection import ActorInfo
-from kube.actors.runtime.mailbox import BREAK, Mailbox
+from kube.actors.runtime.mailbox import OVERFLOW_MARKER, Mailbox
 from kube.base.cause import CURRENT, Cause
 from kube.base.cost import SLICE
 from kube.base.logging import get_logger
@@ -29,7 +29,7 @@ TURN: Final = SLICE / 1e6
 _current_cause = CURRENT.get
 
 
-class Waiting(NamedTuple):
+class PendingHandler(NamedTuple):
     """An async handler in progress: its awaitable, its message and reply, and its start time."""
 
     awaitable: Awaitable[Any]
@@ -38,7 +38,7 @@ class Waiting(NamedTuple):
     begin: float
 
 
-class Owner(Protocol):
+class DispatcherOwner(Protocol):
     """The part of `Cell` that message dispatch depends on."""
 
     def run_task(
@@ -50,12 +50,12 @@ class Owner(Protocol):
     def stop_soon(self) -> None: ...
 
 
-class Turns:
+class MessageDispatcher:
     """Dispatches messages to one actor instance, within the actor's contextvars context."""
 
     def __init__(
         self,
-        cell: Owner,
+        cell: DispatcherOwner,
         actor: Behavior[Any],
         mailbox: Mailbox,
         info: ActorInfo,
@@ -71,15 +71,15 @@ class Turns:
         self._info = info
         self._stopwatch = stopwatch
         self.causes: Sequence[Cause | None] = ()
-        self._resting: Reply[Any] | None = variables[HANDLING]
+        self._idle_reply: Reply[Any] | None = variables[HANDLING]
         """The value of `HANDLING` while no ask is handled."""
         self._unanswered: dict[Reply[Any], None] = {}
         """The pending replies of async handlers and deferred asks."""
         self.running = False
         self.handler: asyncio.Task[Any] | None = None
         """The task that awaits async handlers."""
-        self._waiting: Waiting | None = None
-        self._next_turn = partial(asyncio.get_running_loop().call_soon, self.take, context=variables)
+        self._waiting: PendingHandler | None = None
+        self._next_turn = partial(asyncio.get_running_loop().call_soon, self.run_turn, context=variables)
 
     def begin(self) -> None:
         """Handle messages from now on, until `running` is set to False."""
@@ -89,7 +89,7 @@ class Turns:
         if self._mailbox.awake:
             self._next_turn()
 
-    def take(self, begin: float | None = None) -> float:
+    def run_turn(self, begin: float | None = None) -> float:
         """Runs one turn: handles messages until BATCH messages or TURN seconds are reached, or a handler
         returns an awaitable.
 
@@ -122,12 +122,12 @@ class Turns:
                     self.causes = causes
                     result = batch(messages)
             except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001  # passed to the caller or the supervisor
-                self._raised(error, message, reply)
+                self._handle_exception(error, message, reply)
                 result = None
             if result is not None and hasattr(result, "__await__"):
-                self._waiting = Waiting(result, message, reply, last)
+                self._waiting = PendingHandler(result, message, reply, last)
                 if self.handler is None:
-                    self._follow_soon()
+                    self._start_handler_task()
                 break
             now = stopwatch()
             if now - last > info.slowest:
@@ -137,7 +137,7 @@ class Turns:
                 break
         info.handled += BATCH - left
         if mailbox.senders:
-            mailbox.admit()
+            mailbox.admit_blocked_senders()
         if self._waiting is None and self.running:
             if queue:
                 self._next_turn()
@@ -147,7 +147,7 @@ class Turns:
 
     def _receive_ask(self, message: Any, reply: Reply[Any]) -> Any:
         """Handles an ask or the overflow marker. Returns a result only if it must be awaited."""
-        if reply is BREAK:
+        if reply is OVERFLOW_MARKER:
             return self._actor.on_overflow(self._mailbox.reopen())
         if not reply.wanted:
             return None
@@ -156,14 +156,14 @@ class Turns:
         if result is not None and hasattr(result, "__await__"):
             self._unanswered[reply] = None
             return result
-        self._answer(reply, result)
+        self._send_reply(reply, result)
         return None
 
-    def _follow_soon(self) -> None:
-        self.handler = self._cell.run_task(self._follow(), "handler", self._followed)
-        HANDLING.set(self._resting)
+    def _start_handler_task(self) -> None:
+        self.handler = self._cell.run_task(self._await_handlers(), "handler", self._on_handler_task_done)
+        HANDLING.set(self._idle_reply)
 
-    async def _follow(self) -> None:
+    async def _await_handlers(self) -> None:
         """Awaits the pending async handler and runs another turn, repeating until no handler is pending or
         the time slice ends.
         """
@@ -172,22 +172,22 @@ class Turns:
             assert self._waiting is not None
             (awaitable, message, reply, begin), self._waiting = self._waiting, None
             try:
-                self._answer(reply, await awaitable)
+                self._send_reply(reply, await awaitable)
             except (Exception, asyncio.CancelledError) as error:
                 task = asyncio.current_task()
                 if isinstance(error, asyncio.CancelledError) and task is not None and task.cancelling():
                     raise
-                self._raised(error, message, reply)
+                self._handle_exception(error, message, reply)
             now = self._stopwatch()
             if now - begin > self._info.slowest:
                 self._info.slowest, self._info.slowest_message = now - begin, type(message).__name__
-            if self.take(now) >= end or self._waiting is None:
+            if self.run_turn(now) >= end or self._waiting is None:
                 return
 
-    def _followed(self, task: "asyncio.Task[None]") -> None:
+    def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
         if self._waiting is not None:  # resume now that the event loop has run
-            self._follow_soon()
+            self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)
             self._cell.stop_soon()
@@ -207,18 +207,18 @@ class Turns:
             reply.fail(reason)
         self._unanswered.clear()
 
-    def _answer(self, reply: Reply[Any] | None, result: Any) -> None:
-        HANDLING.set(self._resting)
+    def _send_reply(self, reply: Reply[Any] | None, result: Any) -> None:
+        HANDLING.set(self._idle_reply)
         if reply is not None and not reply.deferred:
             self._unanswered.pop(reply, None)
             reply.answer(result)
 
-    def _raised(self, error: BaseException, message: Any, reply: Reply[Any] | None) -> None:
+    def _handle_exception(self, error: BaseException, message: Any, reply: Reply[Any] | None) -> None:
         """Handles an exception from a handler. An exception listed in `refusals` goes to the caller of the
         ask; any other fails the actor.
         """
-        HANDLING.set(self._resting)
-        if reply is not None and reply is not BREAK:
+        HANDLING.set(self._idle_reply)
+        if reply is not None and reply is not OVERFLOW_MARKER:
             self._unanswered.pop(reply, None)
             if isinstance(error, self._actor.refusals):
                 reply.fail(error)

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from kube.actors.informer import InformerFactory, Tell
-from kube.actors.object_changes import Changed
+from kube.actors.object_changes import ObjectChanged
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.errors import MailboxFullError
 from kube.actors.runtime.mailbox import MailboxSpec
-from kube.actors.scheduler.binding import BINDINGS, Bindings
+from kube.actors.scheduler.binding import MAX_CONCURRENT_BINDINGS, BindingPool
 from kube.actors.scheduler.metrics import SchedulerMetrics
-from kube.actors.scheduler.writes import SchedulerWrites
+from kube.actors.scheduler.writes import SchedulerWriter
 from kube.api.resources import ResourceTable
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_conflict, is_not_found
@@ -36,7 +36,12 @@ from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.failures import PluginError
 from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import Profile
-from kube.scheduler.instructions import Bind, Consult, Decision, Failed
+from kube.scheduler.instructions import (
+    BindInstruction,
+    ConsultExtendersInstruction,
+    Decision,
+    FailureInstruction,
+)
 from kube.scheduler.plugins.registry import IN_TREE
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF
 from kube.scheduler.scheduler import Scheduler
@@ -54,7 +59,7 @@ ACTIONS: Final = {
     "Preempted": "Preempting",
 }
 """The ``action`` of an Event, by its reason."""
-EVENTS_QUEUED: Final = 100_000
+MAX_QUEUED_EVENTS: Final = 100_000
 """The capacity of the Event queue. It is large because pods are scheduled faster than their Events are written."""
 
 
@@ -71,18 +76,18 @@ class Explain(Request[Explanation]):
         self.pod = pod
 
 
-class _GoOn(msgspec.Struct, frozen=True):
+class _ContinueScheduling(msgspec.Struct, frozen=True):
     """There are more pods to schedule."""
 
 
-class _Due(msgspec.Struct, frozen=True):
+class _BackoffExpired(msgspec.Struct, frozen=True):
     """A timer message indicating that a pod's backoff has expired."""
 
 
-Message = WaitSynced | Explain | Changed | _GoOn | _Due
+Message = WaitSynced | Explain | ObjectChanged | _ContinueScheduling | _BackoffExpired
 
-_GO_ON: Final = _GoOn()
-_ALWAYS_HEARD: Final = frozenset({"Node", "Pod"})
+_CONTINUE_SCHEDULING: Final = _ContinueScheduling()
+_ALWAYS_DELIVERED_KINDS: Final = frozenset({"Node", "Pod"})
 
 
 class SchedulerActor(Actor[Message]):
@@ -119,9 +124,9 @@ class SchedulerActor(Actor[Message]):
         self._kinds: set[type[Any]] = set()
         """The kinds of objects that the scheduler watches."""
         self._synced: set[type[Any]] = set()
-        self._going_on = False
+        self._continue_queued = False
         self._timer: Timer | None = None
-        self._questions: list[tuple[Pod, Reply[Explanation]]] = []
+        self._pending_explains: list[tuple[Pod, Reply[Explanation]]] = []
         """Pods to explain once the informers of their plugins have synced."""
         self._causes: dict[str, Cause] = {}
         """The cause of the event that queued each pod."""
@@ -137,12 +142,12 @@ class SchedulerActor(Actor[Message]):
             profiles=self._profiles,
             registry=self._registry,
             client=client,
-            lister=self._lister,
-            extenders=self._reach_extenders() if self._extenders else None,
+            lister=self._get_lister,
+            extenders=self._create_extenders() if self._extenders else None,
             backoff=self._backoff,
             now=context.clock.now,
             sleep=context.clock.sleep,
-            later=self._later,
+            later=self._write_in_background,
             record=lambda pod, *event: self._recorders[pod.spec.scheduler_name].event(pod, *event),
             metrics=context.metrics,
         )
@@ -151,48 +156,48 @@ class SchedulerActor(Actor[Message]):
             context.clock,
             context.chance,
             metrics=context.metrics,
-            max_queued=EVENTS_QUEUED,
+            max_queued=MAX_QUEUED_EVENTS,
         )
         self._recorders: dict[str, Recorder] = {
             name: self._broadcaster.recorder(name, gethostname(), actions=ACTIONS)
             for name in self.core.cycles
         }
         self._metrics = SchedulerMetrics(context.metrics, self.core)
-        self._writes = SchedulerWrites(
+        self._writes = SchedulerWriter(
             context,
             client,
             self.core,
             self._recorders,
             preempted=self._metrics.observe_preemption,
-            wake=self._go_on,
+            wake=self._resume_scheduling,
         )
-        self._bindings = Bindings(
+        self._bindings = BindingPool(
             context,
             client,
             self.core,
             nominate=self._writes.nominate,
-            bound=self._say_bound,
-            failed=self._report,
+            bound=self._report_bound,
+            failed=self._handle_scheduling_failure,
             permitted=self._metrics.observe_permit,
-            wake=self._go_on,
+            wake=self._resume_scheduling,
         )
-        self._listen(Node)  # watch nodes first, so that the first pods can be scheduled
-        self._listen(Pod)
+        self._watch_kind(Node)  # watch nodes first, so that the first pods can be scheduled
+        self._watch_kind(Pod)
 
-    def _reach_extenders(self) -> "Extenders":
+    def _create_extenders(self) -> "Extenders":
         from kube.actors.scheduler.extender_client import ExtenderClient  # noqa: PLC0415  # few schedulers have extenders
         from kube.scheduler.extenders import Extenders  # noqa: PLC0415  # few schedulers have extenders
 
         self._extender_client = ExtenderClient(self._extenders)
         return Extenders(self._extenders, self._extender_client.send)
 
-    def _lister(self, kind: type[Any]) -> Lister[Any]:
+    def _get_lister(self, kind: type[Any]) -> Lister[Any]:
         """Returns the lister for a kind that a plugin reads. Raises LookupError if the API does not serve the kind."""
         if kind not in self._kinds:
-            self._listen(kind)
+            self._watch_kind(kind)
         return self.informers.lister(kind)
 
-    def _listen(self, kind: type[Any]) -> None:
+    def _watch_kind(self, kind: type[Any]) -> None:
         """Starts watching a kind; scheduling waits until its informer has synced. Changes are delivered only
         for nodes, pods and kinds that plugins registered for.
         """
@@ -200,12 +205,14 @@ class SchedulerActor(Actor[Message]):
         self._kinds.add(kind)
         ref = self.context.self_ref
 
-        def changed(old: Any, new: Any) -> Sequence[Tell]:
-            is_heard = kind.__name__ in _ALWAYS_HEARD or kind.__name__ in self.core.queue.hints.resources
-            return ((ref, Changed(self, kind, old, new)),) if is_heard else ()
+        def on_change(old: Any, new: Any) -> Sequence[Tell]:
+            is_heard = (
+                kind.__name__ in _ALWAYS_DELIVERED_KINDS or kind.__name__ in self.core.queue.hints.resources
+            )
+            return ((ref, ObjectChanged(self, kind, old, new)),) if is_heard else ()
 
-        synced = ((ref, Changed(self, kind, None, None)),)
-        informer.add_handler(self.context.path, changed, on_synced=synced)
+        synced = ((ref, ObjectChanged(self, kind, None, None)),)
+        informer.add_handler(self.context.path, on_change, on_synced=synced)
 
     async def on_stop(self) -> None:
         if self._broadcaster is not None:
@@ -229,15 +236,15 @@ class SchedulerActor(Actor[Message]):
                 return None
 
     def _explain(self, pod: Pod) -> Explanation | Reply[Explanation]:
-        pod = self.core.prepare(pod)
+        pod = self.core.prepare_explain(pod)
         if self._synced == self._kinds:
             return self.core.explain(pod)
         reply: Reply[Explanation] = self.context.defer()
-        self._questions.append((pod, reply))
+        self._pending_explains.append((pod, reply))
         return reply
 
-    def _answer_questions(self) -> None:
-        questions, self._questions = self._questions, []
+    def _answer_pending_explains(self) -> None:
+        questions, self._pending_explains = self._pending_explains, []
         for pod, reply in questions:
             reply.answer(self.core.explain(pod))
 
@@ -246,7 +253,7 @@ class SchedulerActor(Actor[Message]):
         causes = self.context.causes
         for i, message in enumerate(messages):
             match message:
-                case Changed(to, kind, old, new):
+                case ObjectChanged(to, kind, old, new):
                     if to is not self:
                         continue
                     if old is new is None:
@@ -258,16 +265,16 @@ class SchedulerActor(Actor[Message]):
                         core.pod_changed(old, new, now)
                     else:
                         core.object_changed(old, new, now)
-                case _GoOn():
-                    self._going_on = False
-                case _Due():
+                case _ContinueScheduling():
+                    self._continue_queued = False
+                case _BackoffExpired():
                     self._timer = None
                     core.queue.flush_unschedulable(now)
                 case _:
                     raise TypeError(f"unexpected message for the scheduler: {message!r}")
         if self._synced == self._kinds:
-            if self._questions:
-                self._answer_questions()
+            if self._pending_explains:
+                self._answer_pending_explains()
             self._schedule()
 
     def _remember_cause(self, old: Pod | None, new: Pod | None, cause: Cause | None) -> None:
@@ -289,7 +296,7 @@ class SchedulerActor(Actor[Message]):
         now = self.context.clock.monotonic()
         last = stopwatch()
         more = True
-        while len(waiting) < BINDINGS:
+        while len(waiting) < MAX_CONCURRENT_BINDINGS:
             instruction = core.schedule_one(now)
             if instruction is None:
                 more = False
@@ -297,55 +304,55 @@ class SchedulerActor(Actor[Message]):
             then, last = last, stopwatch()
             took.append(last - then)
             cause = self._causes.pop(instruction.pod.metadata.uid, None)
-            if isinstance(instruction, Consult):
+            if isinstance(instruction, ConsultExtendersInstruction):
                 self._consulting = True
-                self.context.tasks.start(self._consult(instruction, cause), name="extenders")
+                self.context.tasks.start(self._call_extenders(instruction, cause), name="extenders")
                 more = False
                 break
-            self._carry_out(instruction, last - then, cause)
+            self._apply_decision(instruction, last - then, cause)
             if not self.context.system.loop_scheduler.try_enter(DECISION_COST, "scheduler"):
                 break
         else:
             more = False  # scheduling resumes when a binding ends
-        self._metrics.settle()
+        self._metrics.flush_observations()
         self._bindings.start()
         if more:
-            self._go_on()
+            self._resume_scheduling()
         self._set_timer()
 
-    def _carry_out(self, decision: Decision, seconds: float, cause: Cause | None) -> None:
-        if isinstance(decision, Bind):
+    def _apply_decision(self, decision: Decision, seconds: float, cause: Cause | None) -> None:
+        if isinstance(decision, BindInstruction):
             self._bindings.waiting.append((decision, cause))
         else:
-            self._report(decision, seconds, cause)
+            self._handle_scheduling_failure(decision, seconds, cause)
 
-    async def _consult(self, asked: Consult, cause: Cause | None) -> None:
+    async def _call_extenders(self, asked: ConsultExtendersInstruction, cause: Cause | None) -> None:
         clock = self.context.clock
         began = clock.monotonic()
         try:
-            decision = await self.core.consult(asked, clock.monotonic)
+            decision = await self.core.schedule_with_extenders(asked, clock.monotonic)
         finally:
             self._consulting = False
         if decision is not None:
-            self._carry_out(decision, clock.monotonic() - began, cause)
+            self._apply_decision(decision, clock.monotonic() - began, cause)
         self._bindings.start()
-        self._go_on()
+        self._resume_scheduling()
 
-    def _go_on(self) -> None:
-        if not self._going_on:
+    def _resume_scheduling(self) -> None:
+        if not self._continue_queued:
             try:
-                self._going_on = self.context.self_ref.tell(_GO_ON)
+                self._continue_queued = self.context.self_ref.tell(_CONTINUE_SCHEDULING)
             except MailboxFullError:
-                self._going_on = False  # the next message in the mailbox resumes scheduling
+                self._continue_queued = False  # the next message in the mailbox resumes scheduling
 
     def _set_timer(self) -> None:
         """Arms a single timer for the earliest backoff deadline."""
         deadline = self.core.queue.next_deadline()
         if deadline is not None and self._timer is None:
             seconds = max(deadline - self.context.clock.monotonic(), 0.01)
-            self._timer = self.context.after(min(seconds, 1.0), _Due())
+            self._timer = self.context.after(min(seconds, 1.0), _BackoffExpired())
 
-    def _say_bound(self, bind: Bind, seconds: float) -> None:
+    def _report_bound(self, bind: BindInstruction, seconds: float) -> None:
         metadata, profile = bind.pod.metadata, bind.framework.name
         self._metrics.observe_bound(bind.queued, profile, seconds, self.context.clock.monotonic())
         text = f"Successfully assigned {metadata.namespace}/{metadata.name} to {bind.node_name}"
@@ -353,8 +360,12 @@ class SchedulerActor(Actor[Message]):
 
     # Failures
 
-    def _report(self, failed: Failed, seconds: float, cause: Cause | None, is_leaving: bool = False) -> None:
-        self._metrics.observe("error" if failed.is_error else "unschedulable", failed.scheduler_name, seconds)
+    def _handle_scheduling_failure(
+        self, failed: FailureInstruction, seconds: float, cause: Cause | None, is_leaving: bool = False
+    ) -> None:
+        self._metrics.observe_attempt(
+            "error" if failed.is_error else "unschedulable", failed.scheduler_name, seconds
+        )
         if failed.is_error and not is_leaving:
             is_known = failed.queued.attempts > 1 or isinstance(failed.error, PluginError | SelectorError)
             self.context.log.error(
@@ -372,7 +383,7 @@ class SchedulerActor(Actor[Message]):
         if failed.condition is not None or failed.nominated is not None:
             self._writes.write_status(failed)
 
-    def _later(self, write: Callable[[], Awaitable[object]]) -> None:
+    def _write_in_background(self, write: Callable[[], Awaitable[object]]) -> None:
         """Run a plugin's write in the background."""
 
         async def run() -> None:

@@ -13,13 +13,13 @@ from kube.apimachinery.time import duration_from_seconds
 from kube.base.cause import CURRENT, Cause, Tracer
 from kube.client.typed import TypedClient
 from kube.scheduler.framework.status import SUCCESS, Code, Status
-from kube.scheduler.instructions import Bind, Failed
+from kube.scheduler.instructions import BindInstruction, FailureInstruction
 from kube.scheduler.queue.queued_pod import ACTIVE
-from kube.scheduler.schedule_one import failure
+from kube.scheduler.schedule_one import rejection_from_error
 from kube.scheduler.scheduler import Scheduler
 
-BINDINGS: Final = 512
-_IDLE: Final = 128
+MAX_CONCURRENT_BINDINGS: Final = 512
+_MAX_IDLE_TASKS: Final = 128
 """The maximum number of idle binding tasks to keep. Creating a task costs three times as much as waking one."""
 _TERMINATING: Final = "because it is being terminated"
 """A fragment of the API server's error for a terminating namespace. It is matched as a string because plugins
@@ -27,7 +27,7 @@ only pass on error messages.
 """
 
 
-class Bindings:
+class BindingPool:
     """Runs binding cycles concurrently. ``bound``, ``failed`` and ``permitted`` receive the result and
     duration in seconds of a binding or Permit wait. ``wake`` is called when scheduling can resume.
     ``nominate`` writes a waiting pod's nominated node. The last argument of ``failed`` is whether the pod or
@@ -41,8 +41,8 @@ class Bindings:
         core: Scheduler,
         *,
         nominate: Callable[[Pod, str], Awaitable[None]],
-        bound: Callable[[Bind, float], None],
-        failed: Callable[[Failed, float, Cause | None, bool], None],
+        bound: Callable[[BindInstruction, float], None],
+        failed: Callable[[FailureInstruction, float, Cause | None, bool], None],
         permitted: Callable[[Code, float], None],
         wake: Callable[[], None],
     ) -> None:
@@ -56,25 +56,25 @@ class Bindings:
         self._failed = failed
         self._permitted = permitted
         self._wake = wake
-        self.waiting: deque[tuple[Bind, Cause | None]] = deque()
+        self.waiting: deque[tuple[BindInstruction, Cause | None]] = deque()
         """Decisions that wait to be bound. If there are BINDINGS of them, scheduling pauses until a binding ends."""
         self._binding = 0
-        self._idle: list[asyncio.Future[tuple[Bind, Cause | None]]] = []
+        self._idle: list[asyncio.Future[tuple[BindInstruction, Cause | None]]] = []
         """The futures on which idle binding tasks wait for their next pod."""
-        self._cycle: Callable[[Bind], Awaitable[Status]] = self._binding_cycle
+        self._cycle: Callable[[BindInstruction], Awaitable[Status]] = self._binding_cycle
         if (tracer := context.system.causes.tracer) is not None:
-            self._cycle = partial(_traced, tracer, self._binding_cycle)
+            self._cycle = partial(_bind_with_span, tracer, self._binding_cycle)
 
     def start(self) -> None:
-        while self.waiting and self._binding < BINDINGS:
+        while self.waiting and self._binding < MAX_CONCURRENT_BINDINGS:
             self._binding += 1
             following = self.waiting.popleft()
             if self._idle:
                 self._idle.pop().set_result(following)
             else:
-                self._context.tasks.start(self._bind(*following), name="bind")
+                self._context.tasks.start(self._run_bind_worker(*following), name="bind")
 
-    async def _bind(self, bind: Bind, cause: Cause | None) -> None:
+    async def _run_bind_worker(self, bind: BindInstruction, cause: Cause | None) -> None:
         """Binds this pod, then keeps binding queued pods."""
         stopwatch = self._context.system.stopwatch
         while True:
@@ -84,17 +84,17 @@ class Bindings:
             try:
                 status = await self._cycle(bind)
             except Exception as error:  # noqa: BLE001  # a plugin error only fails this pod
-                status, raised = failure(error, bind.framework).status, error
+                status, raised = rejection_from_error(error, bind.framework).status, error
             is_leaving = False
             if not status.is_success and not status.is_rejected:
-                status, is_leaving = await self._outcome(bind, status)
+                status, is_leaving = await self._recheck_failed_binding(bind, status)
             seconds = stopwatch() - began
             if status.is_success:
                 bind.framework.run_post_bind(bind.state, bind.pod, bind.node_name)
-                self._core.bound(bind)
+                self._core.on_bound(bind)
                 self._bound(bind, seconds)
             else:
-                failed = self._core.bind_failed(bind, status, self._context.clock.monotonic(), raised)
+                failed = self._core.on_bind_failed(bind, status, self._context.clock.monotonic(), raised)
                 if failed is not None:
                     self._failed(failed, seconds, cause, is_leaving)
                 self._wake()
@@ -104,37 +104,37 @@ class Bindings:
             self._binding -= 1
             if self._core.queue.counts[ACTIVE]:
                 self._wake()
-            if len(self._idle) >= _IDLE:
+            if len(self._idle) >= _MAX_IDLE_TASKS:
                 return
             idle = self._loop.create_future()
             self._idle.append(idle)
             del bind, cause  # an idle task must not keep a reference to its last pod
             bind, cause = await idle
 
-    def _binding_cycle(self, bind: Bind) -> Awaitable[Status]:
+    def _binding_cycle(self, bind: BindInstruction) -> Awaitable[Status]:
         framework = bind.framework
         if bind.waits or framework.pre_bind or self._core.extenders is not None:
-            return self._long_cycle(bind)
+            return self._run_full_binding_cycle(bind)
         return framework.run_bind(bind.state, bind.pod, bind.node_name)
 
-    async def _long_cycle(self, bind: Bind) -> Status:
+    async def _run_full_binding_cycle(self, bind: BindInstruction) -> Status:
         """Runs the full binding cycle: Permit, PreBind, extenders and Bind. Most pods only need Bind."""
         framework, state, pod, node = bind.framework, bind.state, bind.pod, bind.node_name
         if bind.waits:
             began = self._context.clock.monotonic()
-            status = await self._wait(bind, bind.waits)
+            status = await self._wait_on_plugins(bind, bind.waits)
             self._permitted(status.code, self._context.clock.monotonic() - began)
             if not status.is_success:
                 return status
         if framework.pre_bind and not bind.again:
-            status = await framework.run_pre_bind(state, pod, node, partial(self._wait, bind))
+            status = await framework.run_pre_bind(state, pod, node, partial(self._wait_on_plugins, bind))
             if not status.is_success:
                 return status
         if self._core.extenders is not None and await self._core.extenders.bind(pod, node):
             return SUCCESS
         return await framework.run_bind(state, pod, node)
 
-    async def _outcome(self, bind: Bind, status: Status) -> tuple[Status, bool]:
+    async def _recheck_failed_binding(self, bind: BindInstruction, status: Status) -> tuple[Status, bool]:
         """Reads the pod after a failed bind request. Returns the actual status, and whether the pod is being
         deleted.
         """
@@ -150,14 +150,14 @@ class Bindings:
         self._core.pod_changed(None, pod, self._context.clock.monotonic())
         return SUCCESS if pod.spec.node_name == bind.node_name else Status(Code.ERROR, status.reasons), False
 
-    async def _wait(self, bind: Bind, waits: Mapping[str, float]) -> Status:
+    async def _wait_on_plugins(self, bind: BindInstruction, waits: Mapping[str, float]) -> Status:
         """Wait until these plugins allow the pod, one rejects it, or the timeout expires. Meanwhile, another pod
         can be bound.
         """
         answer: asyncio.Future[Status] = self._loop.create_future()
-        waiting = bind.framework.wait(bind.pod, bind.node_name, waits, answer.set_result)
+        waiting = bind.framework.add_waiting_pod(bind.pod, bind.node_name, waits, answer.set_result)
         seconds, plugin = min((seconds, name) for name, seconds in waits.items())
-        timer = self._context.system.timers.after(
+        timer = self._context.system.timers.call_later(
             seconds,
             lambda: waiting.reject(
                 plugin,
@@ -180,7 +180,9 @@ class Bindings:
             bind.framework.waiting_pods.pop(bind.pod.metadata.uid, None)
 
 
-async def _traced(tracer: Tracer, cycle: Callable[[Bind], Awaitable[Status]], bind: Bind) -> Status:
+async def _bind_with_span(
+    tracer: Tracer, cycle: Callable[[BindInstruction], Awaitable[Status]], bind: BindInstruction
+) -> Status:
     metadata = bind.pod.metadata
     attributes = {
         "k8s.pod.name": metadata.name,

@@ -13,7 +13,7 @@ from kube.client.kubeconfig.connection import Connection
 from kube.client.tls import tls_context
 from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig
 
-MAX_ANSWER_BYTES: Final = 256 * 1024 * 1024
+MAX_RESPONSE_BYTES: Final = 256 * 1024 * 1024
 """Large enough for an extender without a node cache to send back all nodes of the largest cluster."""
 DEFAULT_SECONDS: Final = 5.0
 
@@ -24,7 +24,7 @@ class ExtenderClient:
     """
 
     def __init__(self, extenders: Sequence[Extender]) -> None:
-        self._contexts = {extender: _tls(extender) for extender in extenders}
+        self._contexts = {extender: _create_tls_context(extender) for extender in extenders}
         self._session: aiohttp.ClientSession | None = None
 
     async def send(self, extender: Extender, verb: str, body: bytes) -> bytes:
@@ -51,7 +51,7 @@ class ExtenderClient:
                 answer = bytearray()
                 async for part in response.content.iter_any():
                     answer += part
-                    if len(answer) > MAX_ANSWER_BYTES:
+                    if len(answer) > MAX_RESPONSE_BYTES:
                         raise ExtenderError(f'Post "{url}": the response is too large')
                 return bytes(answer)
         except TimeoutError:
@@ -64,22 +64,22 @@ class ExtenderClient:
             await self._session.close()
 
 
-def _tls(extender: Extender) -> ssl.SSLContext | bool:
+def _create_tls_context(extender: Extender) -> ssl.SSLContext | bool:
     """Returns the TLS settings for an extender. As upstream, ``enableHTTPS`` without a CA accepts any certificate."""
     given = extender.tls_config or TLSConfig()
     if not extender.url_prefix.startswith("https:"):
         return True
-    authority = given.ca_data or _content(given.ca_file)
+    authority = given.ca_data or _read_optional_file(given.ca_file)
     return tls_context(
         Connection(
             server=extender.url_prefix,
             ca=authority,
             insecure=given.insecure or (extender.enable_https and not authority),
-            client_certificate=given.cert_data or _content(given.cert_file),
-            client_key=given.key_data or _content(given.key_file),
+            client_certificate=given.cert_data or _read_optional_file(given.cert_file),
+            client_key=given.key_data or _read_optional_file(given.key_file),
         )
     )
 
 
-def _content(file: str) -> bytes:
+def _read_optional_file(file: str) -> bytes:
     return Path(file).read_bytes() if file else b""

@@ -5,10 +5,10 @@
 from collections import Counter as Tally
 from typing import Final
 
-from kube.base.metrics import MOST_RECENT, Histogram, Metrics
+from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Histogram, Metrics
 from kube.scheduler.framework.status import Code
-from kube.scheduler.nominations import is_stand_in
-from kube.scheduler.queue.queued_pod import Place, QueuedPod
+from kube.scheduler.nominations import is_nomination_placeholder
+from kube.scheduler.queue.queued_pod import QueuedPod, QueuePart
 from kube.scheduler.scheduler import Scheduler
 
 _BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
@@ -16,7 +16,7 @@ _BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
 
 _VICTIMS: Final = (1, 2, 4, 8, 16, 32, 64)
 _SLI_BUCKETS: Final = tuple(0.01 * 2**i for i in range(20))
-_MOST_ATTEMPTS: Final = 15
+_MAX_ATTEMPTS_LABEL: Final = 15
 """Attempt counts of this value or more share one label value."""
 
 
@@ -29,7 +29,7 @@ class SchedulerMetrics:
             ("result", "profile"),
             _BUCKETS,
         )
-        metrics.reading(
+        metrics.register_callback(
             "scheduler_schedule_attempts_total",
             "Attempts to schedule pods, by the result.",
             lambda: [(labels, attempts.count) for labels, attempts in durations.children()],
@@ -72,57 +72,57 @@ class SchedulerMetrics:
             ("result",),
             _SLI_BUCKETS,
         )
-        parts = (Place.ACTIVE, Place.BACKOFF, Place.UNSCHEDULABLE, Place.GATED)
+        parts = (QueuePart.ACTIVE, QueuePart.BACKOFF, QueuePart.UNSCHEDULABLE, QueuePart.GATED)
         self.victims: Histogram = metrics.histogram(
             "scheduler_preemption_victims", "Number of selected preemption victims.", (), _VICTIMS
         ).child()
-        metrics.reading(
+        metrics.register_callback(
             "scheduler_pending_pods",
             "Pending pods, by queue.",
             lambda: [((part.value,), queue.counts[part]) for part in parts],
             labels=("queue",),
         )
-        metrics.reading(
+        metrics.register_callback(
             "scheduler_queue_incoming_pods_total",
             "Pods added to a scheduling queue, by queue and event.",
             lambda: list(queue.incoming.items()),
             labels=("queue", "event"),
             kind="counter",
         )
-        metrics.reading(
+        metrics.register_callback(
             "scheduler_cache_size",
             "Nodes, pods and assumed pods in the scheduler's cache.",
             self._cache_size,
             labels=("type",),
         )
-        metrics.reading(
+        metrics.register_callback(
             "scheduler_unschedulable_pods",
             "Pods that a plugin has rejected. A pod counts for each of these plugins.",
-            lambda: list(self._unschedulable().items()),
+            lambda: list(self._count_unschedulable_pods().items()),
             labels=("plugin", "profile"),
         )
 
     def _cache_size(self) -> list[tuple[tuple[str], float]]:
         cache = self._core.cache
-        pods = [each for each in cache if not is_stand_in(each.pod)]
+        pods = [each for each in cache if not is_nomination_placeholder(each.pod)]
         assumed = sum(each.assumed for each in pods)
         sizes = {"assumed_pods": assumed, "nodes": cache.columns.count, "pods": len(pods)}
         return [((name,), size) for name, size in sizes.items()]
 
-    def _unschedulable(self) -> dict[tuple[str, str], int]:
+    def _count_unschedulable_pods(self) -> dict[tuple[str, str], int]:
         return Tally(
             (plugin, queued.pod.spec.scheduler_name)
             for queued in self._core.queue
-            if queued.place in (Place.UNSCHEDULABLE, Place.GATED)
+            if queued.place in (QueuePart.UNSCHEDULABLE, QueuePart.GATED)
             for plugin in queued.rejectors
         )
 
     def observe_bound(self, queued: QueuedPod, profile: str, seconds: float, now: float) -> None:
         """Records the metrics for a successful scheduling attempt."""
-        self.observe("scheduled", profile, seconds)
+        self.observe_attempt("scheduled", profile, seconds)
         attempts = queued.attempts
         self._pod_attempts.recent.append(attempts)
-        label = str(attempts) if attempts < _MOST_ATTEMPTS else f"{_MOST_ATTEMPTS}+"
+        label = str(attempts) if attempts < _MAX_ATTEMPTS_LABEL else f"{_MAX_ATTEMPTS_LABEL}+"
         self._sli.child(label).observe(now - queued.began)
         if queued.was_flushed:
             self._after_flush.inc()
@@ -134,12 +134,12 @@ class SchedulerMetrics:
         self._preemptions.child(result).inc()
         self._preemption_seconds.child(result).observe(seconds)
 
-    def observe(self, result: str, profile: str, seconds: float) -> None:
+    def observe_attempt(self, result: str, profile: str, seconds: float) -> None:
         """Records the result and duration of a scheduling attempt."""
         self._durations.child(result, profile).observe(seconds)
 
-    def settle(self) -> None:
+    def flush_observations(self) -> None:
         """Flushes buffered per-pod observations into their histograms once enough have accumulated."""
-        if len(self.algorithm.recent) >= MOST_RECENT:
-            self.algorithm.settle()
-            self._pod_attempts.settle()
+        if len(self.algorithm.recent) >= MAX_BUFFERED_OBSERVATIONS:
+            self.algorithm.flush()
+            self._pod_attempts.flush()

@@ -17,7 +17,7 @@ from kube.client.event_broadcaster import Recorder
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key
 from kube.client.typed import TypedClient
-from kube.scheduler.instructions import Failed
+from kube.scheduler.instructions import FailureInstruction
 from kube.scheduler.plugins.default_preemption import DefaultPreemption
 from kube.scheduler.preemption.candidates import BY_SCHEDULER
 from kube.scheduler.scheduler import Scheduler
@@ -26,7 +26,7 @@ STATUS_WRITES: Final = 64
 """The maximum number of concurrent pod status writes."""
 
 
-class SchedulerWrites:
+class SchedulerWriter:
     """Writes pod statuses and carries out preemptions. ``preempted`` receives a preemption's result and
     duration in seconds; ``wake`` is called when a pod can be retried.
     """
@@ -47,13 +47,13 @@ class SchedulerWrites:
         self._recorders = recorders
         self._preempted = preempted
         self._wake = wake
-        self._statuses: dict[str, Failed] = {}
+        self._statuses: dict[str, FailureInstruction] = {}
         """The latest condition to write for each pod."""
         self._writing = 0
 
     # Statuses
 
-    def write_status(self, failed: Failed) -> None:
+    def write_status(self, failed: FailureInstruction) -> None:
         """Queue the write of the condition. If the pod fails again before that, only the latest condition is written."""
         waiting = self._statuses.get(failed.pod.metadata.uid)
         if waiting is not None and failed.nominated is None:
@@ -71,7 +71,7 @@ class SchedulerWrites:
                 continue  # the pod was deleted or bound
             status: dict[str, Any] = {}
             if failed.condition is not None:
-                status["conditions"] = [self._condition(failed.pod, failed.condition)]
+                status["conditions"] = [self._condition_patch(failed.pod, failed.condition)]
             if failed.nominated is not None:
                 status["nominatedNodeName"] = failed.nominated or None
             await self._try_patch(failed.pod, status)
@@ -104,7 +104,7 @@ class SchedulerWrites:
             subresource="status",
         )
 
-    def _condition(self, pod: Pod, condition: PodCondition) -> dict[str, Any]:
+    def _condition_patch(self, pod: Pod, condition: PodCondition) -> dict[str, Any]:
         """Returns the patch for a condition, keeping its lastTransitionTime if the status is unchanged."""
         since = from_seconds(self._context.clock.now())
         known = find_condition(pod.status.conditions, condition.type)
@@ -121,7 +121,7 @@ class SchedulerWrites:
 
     # Preemption
 
-    async def preempt(self, failed: Failed) -> None:
+    async def preempt(self, failed: FailureInstruction) -> None:
         """Deletes the preemption victims concurrently, except for the last one, which is deleted after the others."""
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"
@@ -140,13 +140,13 @@ class SchedulerWrites:
                 "preemption failed", pod=meta_namespace_key(failed.pod), error=str(error)
             )
             outcome = "error"
-            core.preemption_failed(failed, now())
+            core.on_preemption_failed(failed, now())
         else:
-            core.preempted(failed, now())
+            core.on_victims_deleted(failed, now())
         self._preempted(outcome, now() - began)
         self._wake()
 
-    async def _evict(self, victim: Pod, failed: Failed) -> None:
+    async def _evict(self, victim: Pod, failed: FailureInstruction) -> None:
         """Delete a pod, with a condition and an event that give the reason. A pod that is not bound yet is only requeued.
 
         Raises ApiError.
@@ -161,14 +161,14 @@ class SchedulerWrites:
             text += " (in kube-scheduler memory)."
         else:
             try:
-                await self._delete(victim, failed)
+                await self._delete_victim(victim, failed)
             except ApiError as error:
                 if is_not_found(error):
                     return
                 raise
         self._recorders[failed.scheduler_name].event(victim, NORMAL, "Preempted", text)
 
-    async def _delete(self, victim: Pod, failed: Failed) -> None:
+    async def _delete_victim(self, victim: Pod, failed: FailureInstruction) -> None:
         metadata, preemptor = victim.metadata, "podgroup" if failed.group else "pod"
         condition = PodCondition(
             type=DISRUPTION_TARGET,
@@ -176,7 +176,7 @@ class SchedulerWrites:
             reason=BY_SCHEDULER,
             message=f"{failed.scheduler_name}: preempting to accommodate a higher priority {preemptor}",
         )
-        await self._patch_status(victim, {"conditions": [self._condition(victim, condition)]})
+        await self._patch_status(victim, {"conditions": [self._condition_patch(victim, condition)]})
         await self._client.delete(
             Pod,
             metadata.name,

@@ -20,7 +20,7 @@ _OTHER_ARCHIVES: Final = {
     b"\xfd7zXZ": "xz",
     b"\x28\xb5\x2f\xfd": "zstd",
 }
-_EXPECTED: Final = re.compile(
+_IGNORED_FILES: Final = re.compile(
     r"""
     (^|/)(logs\.txt|metadata/version)$
     | (^|/)(\.[^./]|__MACOSX/)
@@ -39,7 +39,7 @@ _MAX_RATIO: Final = 200
 """
 
 
-class _Counted(io.RawIOBase):
+class _CountingReader(io.RawIOBase):
     """A stream that reports the number of bytes read and exposes its first bytes as ``head``, even for a pipe."""
 
     def __init__(
@@ -73,35 +73,37 @@ class DumpReader:
         self.skipped: list[str] = []
         """The files that were skipped but might contain objects."""
 
-    def read_folder(self, folder: Path) -> Iterator[tuple[str, bytes]]:
+    def read_directory(self, folder: Path) -> Iterator[tuple[str, bytes]]:
         for path in sorted(folder.rglob("*")):
-            if not path.is_dir() and self._is_wanted(path.relative_to(folder), is_regular=path.is_file()):
+            if not path.is_dir() and self._should_read(path.relative_to(folder), is_regular=path.is_file()):
                 with path.open("rb") as file:
                     yield from self.read_file(file, str(path))
 
     def read_file(self, file: IO[bytes], name: str, head: bytes = b"") -> Iterator[tuple[str, bytes]]:
         """``head`` holds the bytes that the caller has already read from ``file``."""
         try:
-            yield from self._read(_Counted(file, self._earn, head), name)
+            yield from self._read(_CountingReader(file, self._count_compressed_bytes, head), name)
         except EOFError:
             raise ValueError(f"{name} is damaged: its end is missing") from None
         except (gzip.BadGzipFile, zlib.error, tarfile.TarError, UnicodeError) as error:
             raise ValueError(f"{name} is damaged: {error}") from None
 
-    def _earn(self, size: int) -> None:
+    def _count_compressed_bytes(self, size: int) -> None:
         self._allowance += size * _MAX_RATIO
 
-    def _spend(self, size: int) -> None:
+    def _count_unpacked_bytes(self, size: int) -> None:
         self._allowance -= size
         if self._allowance < 0:
             raise ValueError(
                 f"{self._name} unpacks to more than {_MAX_RATIO} times its size: if you trust it, unpack it first"
             )
 
-    def _read(self, raw: _Counted, name: str, *, is_member: bool = False) -> Iterator[tuple[str, bytes]]:
+    def _read(
+        self, raw: _CountingReader, name: str, *, is_member: bool = False
+    ) -> Iterator[tuple[str, bytes]]:
         stream: IO[bytes] = io.BufferedReader(raw, _CHUNK)
         if raw.head.startswith(b"\x1f\x8b"):
-            raw = _Counted(gzip.GzipFile(fileobj=stream), self._spend)
+            raw = _CountingReader(gzip.GzipFile(fileobj=stream), self._count_unpacked_bytes)
             stream = io.BufferedReader(raw, _CHUNK)
         for magic, kind in _OTHER_ARCHIVES.items():
             if raw.head.startswith(magic):
@@ -109,23 +111,25 @@ class DumpReader:
         if raw.head[257:262] == b"ustar" and not is_member:
             yield from self._read_tar(stream, name)
         else:
-            yield name, _without_logs(stream, texts.encoding_of(raw.head), name)
+            yield name, _read_without_logs(stream, texts.detect_encoding(raw.head), name)
 
     def _read_tar(self, stream: IO[bytes], name: str) -> Iterator[tuple[str, bytes]]:
-        with tarfile.open(fileobj=stream, mode="r|", tarinfo=_StrictInfo) as archive:
+        with tarfile.open(fileobj=stream, mode="r|", tarinfo=_StrictTarInfo) as archive:
             for member in archive:
                 is_regular = member.isfile() and not member.issparse()
-                if not member.isdir() and self._is_wanted(PurePosixPath(member.name), is_regular=is_regular):
+                if not member.isdir() and self._should_read(
+                    PurePosixPath(member.name), is_regular=is_regular
+                ):
                     file = archive.extractfile(member)
                     assert file is not None
                     yield from self._read(
-                        _Counted(file, lambda _: None), f"{name}: {member.name}", is_member=True
+                        _CountingReader(file, lambda _: None), f"{name}: {member.name}", is_member=True
                     )
         while stream.read(_CHUNK):  # gzip's checksum is at the end
             pass
 
-    def _is_wanted(self, path: PurePath, *, is_regular: bool) -> bool:
-        if _EXPECTED.search(path.as_posix()):
+    def _should_read(self, path: PurePath, *, is_regular: bool) -> bool:
+        if _IGNORED_FILES.search(path.as_posix()):
             return False
         if is_regular and path.name.lower().removesuffix(".gz").endswith(_SUFFIXES):
             return True
@@ -133,7 +137,7 @@ class DumpReader:
         return False
 
 
-class _StrictInfo(tarfile.TarInfo):
+class _StrictTarInfo(tarfile.TarInfo):
     """Raises an error for a missing or damaged tar header. By default tarfile treats that as the end of the
     archive, silently losing objects.
     """
@@ -148,7 +152,7 @@ class _StrictInfo(tarfile.TarInfo):
             raise tarfile.ReadError(str(error)) from None
 
 
-def _without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
+def _read_without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
     """Returns the content as UTF-8, with container logs replaced by empty lines. Logs can be huge and may be binary."""
     lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
     kept = bytearray()

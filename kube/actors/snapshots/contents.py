@@ -20,7 +20,7 @@ from kube.store.lease import LeaseSnapshot
 
 MAGIC: Final = b"kube-actors snapshot "
 FORMAT: Final = 1
-OF_PROCESSES: Final = (
+PROCESS_LEASE_PREFIXES: Final = (
     master_leases.PREFIX,
     b"/registry/leases/kube-system/kube-controller-manager",
     b"/registry/leases/kube-system/kube-scheduler",
@@ -31,7 +31,7 @@ for them to expire.
 _MAX_VALUE_BYTES: Final = 16 << 20
 _MAX_BYTES: Final = 12 << 30
 """The maximum unpacked size: etcd's recommended limit of 8 GiB, plus base64 overhead."""
-_COPIES: Final = 1.75
+_MEMORY_FACTOR: Final = 1.75
 """The ratio of peak memory to JSON size, as the JSON and its base64-decoded values are in memory together."""
 
 
@@ -72,7 +72,7 @@ def encode(contents: Contents) -> bytes:
     return b"%s%d\n%s" % (MAGIC, FORMAT, gzip.compress(serializer.encode(contents), 3, mtime=0))
 
 
-def _unpack(packed: bytes, name: str) -> bytearray:
+def _decompress(packed: bytes, name: str) -> bytearray:
     """Decompresses a snapshot. Valid snapshots can compress 1000 times, so the size is limited by store
     capacity and memory, not by ratio. A first pass only measures, so an oversized file uses no memory.
     """
@@ -86,7 +86,7 @@ def _unpack(packed: bytes, name: str) -> bytearray:
             size += len(chunk)
             if size > _MAX_BYTES:
                 raise ValueError(f"{name} is damaged: it unpacks to more than {_MAX_BYTES >> 30} GiB")
-            if size * _COPIES > _memory():
+            if size * _MEMORY_FACTOR > _physical_memory_bytes():
                 raise MemoryError
         text = bytearray(size)
         file.seek(0)
@@ -95,7 +95,7 @@ def _unpack(packed: bytes, name: str) -> bytearray:
     return text
 
 
-def _memory() -> float:
+def _physical_memory_bytes() -> float:
     if sys.platform == "win32":
         memory = math.inf
     else:
@@ -116,7 +116,7 @@ def decode(data: bytes, name: str) -> Contents:
         )
     try:
         return msgspec.json.decode(
-            _unpack(packed, name), type=serializer.prepared(Contents), dec_hook=serializer.dec_hook
+            _decompress(packed, name), type=serializer.ensure_decoder(Contents), dec_hook=serializer.dec_hook
         )
     except MemoryError:
         raise ValueError(f"{name} unpacks to more than fits into the memory of this machine") from None

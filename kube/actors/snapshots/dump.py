@@ -14,9 +14,9 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.actors.snapshots import nodes, stand_ins, workloads
-from kube.actors.snapshots.contents import OF_PROCESSES, Contents, Settings
-from kube.actors.snapshots.inventory import Inventory, name_of
-from kube.api.apiextensions.rows import is_served, served_rows
+from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, Contents, Settings
+from kube.actors.snapshots.inventory import Inventory, namespaced_name
+from kube.api.apiextensions.rows import is_served, served_resources
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.types.admissionregistration_v1 import (
     MutatingWebhookConfiguration,
@@ -39,7 +39,7 @@ from kube.store.lease import LeaseSnapshot
 
 _END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
 """Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no separator."""
-_OF_CLUSTER_INFO: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
+_CLUSTER_INFO_MARKER: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
 _NOT_IN_CLUSTER_INFO: Final = "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
 _GRADUATED: Final = {
     ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
@@ -47,7 +47,7 @@ _GRADUATED: Final = {
     ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
 }
 """Maps removed beta API versions to the stable versions that have the same fields."""
-_DEFINITION: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
+_CRD_TYPE: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
 _EXAMPLE: Final = "kubectl get -A -o yaml all,nodes"
 
 
@@ -62,78 +62,80 @@ def convert_all(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
 ) -> tuple[Contents, list[str]]:
     """Like ``convert``, but for several (name, content) pairs. ``skipped`` is consumed after ``files``."""
-    items, inventory, is_cluster_info = list[sources.Item](), Inventory(), False
+    items, inventory, is_cluster_info = list[sources.ManifestItem](), Inventory(), False
     for file, data in files:
-        items += _items(data, file)
-        is_cluster_info |= bool(_OF_CLUSTER_INFO.search(data))
-    _load(inventory, (item for item in items if item.type == _DEFINITION))
-    _serve_definitions(inventory)
-    _load(inventory, (item for item in items if item.type != _DEFINITION))
+        items += _parse_items(data, file)
+        is_cluster_info |= bool(_CLUSTER_INFO_MARKER.search(data))
+    _load_items(inventory, (item for item in items if item.type == _CRD_TYPE))
+    _register_crds(inventory)
+    _load_items(inventory, (item for item in items if item.type != _CRD_TYPE))
     for file in skipped:
-        inventory.note("Left out, because they are not regular files named *.json or *.yaml", file)
+        inventory.add_note("Left out, because they are not regular files named *.json or *.yaml", file)
     if not inventory.stored:
         why = "; ".join(islice(inventory.notes(), 3)) or f"write it with {_EXAMPLE}"
         raise ValueError(f"{name} has no objects of a cluster: {why}")
     if is_cluster_info:
-        inventory.note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
-    _disconnect(inventory)
-    stand_ins.add(inventory)
-    _forget_missing_owners(inventory)
-    workloads.keep_in_place(inventory)
-    running, killed = nodes.simulate(inventory)
+        inventory.add_note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
+    _remove_external_endpoints(inventory)
+    stand_ins.add_placeholders(inventory)
+    _drop_dangling_owner_refs(inventory)
+    workloads.preserve_pod_states(inventory)
+    running, killed = nodes.build_kubelet_configs(inventory)
     settings = Settings(
-        service_cluster_ip_range=_service_range(inventory), controllers=_controllers(inventory)
+        service_cluster_ip_range=_infer_service_cidr(inventory), controllers=_select_controllers(inventory)
     )
-    return replace(_contents(inventory), nodes=running, killed=killed, settings=settings), list(
+    return replace(_build_contents(inventory), nodes=running, killed=killed, settings=settings), list(
         inventory.notes()
     )
 
 
-def _items(data: bytes, name: str) -> list[sources.Item]:
-    def separate(end: re.Match[str]) -> str:
+def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
+    def insert_separator(end: re.Match[str]) -> str:
         """Inserts a YAML document separator while preserving line numbers."""
         return "kind: List" + "\n" * end[1].count("\n") + "---\n"
 
     try:
-        return list(sources.read(_END_OF_LIST.sub(separate, texts.decode(data)).encode(), name))
+        return list(
+            sources.read_objects(_END_OF_LIST.sub(insert_separator, texts.decode(data)).encode(), name)
+        )
     except (ApiError, texts.EncodingError) as error:
         why = error.message if isinstance(error, ApiError) else error
         raise ValueError(f"{name} is neither a snapshot nor the whole output of {_EXAMPLE}: {why}") from None
 
 
-def _load(inventory: Inventory, items: Iterable[sources.Item]) -> None:
+def _load_items(inventory: Inventory, items: Iterable[sources.ManifestItem]) -> None:
     for item in items:
         version, kind = _GRADUATED.get(item.type, item.type[0]), item.type[1]
-        row, name = inventory.table.by_api_version(version, kind), _name_in(item.tree)
-        home = row and inventory.table.storage_of(row)
+        row, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
+        home = row and inventory.table.storage_resource_for(row)
         if row is None or home is None:
             why = "never stored" if row else "unknown and not defined in the dump"
-            inventory.note(f"Left out, because the kind {kind} of {version} is {why}", name)
+            inventory.add_note(f"Left out, because the kind {kind} of {version} is {why}", name)
             continue
         try:
             obj = row.objects.decode(serializer.encode({**item.tree, "apiVersion": version}))
         except serializer.DecodeError as error:
-            inventory.note(f"Left out, because {error}", f"{kind} {name}")
+            inventory.add_note(f"Left out, because {error}", f"{kind} {name}")
             continue
         meta = obj.metadata
         if meta.name and meta.uid and bool(meta.namespace) == row.namespaced:
             inventory.put(home.objects.convert(obj) if inventory.table.is_builtin(row) else obj)
         else:
             why = "their uid, name or namespace is not that of a stored object (manifests are for kubectl apply)"
-            inventory.note(f"Left out, because {why}", f"{kind} {name}")
+            inventory.add_note(f"Left out, because {why}", f"{kind} {name}")
 
 
-def _name_in(tree: Mapping[str, Any]) -> str:
+def _namespaced_name(tree: Mapping[str, Any]) -> str:
     meta = tree.get("metadata")
     parts = (meta.get("namespace"), meta.get("name")) if isinstance(meta, Mapping) else ()
     return "/".join(str(part) for part in parts if part) or "(no name)"
 
 
-def _serve_definitions(inventory: Inventory) -> None:
+def _register_crds(inventory: Inventory) -> None:
     """Registers the resources of the dump's CRDs. Conversion webhooks are removed, so such CRDs store the
     version that kubectl dumped.
     """
-    for found in inventory.of(CustomResourceDefinition):
+    for found in inventory.list_by_kind(CustomResourceDefinition):
         definition, spec = found, found.spec
         if spec.conversion is not None and spec.conversion.strategy == "Webhook":
             served = [each.name for each in spec.versions if each.served] or [
@@ -143,28 +145,30 @@ def _serve_definitions(inventory: Inventory) -> None:
             versions = tuple(replace(each, storage=each.name == preferred) for each in spec.versions)
             spec = replace(spec, conversion=CustomResourceConversion(strategy="None"), versions=versions)
             inventory.put(definition := replace(found, spec=spec))
-            inventory.note("Left out the conversion webhooks, which a copy must not call", name_of(found))
+            inventory.add_note(
+                "Left out the conversion webhooks, which a copy must not call", namespaced_name(found)
+            )
         if not any(each.storage for each in spec.versions):
             inventory.remove(found)
-            inventory.note("Left out, because the CRD has no storage version", name_of(found))
+            inventory.add_note("Left out, because the CRD has no storage version", namespaced_name(found))
         elif is_served(definition):
-            for row in served_rows(definition):
+            for row in served_resources(definition):
                 if row.gvr not in inventory.table:
                     inventory.table.add(row)
 
 
-def _disconnect(inventory: Inventory) -> None:
+def _remove_external_endpoints(inventory: Inventory) -> None:
     """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external servers."""
     for obj in inventory.all():
         is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
         if is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None):
             inventory.remove(obj)
-            inventory.note(
-                "Left out, because a copy must not call their servers", f"{obj.kind} {name_of(obj)}"
+            inventory.add_note(
+                "Left out, because a copy must not call their servers", f"{obj.kind} {namespaced_name(obj)}"
             )
 
 
-def _forget_missing_owners(inventory: Inventory) -> None:
+def _drop_dangling_owner_refs(inventory: Inventory) -> None:
     """Removes references to owners that the dump lacks, so that the garbage collector doesn't delete the dependents."""
     uids = {obj.metadata.uid for obj in inventory.all()}
     for obj in inventory.all():
@@ -177,22 +181,22 @@ def _forget_missing_owners(inventory: Inventory) -> None:
                 sentence = (
                     f"Left out the references to owners of the kind {each.kind} that the dump lacks, from"
                 )
-                inventory.note(sentence, f"{obj.kind} {name_of(obj)}")
+                inventory.add_note(sentence, f"{obj.kind} {namespaced_name(obj)}")
 
 
-def _service_range(inventory: Inventory) -> str | None:
+def _infer_service_cidr(inventory: Inventory) -> str | None:
     """Returns the range of the ``kubernetes`` ServiceCIDR, or else a network containing all cluster IPs.
     Returns None if the default range fits.
     """
-    for found in inventory.of(ServiceCIDR):
+    for found in inventory.list_by_kind(ServiceCIDR):
         for cidr in found.spec.cidrs if found.metadata.name == "kubernetes" else ():
             with suppress(ValueError):  # skip IPv6 CIDRs
                 return str(IPv4Network(cidr))
     addresses = {}
-    for service in inventory.of(Service):
+    for service in inventory.list_by_kind(Service):
         for ip in service.spec.cluster_ips or (service.spec.cluster_ip,):
             with suppress(ValueError):  # skip headless Services and IPv6 addresses
-                addresses[name_of(service)] = IPv4Address(ip)
+                addresses[namespaced_name(service)] = IPv4Address(ip)
     usual = IPv4Network(DEFAULT_CIDR)
     if addresses.get("default/kubernetes", usual[1]) == usual[1] and all(
         ip in usual for ip in addresses.values()
@@ -204,16 +208,17 @@ def _service_range(inventory: Inventory) -> str | None:
     return str(network)
 
 
-def _controllers(inventory: Inventory) -> tuple[str, ...] | None:
-    autoscalers = inventory.of(HorizontalPodAutoscaler)
+def _select_controllers(inventory: Inventory) -> tuple[str, ...] | None:
+    autoscalers = inventory.list_by_kind(HorizontalPodAutoscaler)
     for each in autoscalers:
-        inventory.note(
-            "Switched off these autoscalers, which would scale down the idle simulated pods", name_of(each)
+        inventory.add_note(
+            "Switched off these autoscalers, which would scale down the idle simulated pods",
+            namespaced_name(each),
         )
     return ("*", "-horizontalpodautoscaling") if autoscalers else None
 
 
-def _contents(inventory: Inventory) -> Contents:
+def _build_contents(inventory: Inventory) -> Contents:
     """Builds the snapshot contents with new resourceVersions. Objects with a TTL get a lease whose ID equals
     that TTL.
     """
@@ -222,7 +227,7 @@ def _contents(inventory: Inventory) -> Contents:
             key, Codec(row.objects).encode(with_metadata(obj, "resource_version", "")), at, at, 1, row.ttl
         )
         for at, (key, (row, obj)) in enumerate(inventory.stored.items(), 2)
-        if not key.startswith(OF_PROCESSES)
+        if not key.startswith(PROCESS_LEASE_PREFIXES)
     ]
     leases = tuple(LeaseSnapshot(ttl, ttl) for ttl in sorted({kv.lease for kv in keys} - {0}))
     return Contents(revision=len(inventory.stored) + 2, keys=tuple(keys), leases=leases)

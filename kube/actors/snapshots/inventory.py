@@ -21,23 +21,23 @@ class Inventory:
 
     def put(self, obj: Any) -> None:
         """Applies defaults to an object and adds it, replacing any object of the same kind and name."""
-        row = self._row(obj)
-        self.stored[self._key(obj)] = row, row.objects.default(obj)
+        row = self._resource_for(obj)
+        self.stored[self._storage_key(obj)] = row, row.objects.default(obj)
 
     def remove(self, obj: Any) -> None:
-        del self.stored[self._key(obj)]
+        del self.stored[self._storage_key(obj)]
 
     def __contains__(self, obj: Any) -> bool:
         """Whether there is an object with the same kind and name."""
-        return self._key(obj) in self.stored
+        return self._storage_key(obj) in self.stored
 
     def all(self) -> list[Any]:
         return [obj for _, obj in self.stored.values()]
 
-    def of(self, kind: type[T]) -> list[T]:
+    def list_by_kind(self, kind: type[T]) -> list[T]:
         return [obj for _, obj in self.stored.values() if type(obj) is kind]
 
-    def note(self, sentence: str, name: str) -> None:
+    def add_note(self, sentence: str, name: str) -> None:
         """Records a note for the user about the named object. Notes with the same sentence are merged."""
         self._notes.setdefault(sentence, {})[name] = None
 
@@ -46,15 +46,15 @@ class Inventory:
             more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
             yield f"{sentence}: {', '.join(list(found)[:_SHOWN])}{more}"
 
-    def _row(self, obj: Any) -> Resource:
+    def _resource_for(self, obj: Any) -> Resource:
         row = self.table.by_api_version(obj.api_version, obj.kind)
         assert row is not None
         return row
 
-    def _key(self, obj: Any) -> bytes:
-        return f"{self._row(obj).prefix()}{name_of(obj)}".encode()
+    def _storage_key(self, obj: Any) -> bytes:
+        return f"{self._resource_for(obj).prefix()}{namespaced_name(obj)}".encode()
 
 
-def name_of(obj: Any) -> str:
+def namespaced_name(obj: Any) -> str:
     """Returns ``NAMESPACE/NAME``, or just the name for a cluster-scoped object."""
     return f"{obj.metadata.namespace}/{obj.metadata.name}".removeprefix("/")

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from kube.actors.node.fake_nodes import described_config
+from kube.actors.node.fake_nodes import config_from_node
 from kube.actors.snapshots.inventory import Inventory
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.core_v1 import Node, NodeDaemonEndpoints
@@ -10,13 +10,15 @@ from kube.controllers.nodeipam import CidrSet
 from kube.kubelet.config import KubeletConfig
 
 
-def simulate(inventory: Inventory) -> tuple[tuple[KubeletConfig, ...], tuple[KubeletConfig, ...]]:
+def build_kubelet_configs(
+    inventory: Inventory,
+) -> tuple[tuple[KubeletConfig, ...], tuple[KubeletConfig, ...]]:
     """Returns the kubelet configurations of the running nodes, and of the nodes that stay off because they
     are not Ready.
     """
     running: list[KubeletConfig] = []
     killed: list[KubeletConfig] = []
-    ranges, nodes = CidrSet("", 24), inventory.of(Node)
+    ranges, nodes = CidrSet("", 24), inventory.list_by_kind(Node)
     for node in nodes:
         ranges.occupy(node.spec.pod_cidr)
     for node in nodes:
@@ -26,15 +28,15 @@ def simulate(inventory: Inventory) -> tuple[tuple[KubeletConfig, ...], tuple[Kub
         # Clear the kubelet's port, so that the API server never connects to the real machine.
         copy = replace(node, spec=spec, status=replace(node.status, daemon_endpoints=NodeDaemonEndpoints()))
         try:
-            config = described_config(copy, KubeletConfig(node_name=node.metadata.name, runtime="simulated"))
+            config = config_from_node(copy, KubeletConfig(node_name=node.metadata.name, runtime="simulated"))
         except ValueError as error:
             inventory.remove(node)
-            inventory.note("Left out, because it is invalid", str(error))
+            inventory.add_note("Left out, because it is invalid", str(error))
             continue
         inventory.put(copy)
         if is_node_ready(node) or not node.status.conditions:
             running.append(config)
         else:
             killed.append(config)
-            inventory.note("These nodes are not Ready, and stay off", config.node_name)
+            inventory.add_note("These nodes are not Ready, and stay off", config.node_name)
     return tuple(running), tuple(killed)

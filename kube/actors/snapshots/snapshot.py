@@ -53,7 +53,7 @@ class Snapshot:
                 from kube.actors.snapshots import archives, dump  # noqa: PLC0415  # imports YAML and many API types
 
                 reader = archives.DumpReader(name)
-                texts = reader.read_folder(path) if file is None else reader.read_file(file, name, head)
+                texts = reader.read_directory(path) if file is None else reader.read_file(file, name, head)
                 contents, notes = dump.convert_all(texts, name, reader.skipped)
         except ValueError as error:
             raise SnapshotError(str(error)) from None

@@ -8,7 +8,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from msgspec.structs import replace
 
-from kube.actors.snapshots.inventory import Inventory, name_of
+from kube.actors.snapshots.inventory import Inventory, namespaced_name
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import (
@@ -31,7 +31,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.kubelet.container import all_containers
 from kube.kubelet.objects import references
 
-_OF_EVERY_CLUSTER: Final[Mapping[type, tuple[str, ...]]] = {
+_BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
     ConfigMap: (references.ROOT_CA,),
     PriorityClass: ("system-cluster-critical", "system-node-critical"),
     ServiceAccount: ("", "default"),
@@ -39,45 +39,50 @@ _OF_EVERY_CLUSTER: Final[Mapping[type, tuple[str, ...]]] = {
 """The names of objects that every cluster creates itself, which need no placeholder."""
 
 
-def add(inventory: Inventory) -> None:
+def add_placeholders(inventory: Inventory) -> None:
     """Adds placeholders for missing objects. Kinds that appear in the dump are skipped, because those objects
     are missing in the real cluster too.
     """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}
-    for obj in (each for namespace, spec in _pod_specs(inventory) for each in _needed(namespace, spec)):
-        if type(obj) not in present and obj.metadata.name not in _OF_EVERY_CLUSTER.get(type(obj), ()):
-            known = wanted.setdefault((type(obj), name_of(obj)), obj)
+    for obj in (
+        each for namespace, spec in _pod_specs(inventory) for each in _pod_dependencies(namespace, spec)
+    ):
+        if type(obj) not in present and obj.metadata.name not in _BUILT_IN_OBJECTS.get(type(obj), ()):
+            known = wanted.setdefault((type(obj), namespaced_name(obj)), obj)
             if isinstance(obj, ConfigMap | Secret):
-                wanted[type(obj), name_of(obj)] = replace(obj, data={**known.data, **obj.data})
-    for obj in (*_namespaces(inventory), *_nodes(inventory), *wanted.values()):
+                wanted[type(obj), namespaced_name(obj)] = replace(obj, data={**known.data, **obj.data})
+    for obj in (*_placeholder_namespaces(inventory), *_placeholder_nodes(inventory), *wanted.values()):
         if isinstance(obj, PersistentVolumeClaim):
-            inventory.note(
-                "Pods that need these PVCs can't move, because the dump has no pvc,pv,sc", name_of(obj)
+            inventory.add_note(
+                "Pods that need these PVCs can't move, because the dump has no pvc,pv,sc",
+                namespaced_name(obj),
             )
         elif obj not in inventory:
-            inventory.put(identified(obj, inventory))
+            inventory.put(with_uid_and_timestamp(obj, inventory))
             size = ", without their labels, taints and sizes" if isinstance(obj, Node) else ""
-            inventory.note(f"Added stand-ins for missing objects of the kind {obj.kind}{size}", name_of(obj))
+            inventory.add_note(
+                f"Added stand-ins for missing objects of the kind {obj.kind}{size}", namespaced_name(obj)
+            )
 
 
-def identified(obj: Any, inventory: Inventory) -> Any:
+def with_uid_and_timestamp(obj: Any, inventory: Inventory) -> Any:
     """Returns the object with a generated UID and a creation time borrowed from another object in the dump."""
     _, first = next(iter(inventory.stored.values()))
-    uid = str(uuid5(NAMESPACE_URL, f"{obj.kind}/{name_of(obj)}"))
+    uid = str(uuid5(NAMESPACE_URL, f"{obj.kind}/{namespaced_name(obj)}"))
     return replace(
         obj, metadata=replace(obj.metadata, uid=uid, creation_timestamp=first.metadata.creation_timestamp)
     )
 
 
-def _namespaces(inventory: Inventory) -> Iterator[Namespace]:
+def _placeholder_namespaces(inventory: Inventory) -> Iterator[Namespace]:
     for name in sorted({obj.metadata.namespace for obj in inventory.all()} - {""}):
         spec, status = NamespaceSpec(finalizers=("kubernetes",)), NamespaceStatus(phase="Active")
         yield Namespace(metadata=ObjectMeta(name=name), spec=spec, status=status)
 
 
-def _nodes(inventory: Inventory) -> Iterator[Node]:
-    for pod in inventory.of(Pod):
+def _placeholder_nodes(inventory: Inventory) -> Iterator[Node]:
+    for pod in inventory.list_by_kind(Pod):
         if pod.spec.node_name:
             addresses = (
                 (NodeAddress(type="InternalIP", address=pod.status.host_ip),) if pod.status.host_ip else ()
@@ -89,7 +94,7 @@ def _pod_specs(inventory: Inventory) -> Iterator[tuple[str, PodSpec]]:
     """Yields the namespace and spec of all pods and pod templates. Pods come first, because admission has
     filled in their priority and overhead.
     """
-    for pod in inventory.of(Pod):
+    for pod in inventory.list_by_kind(Pod):
         yield pod.metadata.namespace, pod.spec
     for obj in inventory.all():
         if isinstance(obj, DaemonSet | Deployment | Job | ReplicaSet | StatefulSet):
@@ -98,7 +103,7 @@ def _pod_specs(inventory: Inventory) -> Iterator[tuple[str, PodSpec]]:
             yield obj.metadata.namespace, obj.spec.job_template.spec.template.spec
 
 
-def _needed(namespace: str, spec: PodSpec) -> Iterator[Any]:
+def _pod_dependencies(namespace: str, spec: PodSpec) -> Iterator[Any]:
     """Yields the minimal objects needed for a pod with this spec to be admitted and start."""
     yield ServiceAccount(metadata=ObjectMeta(name=spec.service_account_name, namespace=namespace))
     if spec.priority_class_name:
@@ -107,8 +112,10 @@ def _needed(namespace: str, spec: PodSpec) -> Iterator[Any]:
     if name := spec.runtime_class_name:
         overhead = Overhead(pod_fixed=spec.overhead) if spec.overhead else None
         yield RuntimeClass(metadata=ObjectMeta(name=name), handler="unknown", overhead=overhead)
-    of_volumes = (each for volume in spec.volumes for each in references.of_volume(volume))
-    of_variables = (each for container in all_containers(spec) for each in references.of_variables(container))
+    of_volumes = (each for volume in spec.volumes for each in references.volume_references(volume))
+    of_variables = (
+        each for container in all_containers(spec) for each in references.env_references(container)
+    )
     for each in (*of_volumes, *of_variables):
         meta = ObjectMeta(name=each.name, namespace=namespace)
         if each.kind is PersistentVolumeClaim:

@@ -7,14 +7,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.actors.snapshots.contents import OF_PROCESSES, Contents
+from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, Contents
 from kube.actors.snapshots.snapshot import SnapshotError
 from kube.api.resources import BUILTIN
 from kube.apimachinery.serializer import DecodeError
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.store.apply import StateSnapshot
 from kube.store.errors import LeaseNotFoundError
-from kube.store.front import Front
+from kube.store.front import StoreFrontend
 from kube.store.kv import KeyValue, Store, prefix_end
 from kube.store.lease import LeaseSnapshot
 from kube.store.mvcc.kvstore import KVSnapshot
@@ -25,13 +25,15 @@ _ENCRYPTED: Final = b"k8s:enc:"
 _PAGE: Final = 1000
 
 
-async def read(store: Store, others: Mapping[bytes, bytes]) -> Contents:
+async def read_contents(store: Store, others: Mapping[bytes, bytes]) -> Contents:
     """Returns all objects at the current revision, plus the extra keys in ``others``. Raises StoreError."""
     revision, start = await store.current_revision(), _OBJECTS
     keys = [KeyValue(key, value, revision, revision, 1, 0) for key, value in others.items()]
     while True:
         page = await store.range(start, prefix_end(_OBJECTS), revision=revision, limit=_PAGE)
-        keys += [replace(kv, content=kv.value) for kv in page.kvs if not kv.key.startswith(OF_PROCESSES)]
+        keys += [
+            replace(kv, content=kv.value) for kv in page.kvs if not kv.key.startswith(PROCESS_LEASE_PREFIXES)
+        ]
         if not page.more:
             break
         start = page.kvs[-1].key + b"\0"
@@ -43,27 +45,31 @@ async def read(store: Store, others: Mapping[bytes, bytes]) -> Contents:
     return Contents(revision=revision + 1, keys=alive, leases=tuple(leases.values()))
 
 
-def restore(front: Front, contents: Contents, encryption: bytes, chance: Chance) -> None:
+def restore(front: StoreFrontend, contents: Contents, encryption: bytes, chance: SeededRandom) -> None:
     """Loads a snapshot into a new in-memory store before its members start. Raises SnapshotError if the
     EncryptionConfiguration ``encryption`` can't decrypt the values.
     """
     keys = contents.keys
     if encryption:
-        keys = tuple(_encrypted(keys, encryption, chance))
+        keys = tuple(_encrypt_values(keys, encryption, chance))
     elif unreadable := next((kv for kv in keys if kv.content.startswith(_ENCRYPTED)), None):
-        raise _needs_key(unreadable)
-    load(front, contents.revision, keys, contents.leases)
+        raise _missing_key_error(unreadable)
+    load_keys(front, contents.revision, keys, contents.leases)
 
 
-def load(front: Front, revision: int, keys: tuple[KeyValue, ...], leases: tuple[LeaseSnapshot, ...]) -> None:
+def load_keys(
+    front: StoreFrontend, revision: int, keys: tuple[KeyValue, ...], leases: tuple[LeaseSnapshot, ...]
+) -> None:
     """Loads keys and leases into a new store as they are, without encrypting or checking them."""
     state = StateSnapshot(KVSnapshot(revision, revision, revision, keys), leases)
-    for replica in front.all():
+    for replica in front.all_replicas():
         replica.storage.apply_snapshot(Snapshot(1, 1, ConfState(front.voters), state))
         replica.storage.save(HardState(term=1, commit=1), [], must_sync=False)
 
 
-def _encrypted(keys: tuple[KeyValue, ...], configuration: bytes, chance: Chance) -> Iterator[KeyValue]:
+def _encrypt_values(
+    keys: tuple[KeyValue, ...], configuration: bytes, chance: SeededRandom
+) -> Iterator[KeyValue]:
     """Encrypts plaintext values according to the configuration, and checks that it can decrypt already
     encrypted values.
     """
@@ -86,11 +92,11 @@ def _encrypted(keys: tuple[KeyValue, ...], configuration: bytes, chance: Chance)
         try:
             transformer.from_storage(kv.content, kv.key)
         except DecodeError:
-            raise _needs_key(kv) from None
+            raise _missing_key_error(kv) from None
         yield kv
 
 
-def _needs_key(kv: KeyValue) -> SnapshotError:
+def _missing_key_error(kv: KeyValue) -> SnapshotError:
     return SnapshotError(
         f"the snapshot has encrypted objects, such as {kv.key.decode()}: give the copy the EncryptionConfiguration of "
         "the original, as encryption= or --encryption-provider-config"

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.actors.snapshots.inventory import Inventory
-from kube.actors.snapshots.stand_ins import identified
+from kube.actors.snapshots.stand_ins import with_uid_and_timestamp
 from kube.api.helpers.pods import is_mirror_pod, is_phase_terminal
 from kube.api.types.apps_v1 import ControllerRevision, StatefulSet
 from kube.api.types.core_v1 import Pod
@@ -17,33 +17,36 @@ from kube.controllers.framework.history import new_revision, template_patch
 from kube.controllers.statefulset.controller import REVISION_HASH
 from kube.cri.simulated.annotation_values import FOREVER
 from kube.cri.simulated.behaviour import PREFIX, default_behaviour, is_scripted
-from kube.kubelet.node.runtime_helper import simulated_variables
-from kube.kubelet.simulated.resumed_pods import containers_of
+from kube.kubelet.node.runtime_helper import simulated_env_vars
+from kube.kubelet.simulated.resumed_pods import containers_with_status
 
 _LONGEST_KEY: Final = 63
 """The maximum length of the name part of an annotation key, after the slash."""
 
 
-def keep_in_place(inventory: Inventory) -> None:
-    _restate_revisions(inventory)
-    for pod in inventory.of(Pod):
+def preserve_pod_states(inventory: Inventory) -> None:
+    _sync_statefulset_revisions(inventory)
+    for pod in inventory.list_by_kind(Pod):
         annotations = pod.metadata.annotations
         if is_phase_terminal(pod.status.phase) or is_mirror_pod(pod) or is_scripted(annotations):
             continue
         added = {
             PREFIX + (f"{key}.{name}" if 0 < len(name) < _LONGEST_KEY - len(key) else key): value
-            for key, name, value in _script(pod)
+            for key, name, value in _simulation_annotations(pod)
         }
         if added:
             inventory.put(with_metadata(pod, "annotations", {**annotations, **added}))
 
 
-def _restate_revisions(inventory: Inventory) -> None:
+def _sync_statefulset_revisions(inventory: Inventory) -> None:
     """Updates or creates each StatefulSet's ControllerRevision to match its template exactly, so that its
     pods are not replaced. The dumped revision may be missing or lack this version's defaults.
     """
-    known = {(each.metadata.namespace, each.metadata.name): each for each in inventory.of(ControllerRevision)}
-    for owner in inventory.of(StatefulSet):
+    known = {
+        (each.metadata.namespace, each.metadata.name): each
+        for each in inventory.list_by_kind(ControllerRevision)
+    }
+    for owner in inventory.list_by_kind(StatefulSet):
         name = owner.status.update_revision
         if name and owner.status.observed_generation == owner.metadata.generation:
             made = new_revision(owner, template_patch(owner), 1, REVISION_HASH)
@@ -51,22 +54,22 @@ def _restate_revisions(inventory: Inventory) -> None:
             inventory.put(
                 replace(found, data=made.data)
                 if found
-                else identified(with_metadata(made, "name", name), inventory)
+                else with_uid_and_timestamp(with_metadata(made, "name", name), inventory)
             )
 
 
-def _script(pod: Pod) -> Iterator[tuple[str, str, str]]:
+def _simulation_annotations(pod: Pod) -> Iterator[tuple[str, str, str]]:
     """Yields (key, container, value) for the simulation annotations that keep each container running, failing
     or unready, as in the dump.
     """
-    for container, type_, status in containers_of(pod):
+    for container, type_, status in containers_with_status(pod):
         name, state = container.name, status.state
         reason = state.waiting.reason if state.waiting else ""
         ended = status.last_state.terminated if reason == "CrashLoopBackOff" else state.terminated
         if state.running:
             command, variables = (
                 (*container.command, *container.args),
-                tuple(simulated_variables(pod, container)),
+                tuple(simulated_env_vars(pod, container)),
             )
             if default_behaviour(type_, pod.spec.restart_policy, command, variables).run_time < FOREVER:
                 yield "run-time", name, "forever"

@@ -14,7 +14,7 @@ from kube.api.admission.types import NAMESPACE, REQUEST, VARIABLES
 from kube.cel.environment import Environment, Program
 from kube.cel.errors import CompileError
 from kube.cel.library.authorizer import AUTHORIZER, RESOURCE_CHECK
-from kube.cel.syntax.tree import names
+from kube.cel.syntax.tree import references_variable
 from kube.cel.types import BOOL, DYN, NULL, STRING, Field, Kind, Type
 
 CONDITION: Final = (BOOL,)
@@ -22,7 +22,7 @@ MESSAGE: Final = (STRING,)
 ANNOTATION: Final = (STRING, NULL)
 ANYTHING: Final = ()
 
-_EVERYWHERE: Final = {"object": DYN, "oldObject": DYN, "namespaceObject": NAMESPACE, "request": REQUEST}
+_COMMON_VARIABLES: Final = {"object": DYN, "oldObject": DYN, "namespaceObject": NAMESPACE, "request": REQUEST}
 _AUTHORIZER: Final = {"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK}
 _OPAQUE: Final = (Kind.OBJECT, Kind.OPAQUE, Kind.TYPE, Kind.ERROR)
 
@@ -52,7 +52,7 @@ class Compiler:
     ) -> None:
         self._without = without
         self._fields: dict[str, Field] = {}
-        self._variables = dict(_EVERYWHERE)
+        self._variables = dict(_COMMON_VARIABLES)
         if params:
             self._variables["params"] = DYN
         self._variables |= known
@@ -71,7 +71,7 @@ class Compiler:
         environment = patch_environment(self._variables | _AUTHORIZER, source)
         return self._compile(environment, source, (PATCHES[kind],))
 
-    def define(self, name: str, source: str) -> Expression:
+    def define_variable(self, name: str, source: str) -> Expression:
         """Compile a variable, which later expressions can read as `variables.NAME`."""
         expression = self.compile(source, ANYTHING)
         found = DYN if expression.program is None else expression.program.result_type
@@ -85,15 +85,15 @@ class Compiler:
             return Expression(source, None, f"compilation failed: {error}")
         found = program.result_type
         if returns and found not in returns:
-            wanted = " ".join(_name(each) for each in returns)
+            wanted = " ".join(_runtime_type_name(each) for each in returns)
             if len(returns) > 1:
                 wanted = f"one of [{wanted}]"
-            return Expression(source, None, f"must evaluate to {wanted} but got {_name(found)}")
-        self.asks |= names(program.tree, "authorizer")
+            return Expression(source, None, f"must evaluate to {wanted} but got {_runtime_type_name(found)}")
+        self.asks |= references_variable(program.tree, "authorizer")
         return Expression(source, program)
 
 
-def _name(kind: Type) -> str:
+def _runtime_type_name(kind: Type) -> str:
     """Returns a type's runtime name, which differs from its name in compile errors: `null_type`, not `null`."""
-    inner = ", ".join(map(_name, kind.parameters))
+    inner = ", ".join(map(_runtime_type_name, kind.parameters))
     return f"{kind.name}({inner})" if inner else kind.name

@@ -46,7 +46,7 @@ _SCALARS: Final[Mapping[str, Type | None]] = {
 }
 
 
-class _Fields(Mapping[str, Field]):
+class _LazyStructFields(Mapping[str, Field]):
     """The fields of a Go struct. Their CEL types are built lazily on lookup."""
 
     def __init__(self, package: str, name: str, path: str) -> None:
@@ -63,7 +63,11 @@ class _Fields(Mapping[str, Field]):
         if key is None:
             raise KeyError(name)
         declared = self._declared[key]
-        found = STRING if declared is None else _type_of(declared, declared.wrappers, f"{self._path}.{name}")
+        found = (
+            STRING
+            if declared is None
+            else _cel_type_for_field(declared, declared.wrappers, f"{self._path}.{name}")
+        )
         if found is None:
             raise KeyError(name)
         return Field(found, key)
@@ -78,7 +82,7 @@ class _Fields(Mapping[str, Field]):
 @cache
 def builtin_type(package: str, name: str) -> Type:
     """Returns the CEL type of a built-in kind, given its Go package and name: ``("apps/v1", "Deployment")``."""
-    return Type(Kind.OBJECT, name, fields=_Fields(package, name, name))
+    return Type(Kind.OBJECT, name, fields=_LazyStructFields(package, name, name))
 
 
 def custom_type(definition: JSONSchemaProps, kind: str) -> Type | None:
@@ -87,25 +91,25 @@ def custom_type(definition: JSONSchemaProps, kind: str) -> Type | None:
     if declared is None:
         return None
     metadata = Type(
-        Kind.OBJECT, f"{kind}.metadata", fields=_Fields("meta/v1", "ObjectMeta", f"{kind}.metadata")
+        Kind.OBJECT, f"{kind}.metadata", fields=_LazyStructFields("meta/v1", "ObjectMeta", f"{kind}.metadata")
     )
     common = {"apiVersion": STRING, "kind": STRING, "metadata": metadata}
     fields = {**declared.fields, **{name: Field(each, name) for name, each in common.items()}}
     return Type(Kind.OBJECT, kind, fields=fields)
 
 
-def _type_of(declared: GoType, wrappers: tuple[str, ...], path: str) -> Type | None:
+def _cel_type_for_field(declared: GoType, wrappers: tuple[str, ...], path: str) -> Type | None:
     """Returns the type of a field, or None if expressions can't see its values."""
     if not wrappers:
         if declared.is_struct:
-            return Type(Kind.OBJECT, path, fields=_Fields(declared.package, declared.name, path))
+            return Type(Kind.OBJECT, path, fields=_LazyStructFields(declared.package, declared.name, path))
         return Type(Kind.OBJECT, path) if declared.name == "Raw" else _SCALARS[declared.name]
     outer, rest = wrappers[0], wrappers[1:]
     if outer == "*":
-        return _type_of(declared, rest, path)
+        return _cel_type_for_field(declared, rest, path)
     if outer == "[]" and declared.name == "byte" and not rest:
         return BYTES
-    inner = _type_of(declared, rest, f"{path}.{'@idx' if outer == '[]' else '@elem'}")
+    inner = _cel_type_for_field(declared, rest, f"{path}.{'@idx' if outer == '[]' else '@elem'}")
     if inner is None:
         return None
     return list_of(inner) if outer == "[]" else map_of(STRING, inner)

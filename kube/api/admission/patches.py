@@ -58,7 +58,7 @@ def patch_environment(variables: Mapping[str, Type], source: str) -> Environment
     return Environment(variables, types | {"JSONPatch": _OPERATION}, JSON_PATCH)
 
 
-def misplaced(node: Node, place: str = "") -> str:
+def find_type_name_mismatch(node: Node, place: str = "") -> str:
     """Returns an error for the first object literal whose type name doesn't match its field path, or an empty
     string.
 
@@ -72,17 +72,17 @@ def misplaced(node: Node, place: str = "") -> str:
                 f'unexpected type name "{node.name}", expected "{place}", '
                 "which matches field name path from root Object type"
             )
-        children = [(entry.value, f"{node.name}.{_text(entry.key)}") for entry in node.entries]
+        children = [(entry.value, f"{node.name}.{_literal_key(entry.key)}") for entry in node.entries]
     elif isinstance(node, ListLiteral):
         children = [(element, place) for element in node.elements]
     elif isinstance(node, MapLiteral):
         children = [(entry.value, place) for entry in node.entries]
     else:
         return ""
-    return next((found for child, where in children if (found := misplaced(child, where))), "")
+    return next((found for child, where in children if (found := find_type_name_mismatch(child, where))), "")
 
 
-def _text(key: Node) -> str:
+def _literal_key(key: Node) -> str:
     return str(key.value) if isinstance(key, Literal) else ""
 
 

@@ -15,69 +15,78 @@ from kube.api.types.admissionregistration_v1 import ExpressionWarning, Validatin
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.cel.types import Type
 
-_MOST: Final = 10
+_MAX_KINDS_PER_RULE: Final = 10
 """The maximum number of kinds that are type-checked per resource rule."""
 _FAILED: Final = "compilation failed: "
 
 
-class _Known(NamedTuple):
+class _ResolvedKind(NamedTuple):
     group: str
     version: str
     kind: str
     type: Type
 
 
-def check(
+def type_check_policy(
     policy: ValidatingAdmissionPolicy,
     table: ResourceTable,
     definitions: Sequence[CustomResourceDefinition] = (),
 ) -> tuple[ExpressionWarning, ...]:
     """Returns warnings about expressions that don't fit the policy's kinds. Unknown kinds are left out."""
     kinds = [
-        _built_in(table.get(group, version, plural))
-        or _custom(group, version, (each for each in definitions if each.spec.names.plural == plural))
-        for group, version, plural in _resources(policy)
+        _resolve_builtin_kind(table.get(group, version, plural))
+        or _resolve_custom_kind(
+            group, version, (each for each in definitions if each.spec.names.plural == plural)
+        )
+        for group, version, plural in _matched_resources(policy)
     ]
     params = None
     if named := policy.spec.param_kind:
         group, _, version = named.api_version.rpartition("/")
-        params = _built_in(table.by_api_version(named.api_version, named.kind)) or _custom(
+        params = _resolve_builtin_kind(
+            table.by_api_version(named.api_version, named.kind)
+        ) or _resolve_custom_kind(
             group, version, (each for each in definitions if each.spec.names.kind == named.kind)
         )
-    return _warnings(policy, [kind for kind in kinds if kind], params and params.type)
+    return _collect_warnings(policy, [kind for kind in kinds if kind], params and params.type)
 
 
-def _built_in(row: Resource | None) -> _Known | None:
+def _resolve_builtin_kind(row: Resource | None) -> _ResolvedKind | None:
     package = "" if row is None else package_of(row.type_reference)
     if row is None or not package:
         return None
-    return _Known(row.group, row.version, row.kind, builtin_type(package, row.kind))
+    return _ResolvedKind(row.group, row.version, row.kind, builtin_type(package, row.kind))
 
 
-def _custom(group: str, version: str, definitions: Iterable[CustomResourceDefinition]) -> _Known | None:
+def _resolve_custom_kind(
+    group: str, version: str, definitions: Iterable[CustomResourceDefinition]
+) -> _ResolvedKind | None:
     for spec in (definition.spec for definition in definitions if definition.spec.group == group):
         for each in spec.versions:
             schema = each.schema and each.schema.open_api_v3_schema
             if each.name == version and schema and (found := custom_type(schema, spec.names.kind)):
-                return _Known(group, version, spec.names.kind, found)
+                return _ResolvedKind(group, version, spec.names.kind, found)
     return None
 
 
-def _resources(policy: ValidatingAdmissionPolicy) -> Iterable[tuple[str, str, str]]:
+def _matched_resources(policy: ValidatingAdmissionPolicy) -> Iterable[tuple[str, str, str]]:
     """Yields group, version and plural of each named resource. Rules with wildcards are not checked."""
     constraints = policy.spec.match_constraints
     for rule in constraints.resource_rules if constraints else ():
         if not any("*" in name for name in (*rule.api_groups, *rule.api_versions)):
             resources = (name for name in sorted(rule.resources) if "*" not in name and "/" not in name)
-            yield from islice(product(sorted(rule.api_groups), sorted(rule.api_versions), resources), _MOST)
+            yield from islice(
+                product(sorted(rule.api_groups), sorted(rule.api_versions), resources), _MAX_KINDS_PER_RULE
+            )
 
 
-def _warnings(
-    policy: ValidatingAdmissionPolicy, kinds: Sequence[_Known], params: Type | None
+def _collect_warnings(
+    policy: ValidatingAdmissionPolicy, kinds: Sequence[_ResolvedKind], params: Type | None
 ) -> tuple[ExpressionWarning, ...]:
     """Checks the expressions for these kinds. `params` is the type of the parameters, None if it is unknown."""
     compilers = [
-        (kind, _compiler(policy, kind.type, params)) for kind in sorted(set(kinds), key=lambda kind: kind[:3])
+        (kind, _make_expression_checker(policy, kind.type, params))
+        for kind in sorted(set(kinds), key=lambda kind: kind[:3])
     ]
     warnings = []
     for index, validation in enumerate(policy.spec.validations):
@@ -99,12 +108,14 @@ def _warnings(
     return tuple(warnings)
 
 
-def _compiler(policy: ValidatingAdmissionPolicy, kind: Type, params: Type | None) -> Callable[[str], str]:
+def _make_expression_checker(
+    policy: ValidatingAdmissionPolicy, kind: Type, params: Type | None
+) -> Callable[[str], str]:
     """Returns a function that compiles an expression and returns its error, or an empty string."""
     types = {"object": kind, "oldObject": kind}
     if params is not None:
         types["params"] = params
     compiler = Compiler(params=policy.spec.param_kind is not None, composed=True, known=types)
     for variable in policy.spec.variables:
-        compiler.define(variable.name, variable.expression)
+        compiler.define_variable(variable.name, variable.expression)
     return lambda source: compiler.compile(source, ANYTHING).fault

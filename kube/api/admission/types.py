@@ -5,7 +5,7 @@ from typing import Final
 from kube.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, Field, Kind, Type, list_of, map_of
 
 VARIABLES: Final = "kubernetes.variables"
-_TEXTS: Final = list_of(STRING)
+_STRING_LIST: Final = list_of(STRING)
 
 
 def record_type(name: str, /, **fields: Type) -> Type:
@@ -16,7 +16,7 @@ def record_type(name: str, /, **fields: Type) -> Type:
 _GVK: Final = record_type("GroupVersionKind", group=STRING, version=STRING, kind=STRING)
 _GVR: Final = record_type("GroupVersionResource", group=STRING, version=STRING, resource=STRING)
 USER_INFO: Final = record_type(
-    "UserInfo", username=STRING, uid=STRING, groups=_TEXTS, extra=map_of(STRING, _TEXTS)
+    "UserInfo", username=STRING, uid=STRING, groups=_STRING_LIST, extra=map_of(STRING, _STRING_LIST)
 )
 
 REQUEST: Final = record_type(
@@ -56,11 +56,11 @@ _METADATA: Final = record_type(
     deletionTimestamp=TIMESTAMP,
     generation=INT,
     resourceVersion=STRING,
-    finalizers=_TEXTS,
+    finalizers=_STRING_LIST,
 )
 NAMESPACE: Final = record_type(
     "Namespace",
     metadata=_METADATA,
-    spec=record_type("NamespaceSpec", finalizers=_TEXTS),
+    spec=record_type("NamespaceSpec", finalizers=_STRING_LIST),
     status=record_type("NamespaceStatus", conditions=list_of(_CONDITION), phase=STRING),
 )

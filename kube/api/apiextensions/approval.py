@@ -15,7 +15,7 @@ _RULE: Final = f"protected groups must have approval annotation {quote(APPROVED)
 _MORE: Final = "see https://github.com/kubernetes/enhancements/pull/1111"
 
 
-def approval(definition: CustomResourceDefinition) -> tuple[str, str]:
+def get_approval_status(definition: CustomResourceDefinition) -> tuple[str, str]:
     """Returns the reason and message of the KubernetesAPIApprovalPolicyConformant condition, or empty strings
     for unprotected groups.
     """

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.custom_object import tree_of
-from kube.api.printers.columns import NAME, Cells, Printer, definition, since
+from kube.api.apiextensions.custom_object import to_json_tree
+from kube.api.printers.columns import NAME, Cells, Printer, column_definition, format_time_since
 from kube.api.types.apiextensions_v1 import CustomResourceColumnDefinition, CustomResourceDefinitionVersion
 from kube.apimachinery import jsonpath
-from kube.apimachinery.gofmt import plain
+from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.jsonpath import JSONPath, JSONPathError
 from kube.apimachinery.serializer import encode
@@ -26,38 +26,38 @@ _AGE: Final = CustomResourceColumnDefinition(
 )
 
 
-def _text(value: JsonTree, _: float) -> str | None:
+def _string_cell(value: JsonTree, _: float) -> str | None:
     if isinstance(value, dict | list):
         return encode(value).decode()
-    return "<no value>" if value is None else plain(value)
+    return "<no value>" if value is None else format_value(value)
 
 
-def _number(kind: type[float]) -> Callable[[JsonTree, float], float | None]:
-    def number(value: JsonTree, _: float) -> float | None:
+def _make_number_converter(kind: type[float]) -> Callable[[JsonTree, float], float | None]:
+    def number_cell(value: JsonTree, _: float) -> float | None:
         return None if isinstance(value, bool) or not isinstance(value, int | float) else kind(value)
 
-    return number
+    return number_cell
 
 
-def _boolean(value: JsonTree, _: float) -> bool | None:
+def _boolean_cell(value: JsonTree, _: float) -> bool | None:
     return value if isinstance(value, bool) else None
 
 
-def _age(value: JsonTree, now: float) -> str | None:
+def _age_cell(value: JsonTree, now: float) -> str | None:
     if not isinstance(value, str):
         return None
     try:
-        return since(None if value in ("", "null") else Time(value), now)
+        return format_time_since(None if value in ("", "null") else Time(value), now)
     except ValueError:
         return "<invalid>"
 
 
 _CELLS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
-    "boolean": _boolean,
-    "date": _age,
-    "integer": _number(int),
-    "number": _number(float),
-    "string": _text,
+    "boolean": _boolean_cell,
+    "date": _age_cell,
+    "integer": _make_number_converter(int),
+    "number": _make_number_converter(float),
+    "string": _string_cell,
 }
 """Maps each column type to a function that converts a JSON value and the current Unix time to a table cell."""
 
@@ -73,17 +73,19 @@ def printer(version: CustomResourceDefinitionVersion) -> Printer:
         except (JSONPathError, KeyError):
             break  # as upstream, keep the columns before the invalid one
         text = f"Custom resource definition column (in JSONPath format): {column.json_path}"
-        header = definition(column.name, column.description or text, column.type, format_=column.format)
+        header = column_definition(
+            column.name, column.description or text, column.type, format_=column.format
+        )
         headers.append(replace(header, priority=column.priority))
 
     def cells(obj: Any, now: float) -> Cells:
-        tree = tree_of(obj)
-        return (obj.metadata.name, *(_cell(tree, path, make, now) for path, make in readers))
+        tree = to_json_tree(obj)
+        return (obj.metadata.name, *(_evaluate_cell(tree, path, make, now) for path, make in readers))
 
     return Printer(tuple(headers), cells)
 
 
-def _cell(tree: JsonTree, path: JSONPath, make: Callable[[JsonTree, float], Any], now: float) -> Any:
+def _evaluate_cell(tree: JsonTree, path: JSONPath, make: Callable[[JsonTree, float], Any], now: float) -> Any:
     """Returns the cell for a JSONPath, or None if the path matches nothing."""
     try:
         found = path.find(tree)

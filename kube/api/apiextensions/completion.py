@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from operator import is_
 from typing import Any, Final
 
-from kube.api.apiextensions.custom_object import TYPED
+from kube.api.apiextensions.custom_object import COMMON_FIELDS
 from kube.api.apiextensions.schema import Schema
 from kube.apimachinery.errors import request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
@@ -23,7 +23,7 @@ reach the size limit.
 """
 
 
-def complete(value: JsonTree, schema: Schema | None) -> JsonTree:
+def prune_and_default(value: JsonTree, schema: Schema | None) -> JsonTree:
     """Returns the value with defaults applied and unknown fields pruned. Without a schema, all fields are
     pruned.
 
@@ -32,36 +32,40 @@ def complete(value: JsonTree, schema: Schema | None) -> JsonTree:
     """
     room = [MAX_BYTES]
     if type(value) is dict and schema is not None:
-        return _complete_object(value, schema, False, room)
-    return _complete(value, schema, False, room)
+        return _prune_and_default_object(value, schema, False, room)
+    return _prune_and_default_value(value, schema, False, room)
 
 
-def _complete(value: JsonTree, schema: Schema | None, lenient: bool, room: list[int]) -> JsonTree:
+def _prune_and_default_value(
+    value: JsonTree, schema: Schema | None, lenient: bool, room: list[int]
+) -> JsonTree:
     """Prunes and defaults a value. With ``lenient``, its direct unknown fields are kept. ``room[0]`` is the
     remaining byte budget for defaults.
     """
     if type(value) is dict:
         if schema is None:
             return {} if value else value
-        return _complete_object(value, schema, lenient, room)
+        return _prune_and_default_object(value, schema, lenient, room)
     if type(value) is list:
-        return _complete_list(value, schema, lenient, room)
+        return _prune_and_default_list(value, schema, lenient, room)
     return value
 
 
-def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool, room: list[int]) -> dict[str, Any]:
+def _prune_and_default_object(
+    value: dict[str, Any], schema: Schema, lenient: bool, room: list[int]
+) -> dict[str, Any]:
     lenient = lenient or schema.preserves_unknown
     changes: dict[str, Any] = {}
     fields = schema.fields
     for name, item in value.items():
         if name in fields or schema.is_open:
             if item is None:
-                completed = _completed_null(schema.child(name), room)
+                completed = _replace_null(schema.child(name), room)
             elif type(item) in _CONTAINERS:
-                completed = _complete(item, fields.get(name) or schema.additional, False, room)
+                completed = _prune_and_default_value(item, fields.get(name) or schema.additional, False, room)
             else:
                 continue
-        elif lenient or (schema.is_embedded and name in TYPED):
+        elif lenient or (schema.is_embedded and name in COMMON_FIELDS):
             continue
         else:
             completed = _ABSENT
@@ -69,41 +73,43 @@ def _complete_object(value: dict[str, Any], schema: Schema, lenient: bool, room:
             changes[name] = completed
     for name in schema.defaulted:
         if name not in value:
-            changes[name] = _default(schema.child(name), room, name)
+            changes[name] = _build_default(schema.child(name), room, name)
     if not changes:
         return value
     return {name: item for name, item in (value | changes).items() if item is not _ABSENT}
 
 
-def _completed_null(schema: Schema | None, room: list[int]) -> JsonTree:
+def _replace_null(schema: Schema | None, room: list[int]) -> JsonTree:
     """Returns the replacement for a null field: None if it is nullable, otherwise its default, or ``_ABSENT``
     to remove it.
     """
     if schema is None or schema.keeps_null:
         return None
-    return _default(schema, room) if schema.has_default else _ABSENT
+    return _build_default(schema, room) if schema.has_default else _ABSENT
 
 
-def _default(schema: Schema | None, room: list[int], name: str = "") -> JsonTree:
+def _build_default(schema: Schema | None, room: list[int], name: str = "") -> JsonTree:
     assert schema is not None
     size = _VALUE_BYTES + len(name) + len(schema.source.default)
     spend(size)
     room[0] -= size
     if room[0] < 0:
         raise request_entity_too_large(f"limit is {MAX_BYTES} bytes of defaults from the schema")
-    return _complete(schema.own_default, schema, False, room)
+    return _prune_and_default_value(schema.own_default, schema, False, room)
 
 
-def _complete_list(value: list[Any], schema: Schema | None, lenient: bool, room: list[int]) -> list[Any]:
+def _prune_and_default_list(
+    value: list[Any], schema: Schema | None, lenient: bool, room: list[int]
+) -> list[Any]:
     items = None if schema is None else schema.items
     if schema is not None and (lenient or schema.preserves_unknown):
         if items is None:
             return value
         lenient = True
     completed = [
-        _default(items, room)
+        _build_default(items, room)
         if item is None and items is not None and not items.keeps_null
-        else _complete(item, items, lenient, room)
+        else _prune_and_default_value(item, items, lenient, room)
         for item in value
     ]
     return value if all(map(is_, completed, value)) else completed
@@ -112,12 +118,14 @@ def _complete_list(value: list[Any], schema: Schema | None, lenient: bool, room:
 def unknown_fields(
     value: JsonTree, schema: Schema | None, path: str = "", *, lenient: bool = False
 ) -> Iterator[str]:
-    """Yields the paths of the fields that ``complete`` would prune because they are not in the schema."""
+    """Yields the paths of the fields that ``prune_and_default`` would prune because they are not in the
+    schema.
+    """
     if schema is not None:
         lenient = lenient or schema.preserves_unknown
     if type(value) is dict:
         for name, item in value.items():
-            if schema is not None and schema.is_embedded and name in TYPED:
+            if schema is not None and schema.is_embedded and name in COMMON_FIELDS:
                 continue
             if schema is not None and (name in schema.fields or schema.is_open):
                 if type(item) in _CONTAINERS:

@@ -9,14 +9,14 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.approval import approval
+from kube.api.apiextensions.approval import get_approval_status
 from kube.api.types.apiextensions_v1 import (
     CustomResourceDefinition,
     CustomResourceDefinitionNames,
     CustomResourceDefinitionStatus,
 )
 from kube.api.types.apiextensions_v1 import CustomResourceDefinitionCondition as Condition
-from kube.api.validation_base.ca_bundle import ca_bundle_complaint
+from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import aggregate
 from kube.apimachinery.gofmt import quote
@@ -76,11 +76,11 @@ _CONFLICTS: Final = (
 _KINDS: Final = ("kind", "list_kind")
 
 
-def is_true(definition: CustomResourceDefinition, type_: str) -> bool:
+def is_condition_true(definition: CustomResourceDefinition, type_: str) -> bool:
     return has_condition(definition.status.conditions, type_)
 
 
-def deletion_failed(error: str) -> Condition:
+def deletion_failed_condition(error: str) -> Condition:
     return _deleting("InstanceDeletionFailed", f"could not issue all deletes: {error}")
 
 
@@ -118,11 +118,11 @@ def next_status(
     wanted, accepted = definition.spec.names, status.accepted_names
     if wanted != accepted:
         taken = [each.status.accepted_names for each in group]
-        accepted, condition = _negotiate(wanted, accepted, taken)
+        accepted, condition = _resolve_names(wanted, accepted, taken)
         if accepted != status.accepted_names:
             status = replace(status, accepted_names=accepted)
         status = with_condition(status, condition, now)
-    reason, message = approval(definition)
+    reason, message = get_approval_status(definition)
     if reason:
         approved = "True" if reason == "ApprovedAnnotation" else "False"
         status = with_condition(status, _condition(APPROVAL, approved, reason, message), now)
@@ -132,11 +132,11 @@ def next_status(
         if find_condition(status.conditions, NAMES_ACCEPTED) is None:  # a client removed the condition
             return status
         return with_condition(status, _NOT_ACCEPTED, now)
-    is_usable = not ca_bundle_complaint(conversion_ca_bundle(definition))
+    is_usable = not ca_bundle_error(conversion_ca_bundle(definition))
     return with_condition(status, _ESTABLISHED if is_usable else _INVALID_CA_BUNDLE, now)
 
 
-def with_structure(
+def with_structural_condition(
     definition: CustomResourceDefinition, status: CustomResourceDefinitionStatus, now: float
 ) -> CustomResourceDefinitionStatus:
     """Returns the status with the NonStructuralSchema condition added or removed, depending on the CRD's
@@ -149,7 +149,7 @@ def with_structure(
         field.child("preserveUnknownFields").invalid(True, "must be false")
     from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # only needed for CRDs
 
-    for at, version in field.child("versions").each(definition.spec.versions):
+    for at, version in field.child("versions").iter_items(definition.spec.versions):
         if version.schema is not None and version.schema.open_api_v3_schema is not None:
             validate_structural(version.schema.open_api_v3_schema, at.child("schema", "openAPIV3Schema"))
     if field.errors:
@@ -167,7 +167,7 @@ def conversion_ca_bundle(definition: CustomResourceDefinition) -> bytes:
     return b"" if config is None else config.ca_bundle
 
 
-def _negotiate(
+def _resolve_names(
     wanted: CustomResourceDefinitionNames,
     accepted: CustomResourceDefinitionNames,
     taken: Iterable[CustomResourceDefinitionNames],
@@ -182,7 +182,7 @@ def _negotiate(
     condition = _NO_CONFLICTS
     for attribute, conflict in _CONFLICTS:
         name, held = getattr(wanted, attribute), getattr(accepted, attribute)
-        complaints = list(_complaints(name, held, kinds if attribute in _KINDS else resources))
+        complaints = list(_name_conflicts(name, held, kinds if attribute in _KINDS else resources))
         if complaints:
             condition = _accepted("False", conflict, aggregate(complaints))
         else:
@@ -190,7 +190,9 @@ def _negotiate(
     return replace(accepted, **got), condition
 
 
-def _complaints(wanted: str | tuple[str, ...], held: str | tuple[str, ...], taken: set[str]) -> Iterator[str]:
+def _name_conflicts(
+    wanted: str | tuple[str, ...], held: str | tuple[str, ...], taken: set[str]
+) -> Iterator[str]:
     """Yields an error for each wanted name that is taken by another CRD. ``held`` are the names that this CRD
     already has.
     """

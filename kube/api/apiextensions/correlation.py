@@ -7,13 +7,13 @@ from typing import Final
 
 from kube.api.apiextensions.schema import Schema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
-from kube.api.validation_base.field import PART
+from kube.api.validation_base.field import COST_PER_ITEM
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_same
 from kube.base.cost import spend
 from kube.base.on_demand import cached_property
 
-NEVER_KEPT: Final = ("kind", "apiVersion")
+NEVER_RATCHETED: Final = ("kind", "apiVersion")
 """The top-level fields that are never ratcheted: they must be valid even if unchanged."""
 
 
@@ -43,12 +43,12 @@ def is_unchanged(new: JsonTree, old: JsonTree, schema: Schema | None) -> bool:
     if schema.is_closed and is_same(new, old):  # a 3 % speedup for patches in the apiserver/custom benchmark
         return True
     if type(new) is dict and type(old) is dict:
-        spend(PART * len(new))
+        spend(COST_PER_ITEM * len(new))
         return new.keys() == old.keys() and all(
             is_unchanged(item, old[name], schema.child(name)) for name, item in new.items()
         )
     if type(new) is list and type(old) is list and (known := elements_by_key(old, schema.source)):
-        spend(PART * len(new))
+        spend(COST_PER_ITEM * len(new))
         return len(new) == len(old) and all(
             is_unchanged(item, known.get(element_key(item, schema.source)), schema.items) for item in new
         )

@@ -22,7 +22,7 @@ from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 
-TYPED: Final = ("kind", "apiVersion", "metadata")
+COMMON_FIELDS: Final = ("kind", "apiVersion", "metadata")
 """The fields that every object has. All other fields are called its body."""
 
 _WIRE: Final = {"api_version": "apiVersion"}
@@ -52,7 +52,7 @@ class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
 add_hints((CustomObject,))
 
 
-def _attribute(name: str, position: int) -> str:
+def _attribute_name(name: str, position: int) -> str:
     """Returns the Python attribute name for a field: its own name if usable, otherwise one based on its position."""
     usable = (
         name.isidentifier() and not iskeyword(name) and not name.startswith("_") and name != "api_version"
@@ -66,7 +66,7 @@ instances of different classes are never equal.
 """
 
 
-def _struct(names: tuple[str, ...]) -> type[CustomObject]:
+def _get_struct_class(names: tuple[str, ...]) -> type[CustomObject]:
     """Returns the Struct class for objects whose body has exactly these fields. Raises DecodeError."""
     if not names:
         return CustomObject
@@ -77,7 +77,7 @@ def _struct(names: tuple[str, ...]) -> type[CustomObject]:
             f"field {quote(name)}: a top-level name with a quotation mark, a backslash or a control character is not"
             " supported; rename the field, or move it into spec"
         )
-    attributes = [_attribute(name, position) for position, name in enumerate(names)]
+    attributes = [_attribute_name(name, position) for position, name in enumerate(names)]
     made: Any = msgspec.defstruct(
         "CustomObject",
         [(attribute, Any) for attribute in attributes],
@@ -95,28 +95,34 @@ def _struct(names: tuple[str, ...]) -> type[CustomObject]:
 def custom_object(kind: str, api_version: str, metadata: ObjectMeta, body: Mapping[str, Any]) -> CustomObject:
     """Builds a custom object. The fields of ``body`` are encoded in sorted order."""
     names = tuple(sorted(body))
-    cls = _struct(names)
-    values = dict(zip(cls.__struct_fields__[len(TYPED) :], map(body.get, names), strict=True))
+    cls = _get_struct_class(names)
+    values = dict(zip(cls.__struct_fields__[len(COMMON_FIELDS) :], map(body.get, names), strict=True))
     return cls(kind=kind, api_version=api_version, metadata=metadata, **values)
 
 
 def body_of(obj: CustomObject) -> dict[str, Any]:
     """All fields except kind, apiVersion and metadata, by name."""
-    return dict(zip(obj.__struct_encode_fields__[len(TYPED) :], astuple(obj)[len(TYPED) :], strict=True))
+    return dict(
+        zip(
+            obj.__struct_encode_fields__[len(COMMON_FIELDS) :],
+            astuple(obj)[len(COMMON_FIELDS) :],
+            strict=True,
+        )
+    )
 
 
 def with_body(obj: CustomObject, body: Mapping[str, Any]) -> CustomObject:
     return custom_object(obj.kind, obj.api_version, obj.metadata, body)
 
 
-def tree_of(obj: CustomObject) -> dict[str, Any]:
+def to_json_tree(obj: CustomObject) -> dict[str, Any]:
     """The object as a JSON tree, which shares its body."""
     metadata = parse(encode(obj.metadata))
     return {"apiVersion": obj.api_version, "kind": obj.kind, "metadata": metadata, **body_of(obj)}
 
 
-def checked_tree(obj: CustomObject) -> dict[str, Any]:
+def tree_for_validation(obj: CustomObject) -> dict[str, Any]:
     """Returns the JSON tree to validate. It omits managedFields, which can be large and is invisible to
     schemas and rules.
     """
-    return tree_of(with_metadata(obj, "managed_fields", ()))
+    return to_json_tree(with_metadata(obj, "managed_fields", ()))

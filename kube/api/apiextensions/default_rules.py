@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from kube.api.apiextensions.completion import unknown_fields
-from kube.api.apiextensions.custom_object import TYPED
+from kube.api.apiextensions.custom_object import COMMON_FIELDS
 from kube.api.apiextensions.embedded import embedded_errors, object_errors
 from kube.api.apiextensions.schema import Schema
-from kube.api.apiextensions.validation import Errors, validate
+from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import FieldError, Path, aggregate, invalid
@@ -38,7 +38,7 @@ def validate_defaults(
     if schema.properties:
         properties = field.child("properties")
         for name, part in schema.properties.items():
-            is_in_metadata = steps or (is_object and name in TYPED)
+            is_in_metadata = steps or (is_object and name in COMMON_FIELDS)
             validate_defaults(part, properties.key(name), (*steps, name) if is_in_metadata else ())
 
 
@@ -51,7 +51,7 @@ def _validate_default(schema: Schema, field: Field, steps: _Steps) -> None:
             field.invalid(value, "must not have unknown fields")
         found = list(embedded_errors(value, schema, field))
     for error in found or _value_errors(schema, field) or _rule_errors(schema, field):
-        field.add(error)
+        field.add_error(error)
 
 
 def _metadata_errors(schema: Schema, field: Field, steps: _Steps) -> list[FieldError]:
@@ -66,7 +66,7 @@ def _metadata_errors(schema: Schema, field: Field, steps: _Steps) -> list[FieldE
 
 
 def _value_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
-    errors = Errors(str(field))
+    errors = SchemaErrors(str(field))
     validate(schema.own_default, schema, "", errors)
     return errors.values()
 
@@ -76,7 +76,7 @@ def _rule_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
     from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
 
     place, value = Field(field.name, field.parent), schema.own_default
-    if rules := RuleValidator.of(schema.source, is_root=schema.is_embedded):
+    if rules := RuleValidator.from_schema(schema.source, is_root=schema.is_embedded):
         rules.validate(value, value, place)
         if not place.errors:
             rules.validate(value, None, place)

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.schema import Schema, containers
+from kube.api.apiextensions.schema import Schema, walk_containers
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta
@@ -21,7 +21,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import STRICT, DecodeError, decode, decode_strict, encode
 from kube.base.cost import spend
 
-_WALKS: Final = 30
+_COST_PER_FIELD: Final = 30
 """The cost of processing one schema field, in `kube.base.cost` units."""
 
 
@@ -31,7 +31,7 @@ def embeds_objects(schema: JSONSchemaProps) -> bool:
     A kind's first object triggers several schema traversals, starting with this one. It charges the cost of
     all of them, so that a schema with thousands of fields is processed off the event loop.
     """
-    spend(_WALKS)
+    spend(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)
     return any(
         part.x_kubernetes_embedded_resource or embeds_objects(part)
@@ -42,22 +42,24 @@ def embeds_objects(schema: JSONSchemaProps) -> bool:
 
 def embedded_errors(value: JsonTree, schema: Schema | None, path: Path | None = None) -> Iterator[FieldError]:
     """Yields the errors of all embedded objects. The root object's metadata is validated elsewhere."""
-    for part, part_schema, at in containers(value, schema, path):
+    for part, part_schema, at in walk_containers(value, schema, path):
         if at is not None and part_schema.is_embedded and isinstance(part, dict):
             yield from object_errors(part, at)
 
 
-def settle_embedded(value: JsonTree, schema: Schema | None, path: Path | None = None) -> Iterator[str]:
+def coerce_embedded_metadata(
+    value: JsonTree, schema: Schema | None, path: Path | None = None
+) -> Iterator[str]:
     """Normalizes the metadata of embedded objects in place, and yields the paths of unknown metadata fields.
 
     Raises DecodeError.
     """
-    for part, part_schema, at in containers(value, schema, path):
+    for part, part_schema, at in walk_containers(value, schema, path):
         if at is not None and part_schema.is_embedded and isinstance(part, dict):
-            yield from _settle(part, at)
+            yield from _coerce_object_metadata(part, at)
 
 
-def _settle(value: dict[str, Any], path: Path) -> Iterator[str]:
+def _coerce_object_metadata(value: dict[str, Any], path: Path) -> Iterator[str]:
     for name in ("apiVersion", "kind"):
         if not isinstance(text := value.get(name, ""), str):
             raise DecodeError(str(field.invalid(path.child(name), text, "must be a string")))
@@ -87,7 +89,7 @@ def object_errors(value: dict[str, Any], path: Path) -> Iterator[FieldError]:
             yield field.invalid(at, text, "must not be empty")
         elif name == "apiVersion" and text.count("/") > 1:
             yield field.invalid(at, text, f"unexpected GroupVersion string: {text}")
-        elif name == "kind" and (complaints := names.dns1035_label(text.lower())):
+        elif name == "kind" and (complaints := names.check_dns1035_label(text.lower())):
             detail = f"may have mixed case, but should otherwise match: {','.join(complaints)}"
             yield field.invalid(at, text, detail)
     if "metadata" in value:
@@ -103,6 +105,6 @@ def _metadata_errors(value: JsonTree, path: Path) -> Iterator[FieldError]:
     found = Field(path.name, path.parent)
     metadata = replace(metadata, name=metadata.name or "any")
     validate_object_meta(
-        metadata, bool(metadata.namespace), names.path_segment_name, found, any_finalizer=True
+        metadata, bool(metadata.namespace), names.check_path_segment_name, found, any_finalizer=True
     )
     yield from found.errors

@@ -26,7 +26,7 @@ def resolve(
         if tokens[at] == "[":
             if not brackets:
                 raise ValueError("array notation is not allowed")
-            name, at = _quoted(tokens, at + 1), at + 3
+            name, at = _parse_quoted_name(tokens, at + 1), at + 3
         elif tokens[at] == ".":
             if at + 1 == len(tokens):
                 raise ValueError("unexpected end of JSON path")
@@ -46,7 +46,7 @@ def resolve(
     return path, part
 
 
-def _quoted(tokens: list[str], at: int) -> str:
+def _parse_quoted_name(tokens: list[str], at: int) -> str:
     """Returns the unescaped name from a ``['name']`` segment. Raises ValueError."""
     if at >= len(tokens):
         raise ValueError("unexpected end of JSON path")
@@ -57,10 +57,10 @@ def _quoted(tokens: list[str], at: int) -> str:
         raise ValueError("unexpected end of JSON path")
     if tokens[at + 1] != "]":
         raise ValueError(f"expected ] but got {tokens[at + 1]}")
-    return _ESCAPE.sub(_unescaped, token[1:-1])
+    return _ESCAPE.sub(_unescape_char, token[1:-1])
 
 
-def _unescaped(match: re.Match[str]) -> str:
+def _unescape_char(match: re.Match[str]) -> str:
     if match[1] not in _ESCAPED:
         raise ValueError(f"invalid string literal: invalid escape char {match[0]}")
     return _ESCAPED[match[1]]

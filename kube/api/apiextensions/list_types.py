@@ -6,35 +6,35 @@ Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/listtype
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from kube.api.apiextensions.schema import Schema, containers
+from kube.api.apiextensions.schema import Schema, walk_containers
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, Path
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 
 
-def repeated_elements(value: JsonTree, schema: Schema | None) -> Iterator[FieldError]:
+def validate_list_uniqueness(value: JsonTree, schema: Schema | None) -> Iterator[FieldError]:
     """Yields an error for each repeated element in a whole object."""
-    for part, part_schema, at in containers(value, schema):
+    for part, part_schema, at in walk_containers(value, schema):
         if at is None or not isinstance(part, list):
             continue
         kind = part_schema.source.x_kubernetes_list_type
         if kind == "set":
-            yield from _repeated(part, part, at)
+            yield from _duplicate_errors(part, part, at)
         elif kind == "map":
-            yield from _repeated_keys(part, part_schema.source.x_kubernetes_list_map_keys, at)
+            yield from _duplicate_key_errors(part, part_schema.source.x_kubernetes_list_map_keys, at)
 
 
-def _repeated_keys(value: list[Any], keys: tuple[str, ...], path: Path) -> Iterator[FieldError]:
+def _duplicate_key_errors(value: list[Any], keys: tuple[str, ...], path: Path) -> Iterator[FieldError]:
     for index, item in enumerate(value):
         if item is not None and not isinstance(item, dict):
             yield field.invalid(path.index(index), item, "must be an object for an array of list-type map")
             return
     found = [{key: item[key] for key in keys if key in item} if item else {} for item in value]
-    yield from _repeated(found, found, path)
+    yield from _duplicate_errors(found, found, path)
 
 
-def _repeated(values: Iterable[JsonTree], shown: list[Any], path: Path) -> Iterator[FieldError]:
+def _duplicate_errors(values: Iterable[JsonTree], shown: list[Any], path: Path) -> Iterator[FieldError]:
     """Yields one error per duplicated value, at the index of its second occurrence."""
     times: dict[bytes, int] = {}
     for index, value in enumerate(values):

@@ -5,15 +5,15 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.completion import complete, unknown_fields
-from kube.api.apiextensions.custom_object import CustomObject, body_of, custom_object, tree_of, with_body
-from kube.api.apiextensions.embedded import embeds_objects, settle_embedded
+from kube.api.apiextensions.completion import prune_and_default, unknown_fields
+from kube.api.apiextensions.custom_object import CustomObject, body_of, custom_object, to_json_tree, with_body
+from kube.api.apiextensions.embedded import coerce_embedded_metadata, embeds_objects
 from kube.api.apiextensions.schema import MergedSchema, PruningSchema, Schema
 from kube.api.merge_schema import merge_schema
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.resources.objects import without_equal_fields
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
-from kube.apimachinery.json.text import JsonTree, kind_of, parse
+from kube.apimachinery.json.text import JsonTree, json_type_name, parse
 from kube.apimachinery.managedfields import structural
 from kube.apimachinery.managedfields.fieldsets import FieldSet
 from kube.apimachinery.managedfields.schema import Node
@@ -35,9 +35,9 @@ from kube.base.on_demand import cached_property
 _GO_MAP: Final = "map[string]interface {}"
 
 
-class CustomObjects(Objects):
-    """The ``Objects`` implementation for custom resources. Strategic merge patches are rejected, because they
-    need a typed Struct.
+class CustomObjectHandler(ObjectHandler):
+    """The ``ObjectHandler`` implementation for custom resources. Strategic merge patches are rejected,
+    because they need a typed Struct.
     """
 
     patch_schema = None
@@ -80,15 +80,15 @@ class CustomObjects(Objects):
     def is_only_version(self) -> bool:
         return len(self._api_versions) == 1
 
-    def in_unserved_version(self, api_version: str) -> Objects:
+    def for_unserved_version(self, api_version: str) -> ObjectHandler:
         if api_version not in self._sources:
             raise RemovedVersionError(f"request to convert CR to an invalid group/version: {api_version}")
         if self.is_converted_by_webhook:  # the webhook is reached only through served versions
-            return super().in_unserved_version(api_version)
-        return CustomObjects(api_version, self.kind, self._sources[api_version])
+            return super().for_unserved_version(api_version)
+        return CustomObjectHandler(api_version, self.kind, self._sources[api_version])
 
     @cached_property
-    def embeds(self) -> bool:
+    def has_embedded_resources(self) -> bool:
         """Whether the schema contains an embedded resource."""
         return self.source is not None and embeds_objects(self.source)
 
@@ -96,17 +96,17 @@ class CustomObjects(Objects):
     def zero(self) -> CustomObject:
         return CustomObject(kind=self.kind, api_version=self.api_version)
 
-    def includes(self, obj: Any) -> bool:
+    def is_instance(self, obj: Any) -> bool:
         return isinstance(obj, CustomObject) and (obj.api_version, obj.kind) == (self.api_version, self.kind)
 
-    def misfit(self, obj: Any) -> str:
+    def describe_type_mismatch(self, obj: Any) -> str:
         if obj.kind == self.kind and obj.api_version.partition("/")[0] == self.api_version.partition("/")[0]:
-            if self._can_read(obj.api_version):
+            if self._can_read_version(obj.api_version):
                 return ""
             return f"request to convert CR from an invalid group/version: {obj.api_version}"
-        return super().misfit(obj)
+        return super().describe_type_mismatch(obj)
 
-    def _can_read(self, api_version: str) -> bool:
+    def _can_read_version(self, api_version: str) -> bool:
         """Returns whether the CRD has this version. Objects stay in the version they were written in until
         they are updated.
         """
@@ -120,10 +120,10 @@ class CustomObjects(Objects):
 
     def prune(self, obj: Any) -> Any:
         """Returns the object without unknown fields and without nulls in non-nullable fields."""
-        return _completed(obj, self._pruning)
+        return _apply_schema(obj, self._pruning_schema)
 
     @cached_property
-    def _pruning(self) -> Schema:
+    def _pruning_schema(self) -> Schema:
         return PruningSchema(self.source or JSONSchemaProps(), is_embedded=True)
 
     def decode(self, data: bytes) -> Any:
@@ -139,7 +139,7 @@ class CustomObjects(Objects):
     ) -> Decoded[Any]:
         decoded = self._decode(data, mode, encoded=encoded)
         tree = body_of(decoded.object)
-        unknown = list(settle_embedded(tree, self.schema)) if self.embeds else []
+        unknown = list(coerce_embedded_metadata(tree, self.schema)) if self.has_embedded_resources else []
         if mode == IGNORE:
             return decoded
         unknown.extend(unknown_fields(tree, self.schema))
@@ -151,12 +151,14 @@ class CustomObjects(Objects):
         decoded = decode_tree(data, mode, encoded=encoded)
         tree = decoded.object
         if not isinstance(tree, dict):
-            raise DecodeError(f"json: cannot unmarshal {kind_of(tree)} into Go value of type {_GO_MAP}")
-        kind, api_version = (_text(tree, name) for name in ("kind", "apiVersion"))
+            raise DecodeError(
+                f"json: cannot unmarshal {json_type_name(tree)} into Go value of type {_GO_MAP}"
+            )
+        kind, api_version = (_pop_string(tree, name) for name in ("kind", "apiVersion"))
         given = tree.pop("metadata", None)
         metadata = decode_strict(ObjectMeta, encode({} if given is None else given), mode, encoded=True)
         obj = custom_object(kind, api_version, metadata.object, tree)
-        return Decoded(obj, (*decoded.problems, *_within_metadata(metadata.problems)))
+        return Decoded(obj, (*decoded.problems, *_unknown_metadata_fields(metadata.problems)))
 
     def default(self, obj: Any) -> Any:
         """Returns the object with unknown fields pruned and schema defaults applied.
@@ -164,22 +166,22 @@ class CustomObjects(Objects):
         An object stored in another version uses that version's schema, because this version may lack some of
         its fields.
         """
-        return _completed(obj, self._schemas.get(obj.api_version, self.schema))
+        return _apply_schema(obj, self._schemas.get(obj.api_version, self.schema))
 
     def default_merged(self, obj: Any) -> Any:
-        return _completed(obj, self._merged)
+        return _apply_schema(obj, self._merged_schema)
 
     @cached_property
-    def _merged(self) -> Schema:
+    def _merged_schema(self) -> Schema:
         return MergedSchema(self.source or JSONSchemaProps(), is_embedded=True)
 
     @cached_property
     def merge_schema(self) -> Node:
         schema = encode(self.source or JSONSchemaProps())
         spend(len(schema))
-        return structural.merge_schema(parse(schema), merge_schema("meta/v1", "ObjectMeta"))
+        return structural.build_merge_schema(parse(schema), merge_schema("meta/v1", "ObjectMeta"))
 
-    def with_fields_of(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
+    def copy_fields_from(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
         body, given = body_of(obj), body_of(source)
         for name in names:
             if name in given:
@@ -188,22 +190,26 @@ class CustomObjects(Objects):
                 body.pop(name, None)
         return with_body(obj, body)
 
-    def tree(self, obj: Any) -> JsonTree:
-        return tree_of(obj)
+    def to_json_tree(self, obj: Any) -> JsonTree:
+        return to_json_tree(obj)
 
-    def converted(self, tree: JsonTree, source: Objects) -> JsonTree:  # noqa: ARG002  # built-in kinds need it
+    def convert_tree(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:  # noqa: ARG002  # built-in kinds need it
         return {**tree, "apiVersion": self.api_version}
 
     def replaced_values(self, old: Any, new: Any) -> FieldSet | None:  # noqa: ARG002  # trees are compared
         return None
 
-    def changes(self, old: Any, new: Any) -> bytes:
+    def encode_changes(self, old: Any, new: Any) -> bytes:
         """Encodes the difference between two objects. With a conversion webhook it encodes both in full,
         because any field may affect the others.
         """
-        return encode((old, new)) if self.is_converted_by_webhook else b"".join(self.differing(old, new))
+        return (
+            encode((old, new))
+            if self.is_converted_by_webhook
+            else b"".join(self.encode_differing_fields(old, new))
+        )
 
-    def differing(self, old: Any, new: Any) -> tuple[bytes, bytes]:
+    def encode_differing_fields(self, old: Any, new: Any) -> tuple[bytes, bytes]:
         left, right = body_of(old), body_of(new)
         for name in left.keys() & right.keys():
             if is_same(left[name], right[name]):
@@ -213,13 +219,13 @@ class CustomObjects(Objects):
         return encode(left), encode(right)
 
 
-def _completed(obj: CustomObject, schema: Schema) -> CustomObject:
+def _apply_schema(obj: CustomObject, schema: Schema) -> CustomObject:
     body = body_of(obj)
-    completed = complete(body, schema)
+    completed = prune_and_default(body, schema)
     return obj if completed is body else with_body(obj, completed)
 
 
-def _within_metadata(problems: tuple[str, ...]) -> Iterator[str]:
+def _unknown_metadata_fields(problems: tuple[str, ...]) -> Iterator[str]:
     """Yields the unknown-field problems, prefixed with ``metadata.``. Duplicate fields are already reported
     for the whole object.
     """
@@ -229,11 +235,13 @@ def _within_metadata(problems: tuple[str, ...]) -> Iterator[str]:
             yield f'unknown field "metadata.{path}'
 
 
-def _text(tree: dict[str, JsonTree], name: str) -> str:
+def _pop_string(tree: dict[str, JsonTree], name: str) -> str:
     """Removes and returns a string field, treating null as an empty string. Raises DecodeError."""
     value = tree.pop(name, None)
     if value is None:
         return ""
     if isinstance(value, str):
         return value
-    raise DecodeError(f".{name} accessor error: {value} is of the type {kind_of(value)}, expected string")
+    raise DecodeError(
+        f".{name} accessor error: {value} is of the type {json_type_name(value)}, expected string"
+    )

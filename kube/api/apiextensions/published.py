@@ -22,30 +22,30 @@ def published_schema(version: CustomResourceDefinitionVersion, builder: SchemaBu
     found: Schema = {"type": "object"}
     if source is not None and (builder.v3 or not source.x_kubernetes_preserve_unknown_fields):
         found = parse(encode(source))
-        _publish(found, builder)
-        _with_type(found, builder)
+        _rewrite_for_openapi(found, builder)
+        _add_type_and_object_meta(found, builder)
     if version.selectable_fields:
         paths = [{"fieldPath": field.json_path.removeprefix(".")} for field in version.selectable_fields]
         found["x-kubernetes-selectable-fields"] = paths
     return found
 
 
-def _publish(schema: Schema, builder: SchemaBuilder) -> None:
+def _rewrite_for_openapi(schema: Schema, builder: SchemaBuilder) -> None:
     """Rewrites a schema and its nested schemas in place for publication, top-down."""
-    _unfold(schema)
+    _unfold_int_or_string(schema)
     if not builder.v3:
         _to_v2(schema)
     for part in schema.get("properties", {}).values():
-        _publish(part, builder)
+        _rewrite_for_openapi(part, builder)
     for name in ("items", "additionalProperties"):
         if isinstance(part := schema.get(name), dict):
-            _publish(part, builder)
+            _rewrite_for_openapi(part, builder)
     if schema.get(_EMBEDDED) and (builder.v3 or not schema.get(_PRESERVE)):
-        _with_type(schema, builder)
+        _add_type_and_object_meta(schema, builder)
         schema["required"] = list(dict.fromkeys((*schema.get("required", ()), "kind", "apiVersion")))
 
 
-def _unfold(schema: Schema) -> None:
+def _unfold_int_or_string(schema: Schema) -> None:
     """Adds the types that ``x-kubernetes-int-or-string`` stands for, because other validators ignore it."""
     if not schema.get("x-kubernetes-int-or-string"):
         return
@@ -83,6 +83,6 @@ def _to_v2(schema: Schema) -> None:
         schema.pop(name, None)
 
 
-def _with_type(schema: Schema, builder: SchemaBuilder) -> None:
+def _add_type_and_object_meta(schema: Schema, builder: SchemaBuilder) -> None:
     properties = {**schema.get("properties", {}), **builder.type_meta(), "metadata": builder.object_meta()}
     schema["properties"] = properties

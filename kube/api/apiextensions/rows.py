@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from typing import Any
 
 from kube.api.apiextensions.columns import printer
-from kube.api.apiextensions.conditions import is_true, overlaps_built_in
-from kube.api.apiextensions.objects import CustomObjects
+from kube.api.apiextensions.conditions import is_condition_true, overlaps_built_in
+from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.apiextensions.published import published_schema
 from kube.api.json_schema.builder import SchemaBuilder
 from kube.api.printers.columns import Printer
-from kube.api.resources import Objects, Resource, SelectableField, Subresource
+from kube.api.resources import ObjectHandler, Resource, SelectableField, Subresource
 from kube.api.resources.objects import StructType
-from kube.api.resources.record import hash_of_kind
+from kube.api.resources.record import hash_storage_version
 from kube.api.types.apiextensions_v1 import (
     CustomResourceDefinition,
     CustomResourceDefinitionVersion,
@@ -23,7 +23,7 @@ from kube.apimachinery.version import version_priority
 
 _VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
 """The supported verbs, in the order in which discovery lists them."""
-_VERBS_AT_THE_END = ("delete", "deletecollection", "get", "list", "watch")
+_TERMINATING_VERBS = ("delete", "deletecollection", "get", "list", "watch")
 """The verbs that discovery lists while the CRD is being deleted."""
 _READ_WRITE = ("get", "patch", "update")
 
@@ -31,10 +31,10 @@ _READ_WRITE = ("get", "patch", "update")
 class CustomStatus(Subresource, frozen=True, kw_only=True):
     """The ``status`` subresource of a custom resource. Its request bodies are complete objects."""
 
-    own_objects: CustomObjects
+    own_objects: CustomObjectHandler
 
     @property
-    def objects(self) -> Objects:
+    def objects(self) -> ObjectHandler:
         return self.own_objects
 
     @property
@@ -45,7 +45,7 @@ class CustomStatus(Subresource, frozen=True, kw_only=True):
 class CustomResource(Resource, frozen=True, kw_only=True):
     """The resource table entry for one version of a custom resource."""
 
-    own_objects: CustomObjects
+    own_objects: CustomObjectHandler
     definition: CustomResourceDefinitionVersion
     revision: str
     """An identifier that changes whenever the CRD's UID or generation changes."""
@@ -57,13 +57,13 @@ class CustomResource(Resource, frozen=True, kw_only=True):
     """Whether the resource is listed in discovery, which is the case once its CRD is established."""
 
     @property
-    def announced_verbs(self) -> tuple[str, ...]:
+    def discovery_verbs(self) -> tuple[str, ...]:
         if not self.is_announced:
             return ()
-        return _VERBS_AT_THE_END if self.is_terminating else self.verbs
+        return _TERMINATING_VERBS if self.is_terminating else self.verbs
 
     @property
-    def objects(self) -> Objects:
+    def objects(self) -> ObjectHandler:
         return self.own_objects
 
     @property
@@ -76,7 +76,7 @@ class CustomResource(Resource, frozen=True, kw_only=True):
 
     @property
     def storage_version_hash(self) -> str:
-        return hash_of_kind(self.group, self.home_version, self.kind)
+        return hash_storage_version(self.group, self.home_version, self.kind)
 
     @property
     def fingerprint(self) -> bytes:
@@ -95,7 +95,9 @@ def is_served(definition: CustomResourceDefinition) -> bool:
     """Returns whether the CRD's names were ever accepted and its storage keys don't collide with a built-in
     resource.
     """
-    is_accepted = is_true(definition, "NamesAccepted") or is_true(definition, "Established")
+    is_accepted = is_condition_true(definition, "NamesAccepted") or is_condition_true(
+        definition, "Established"
+    )
     return is_accepted and not overlaps_built_in(definition)
 
 
@@ -107,19 +109,21 @@ def schema_of(version: CustomResourceDefinitionVersion) -> JSONSchemaProps | Non
     return None if version.schema is None else version.schema.open_api_v3_schema
 
 
-def stored_row(definition: CustomResourceDefinition) -> CustomResource:
+def storage_resource(definition: CustomResourceDefinition) -> CustomResource:
     """Returns the resource for the CRD's storage version, which need not be served."""
-    return _row(definition, storage_version(definition))
+    return _build_resource(definition, storage_version(definition))
 
 
-def served_rows(definition: CustomResourceDefinition) -> Iterator[CustomResource]:
-    return (_row(definition, version) for version in definition.spec.versions if version.served)
+def served_resources(definition: CustomResourceDefinition) -> Iterator[CustomResource]:
+    return (_build_resource(definition, version) for version in definition.spec.versions if version.served)
 
 
-def _row(definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion) -> CustomResource:
+def _build_resource(
+    definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion
+) -> CustomResource:
     spec, names = definition.spec, definition.status.accepted_names
     schemas = {f"{spec.group}/{each.name}": schema_of(each) for each in spec.versions}
-    objects = CustomObjects(
+    objects = CustomObjectHandler(
         f"{spec.group}/{version.name}",
         names.kind,
         schema_of(version),
@@ -138,11 +142,11 @@ def _row(definition: CustomResourceDefinition, version: CustomResourceDefinition
         verbs=_VERBS,
         short_names=names.short_names,
         categories=names.categories,
-        subresources=tuple(_subresources(spec.group, objects, version)),
+        subresources=tuple(_build_subresources(spec.group, objects, version)),
         selectable_fields=tuple(
             SelectableField(field.json_path.removeprefix(".")) for field in version.selectable_fields
         ),
-        deprecation=_deprecation(definition, version),
+        deprecation=_deprecation_warning(definition, version),
         field_error="field label not supported: {label}",
         generation=True,
         needs_version=True,
@@ -157,7 +161,9 @@ def _row(definition: CustomResourceDefinition, version: CustomResourceDefinition
     )
 
 
-def _deprecation(definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion) -> str:
+def _deprecation_warning(
+    definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion
+) -> str:
     """Returns the deprecation warning for a version, or an empty string if it is not deprecated."""
     if not version.deprecated:
         return ""
@@ -176,8 +182,8 @@ def _deprecation(definition: CustomResourceDefinition, version: CustomResourceDe
     return f"{text}; use {spec.group}/{min(better, key=version_priority)} {spec.names.kind}"
 
 
-def _subresources(
-    group: str, objects: CustomObjects, version: CustomResourceDefinitionVersion
+def _build_subresources(
+    group: str, objects: CustomObjectHandler, version: CustomResourceDefinitionVersion
 ) -> Iterator[Subresource]:
     if version.subresources is None:
         return

@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from kube.api.apiextensions.field_path import resolve
-from kube.api.apiextensions.rule_programs import Rule, RuleError, type_of
-from kube.api.releases.features import unknown_functions
+from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type
+from kube.api.releases.features import unavailable_cel_functions
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import FieldError
@@ -21,8 +21,8 @@ from kube.cel.schema.names import escape
 from kube.cel.schema.types import MAX_REQUEST
 from kube.cel.types import Kind, Type
 
-MOST_PER_RULE: Final = 10_000_000
-MOST_PER_SCHEMA: Final = 100_000_000
+MAX_COST_PER_RULE: Final = 10_000_000
+MAX_COST_PER_SCHEMA: Final = 100_000_000
 _REASONS: Final = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
 _LINE_BREAK: Final = re.compile("[\n\r]")
 _SHOWN: Final = 4
@@ -35,21 +35,21 @@ def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], fault
     Only schemas whose ``id()`` is in ``ruled`` are visited. Rules are not compiled for schemas whose ``id()``
     is in ``faulty``.
     """
-    findings = _Findings(ruled, faulty)
-    declared = None if id(schema) in faulty else type_of(schema, is_root=True)
-    _Place(schema, field, findings, declared).validate()
+    findings = _RuleValidationState(ruled, faulty)
+    declared = None if id(schema) in faulty else cel_self_type(schema, is_root=True)
+    _SchemaContext(schema, field, findings, declared).validate()
     for error in findings.errors:
-        field.add(error)
-    if findings.total > MOST_PER_SCHEMA:
+        field.add_error(error)
+    if findings.total > MAX_COST_PER_SCHEMA:
         detail = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
         for _, at in sorted(findings.expensive, key=lambda entry: -entry[0])[:_SHOWN]:
             at.forbidden(detail)
         subject = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
-        field.forbidden(_over_budget(subject, findings.total, MOST_PER_SCHEMA))
+        field.forbidden(_cost_exceeded_message(subject, findings.total, MAX_COST_PER_SCHEMA))
 
 
 @dataclass
-class _Findings:
+class _RuleValidationState:
     """Accumulates the total estimated cost and the compilation errors, which are reported after all other
     rule errors.
     """
@@ -62,12 +62,12 @@ class _Findings:
 
 
 @dataclass(frozen=True)
-class _Place:
+class _SchemaContext:
     """A position in a CRD schema, with the cardinality and CEL type that follow from its parent schemas."""
 
     schema: JSONSchemaProps
     field: Field
-    findings: _Findings
+    findings: _RuleValidationState
     declared: Type | None
     count: int | None = 1
     """The maximum number of values that one object can have at this position, or None if unbounded."""
@@ -78,12 +78,12 @@ class _Place:
         """Validates the rules here and in nested schemas, and returns whether all are well-formed. Rules are
         compiled only if the nested ones are well-formed.
         """
-        results = [part.validate() for part in self._parts()]
+        results = [part.validate() for part in self._child_contexts()]
         rules = self.schema.x_kubernetes_validations
         at = self.field.child("x-kubernetes-validations")
         before = len(self.field.errors)
-        for place, source in at.each(rules):
-            _validate_texts(source, self.schema, place)
+        for place, source in at.iter_items(rules):
+            _validate_rule_fields(source, self.schema, place)
         if len(self.field.errors) > before or not all(results) or id(self.schema) in self.findings.faulty:
             return False
         if rules:
@@ -93,7 +93,7 @@ class _Place:
         return True
 
     def _validate_expressions(self, field: Field) -> None:
-        declared = self.declared or type_of(self.schema)
+        declared = self.declared or cel_self_type(self.schema)
         if declared is None:
             error = "failed to construct type information for x-kubernetes-validations rules"
             reason = "unable to convert structural schema to CEL declarations"
@@ -101,46 +101,54 @@ class _Place:
             return
         # If the enclosing lists and maps are unbounded, assume as many values as fit into one request.
         count = MAX_REQUEST // (declared.min_size + 1) if self.count is None else self.count
-        for place, source in field.each(self.schema.x_kubernetes_validations):
-            self._validate_rule(Rule(source, declared, unknown_functions(field.features)), place, count)
+        for place, source in field.iter_items(self.schema.x_kubernetes_validations):
+            self._validate_rule(
+                Rule(source, declared, unavailable_cel_functions(field.features)), place, count
+            )
 
-    def _parts(self) -> list[_Place]:
+    def _child_contexts(self) -> list[_SchemaContext]:
         schema, ruled = self.schema, self.findings.ruled
         parts = []
         entries = schema.additional_properties
         if isinstance(entries, JSONSchemaProps) and id(entries) in ruled:
             at = self.field.child("additionalProperties")
-            parts.append(self._part(entries, at, self._element(Kind.MAP), schema.max_properties))
+            parts.append(
+                self._child_context(entries, at, self._element_type(Kind.MAP), schema.max_properties)
+            )
         properties = self.field.child("properties")
         for name, part in schema.properties.items():
             if id(part) not in ruled:
                 continue
             known = self.declared.fields.get(escape(name) or "") if self.declared else None
-            parts.append(self._part(part, properties.key(name), known.type if known else None, 1))
+            parts.append(self._child_context(part, properties.key(name), known.type if known else None, 1))
         if isinstance(schema.items, JSONSchemaProps) and id(schema.items) in ruled:
-            items = self._part(
-                schema.items, self.field.child("items"), self._element(Kind.LIST), schema.max_items
+            items = self._child_context(
+                schema.items, self.field.child("items"), self._element_type(Kind.LIST), schema.max_items
             )
             if schema.x_kubernetes_list_type != "map" and not self.unrelated:
                 items = replace(items, unrelated=self.field)
             parts.append(items)
         return parts
 
-    def _element(self, kind: Kind) -> Type | None:
+    def _element_type(self, kind: Kind) -> Type | None:
         return self.declared.parameters[-1] if self.declared and self.declared.kind is kind else None
 
-    def _part(self, schema: JSONSchemaProps, at: Field, declared: Type | None, most: int | None) -> _Place:
+    def _child_context(
+        self, schema: JSONSchemaProps, at: Field, declared: Type | None, most: int | None
+    ) -> _SchemaContext:
         count = None if self.count is None or most is None else min(self.count * max(most, 0), UNLIMITED)
-        return _Place(schema, at, self.findings, declared, count, self.unrelated)
+        return _SchemaContext(schema, at, self.findings, declared, count, self.unrelated)
 
     def _validate_rule(self, rule: Rule, at: Field, count: int) -> None:
         source, place, uses_old = rule.source, at.child("rule"), False
         try:
-            self._check_cost(rule.cost(rule.program) * count, place, "estimated rule cost")
-            uses_old = rule.uses_old
+            self._check_cost(rule.estimate_cost(rule.program) * count, place, "estimated rule cost")
+            uses_old = rule.uses_old_self
             place = at.child("messageExpression")
             if rule.message_program:
-                self._check_cost(rule.cost(rule.message_program), place, "estimated messageExpression cost")
+                self._check_cost(
+                    rule.estimate_cost(rule.message_program), place, "estimated messageExpression cost"
+                )
         except RuleError as error:
             place.invalid(source, str(error))
         if not uses_old:
@@ -155,21 +163,21 @@ class _Place:
 
     def _check_cost(self, cost: int, at: Field, subject: str) -> None:
         cost = min(cost, UNLIMITED)
-        if cost > MOST_PER_RULE:
-            at.forbidden(_over_budget(subject, cost, MOST_PER_RULE))
+        if cost > MAX_COST_PER_RULE:
+            at.forbidden(_cost_exceeded_message(subject, cost, MAX_COST_PER_RULE))
         self.findings.total = min(self.findings.total + cost, UNLIMITED)
-        if cost >= MOST_PER_SCHEMA // 100:
+        if cost >= MAX_COST_PER_SCHEMA // 100:
             self.findings.expensive.append((cost, Field(at.name, at.parent, self.field.errors, at.warnings)))
 
 
-def _over_budget(subject: str, cost: int, most: int) -> str:
+def _cost_exceeded_message(subject: str, cost: int, most: int) -> str:
     factor = cost / most
     shown = "more than 100x" if factor > 100 else f"{factor:.6f}x" if factor < 1.5 else f"{factor:.1f}x"
     advice = "adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared"
     return f"{subject} exceeds budget by factor of {shown} (try simplifying the rule, or {advice})"
 
 
-def _validate_texts(source: ValidationRule, schema: JSONSchemaProps, field: Field) -> None:
+def _validate_rule_fields(source: ValidationRule, schema: JSONSchemaProps, field: Field) -> None:
     rule, message = source.rule.strip(), source.message.strip()
     if not rule:
         field.child("rule").required("rule is not specified")
@@ -181,7 +189,7 @@ def _validate_texts(source: ValidationRule, schema: JSONSchemaProps, field: Fiel
         field.child("message").required("message must be specified if rule contains line breaks")
     if source.message_expression and not source.message_expression.strip():
         field.child("messageExpression").required("messageExpression must be non-empty if specified")
-    field.child("reason").choice(source.reason, _REASONS)
+    field.child("reason").check_enum(source.reason, _REASONS)
     if source.field_path:
         _validate_path(source.field_path, schema, field.child("fieldPath"))
 

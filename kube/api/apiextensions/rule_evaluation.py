@@ -10,9 +10,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Self
 
-from kube.api.apiextensions.correlation import NEVER_KEPT, element_key, elements_by_key, is_unchanged
+from kube.api.apiextensions.correlation import NEVER_RATCHETED, element_key, elements_by_key, is_unchanged
 from kube.api.apiextensions.field_path import resolve
-from kube.api.apiextensions.rule_programs import Rule, RuleError, has_rules, type_of
+from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type, has_rules
 from kube.api.apiextensions.schema import Schema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
@@ -37,10 +37,10 @@ class RuleValidator:
 
     def __init__(self, schema: JSONSchemaProps, *, is_root: bool = True) -> None:
         """Pass `is_root=False` for a nested schema, for example to validate its default."""
-        self._root = _Node(schema, type_of(schema, is_root=is_root))
+        self._root = _RuleNode(schema, cel_self_type(schema, is_root=is_root))
 
     @classmethod
-    def of(cls, schema: JSONSchemaProps, *, is_root: bool = True) -> Self | None:
+    def from_schema(cls, schema: JSONSchemaProps, *, is_root: bool = True) -> Self | None:
         """Returns a validator for the schema, or None if the schema has no rules."""
         return cls(schema, is_root=is_root) if has_rules(schema) else None
 
@@ -49,12 +49,12 @@ class RuleValidator:
 
         `old` is None for a new object. An error in a part that hasn't changed is only a warning.
         """
-        place = _Place(field, new, old, None, self._root.schema)
-        with suppress(_StoppedError):
+        place = _ValueContext(field, new, old, None, self._root.schema)
+        with suppress(_BudgetExceededError):
             self._root.validate(place, _Budget(budget))
 
 
-class _StoppedError(Exception):
+class _BudgetExceededError(Exception):
     """Aborts validation after an exhausted cost budget has been reported."""
 
 
@@ -69,13 +69,13 @@ class _Budget:
 
 
 @dataclass(slots=True)
-class _Place:
+class _ValueContext:
     """A value being validated, with its correlated old value, or None if there is no old value."""
 
     field: Field
     new: JsonTree
     old: JsonTree
-    around: _Place | None
+    around: _ValueContext | None
     schema: JSONSchemaProps | None
     """The value's schema, or None if the value always counts as changed."""
 
@@ -83,7 +83,7 @@ class _Place:
         """Returns whether the value is unchanged. If it has no old value, the nearest ancestor that has one
         is compared.
         """
-        place: _Place | None = self
+        place: _ValueContext | None = self
         while place and place.old is None:
             place = place.around
         if place is None or place.schema is None:
@@ -91,7 +91,7 @@ class _Place:
         return is_unchanged(place.new, place.old, Schema(place.schema, is_embedded=place.around is None))
 
 
-class _Node:
+class _RuleNode:
     """The compiled rules of a schema and its nested schemas."""
 
     def __init__(self, schema: JSONSchemaProps, declared: Type | None) -> None:
@@ -106,57 +106,62 @@ class _Node:
         return tuple(Rule(source, declared) for source in self.schema.x_kubernetes_validations)
 
     @cached_property
-    def fields(self) -> Mapping[str, _Node]:
+    def fields(self) -> Mapping[str, _RuleNode]:
         """The rule nodes of the schema's properties. As upstream, properties that have no CEL type are skipped."""
         known = self.declared.fields if self.declared else {}
         nodes = {}
         for name, part in self.schema.properties.items():
             if has_rules(part):
                 escaped = escape(name)
-                declared = type_of(part) if not escaped else known[escaped].type if escaped in known else None
+                declared = (
+                    cel_self_type(part) if not escaped else known[escaped].type if escaped in known else None
+                )
                 if declared is not None:
-                    nodes[name] = _Node(part, declared)
+                    nodes[name] = _RuleNode(part, declared)
         return nodes
 
     @cached_property
-    def elements(self) -> _Node | None:
+    def elements(self) -> _RuleNode | None:
         """The rules for all elements of a list, or all values of a map."""
         part = self.schema.items or self.schema.additional_properties
         if not isinstance(part, JSONSchemaProps) or not has_rules(part):
             return None
-        return _Node(part, self.declared.parameters[-1] if self.declared else type_of(part))
+        return _RuleNode(part, self.declared.parameters[-1] if self.declared else cel_self_type(part))
 
-    def validate(self, place: _Place, budget: _Budget) -> None:
+    def validate(self, place: _ValueContext, budget: _Budget) -> None:
         if place.new is None:
             return
         if self.rules:
-            _Evaluation(self, place, budget).run()
-        for node, part in self._parts(place):
+            _RuleEvaluator(self, place, budget).run()
+        for node, part in self._iter_children(place):
             node.validate(part, budget)
 
-    def _parts(self, place: _Place) -> Iterator[tuple[_Node, _Place]]:
+    def _iter_children(self, place: _ValueContext) -> Iterator[tuple[_RuleNode, _ValueContext]]:
         new, old, at, elements = place.new, place.old, place.field, self.elements
         if isinstance(new, list):
             if elements:
                 known = elements_by_key(old, self.schema)
                 for index, element in enumerate(new):
                     before = known.get(element_key(element, self.schema)) if known else None
-                    yield elements, _Place(at.index(index), element, before, place, elements.schema)
+                    yield elements, _ValueContext(at.index(index), element, before, place, elements.schema)
         elif isinstance(new, dict):
             before = old if isinstance(old, dict) else {}
             for name, node in self.fields.items():
                 if name in new:
-                    schema = None if place.around is None and name in NEVER_KEPT else node.schema
-                    yield node, _Place(at.child(name), new[name], before.get(name), place, schema)
+                    schema = None if place.around is None and name in NEVER_RATCHETED else node.schema
+                    yield node, _ValueContext(at.child(name), new[name], before.get(name), place, schema)
             for name, value in new.items() if elements else ():
                 if name not in self.schema.properties and elements:
-                    yield elements, _Place(at.key(name), value, before.get(name), place, elements.schema)
+                    yield (
+                        elements,
+                        _ValueContext(at.key(name), value, before.get(name), place, elements.schema),
+                    )
 
 
-class _Evaluation:
+class _RuleEvaluator:
     """Evaluates one schema's rules on one value."""
 
-    def __init__(self, node: _Node, place: _Place, budget: _Budget) -> None:
+    def __init__(self, node: _RuleNode, place: _ValueContext, budget: _Budget) -> None:
         self.node = node
         self.place = place
         self.budget = budget
@@ -167,52 +172,52 @@ class _Evaluation:
 
     def run(self) -> None:
         if self.budget.left <= 0:
-            self._stop(f"validation failed {_EXHAUSTED}")
+            self._abort_validation(f"validation failed {_EXHAUSTED}")
         for rule in self.node.rules:
             try:
                 program = rule.program
             except RuleError as error:
-                self._invalid(f"rule compile error: {error}")
+                self._report_invalid(f"rule compile error: {error}")
                 continue
-            if rule.uses_old and self.place.old is None and not rule.source.optional_old_self:
+            if rule.uses_old_self and self.place.old is None and not rule.source.optional_old_self:
                 continue
-            if not self._holds(rule, program):
-                self._report(rule)
+            if not self._evaluate_rule(rule, program):
+                self._report_violation(rule)
 
-    def _holds(self, rule: Rule, program: Program) -> bool:
+    def _evaluate_rule(self, rule: Rule, program: Program) -> bool:
         """Whether the value obeys the rule. Reports errors of the evaluation."""
         values = self.values
         if rule.source.optional_old_self:
-            values = values | {"oldSelf": self._optional_old(rule.declared)}
+            values = values | {"oldSelf": self._optional_old_self(rule.declared)}
         try:
             holds, cost = program.evaluate(values)
             failure = None
         except EvaluationError as error:
             holds, cost, failure = True, error.cost, error
         if not self.budget.spend(cost):
-            self._stop(f"validation failed {_EXHAUSTED}")
+            self._abort_validation(f"validation failed {_EXHAUSTED}")
         if failure:
-            self._report_failure(failure, rule.source)
+            self._report_evaluation_error(failure, rule.source)
         return bool(holds)
 
-    def _optional_old(self, declared: Type) -> Optional:
+    def _optional_old_self(self, declared: Type) -> Optional:
         old = self.place.old
         if old is None:
             return NONE
         return Optional(declared.convert(old) if declared.convert else old)
 
-    def _report_failure(self, error: EvaluationError, source: ValidationRule) -> None:
+    def _report_evaluation_error(self, error: EvaluationError, source: ValidationRule) -> None:
         subject = (source.message or source.rule).strip()
         if isinstance(error, CostExceeded):
             reason = "no further validation rules will be run due to call cost exceeds limit for rule"
-            self._stop(f"'{error}': {reason}: {subject}")
+            self._abort_validation(f"'{error}': {reason}: {subject}")
         if str(error).startswith("no such overload"):
             reason = "call arguments did not match a supported operator, function or macro signature for rule"
-            self._invalid(f"'{error}': {reason}: {subject}")
+            self._report_invalid(f"'{error}': {reason}: {subject}")
         else:
-            self._invalid(f"{error} evaluating rule: {subject}")
+            self._report_invalid(f"{error} evaluating rule: {subject}")
 
-    def _report(self, rule: Rule) -> None:
+    def _report_violation(self, rule: Rule) -> None:
         """Reports a rule that the value breaks."""
         source, at = rule.source, self.field
         if source.field_path:
@@ -220,8 +225,12 @@ class _Evaluation:
                 at = self.place.field.child(str(resolve(source.field_path, self.node.schema)[0]))
         stopped = False
         try:
-            detail = self._message(rule) or source.message.strip() or f"failed rule: {source.rule.strip()}"
-        except _StoppedError as error:
+            detail = (
+                self._evaluate_message(rule)
+                or source.message.strip()
+                or f"failed rule: {source.rule.strip()}"
+            )
+        except _BudgetExceededError as error:
             detail, stopped = str(error), True
         found = Field(at.name, at.parent)
         kind = self.node.schema.type
@@ -232,14 +241,14 @@ class _Evaluation:
             found.invalid(kind, detail)
         else:
             _REPORTS.get(source.reason or "", Field.invalid)(found, value, detail)
-        if not rule.uses_old and self.place.is_unchanged():
+        if not rule.uses_old_self and self.place.is_unchanged():
             at.warn(str(found.errors[0]), with_path=False)
         else:
             at.errors.extend(found.errors)
         if stopped:
-            raise _StoppedError
+            raise _BudgetExceededError
 
-    def _message(self, rule: Rule) -> str:
+    def _evaluate_message(self, rule: Rule) -> str:
         """Returns the result of the rule's messageExpression, or an empty string if it is missing or
         unusable. Raises _StoppedError.
         """
@@ -256,21 +265,21 @@ class _Evaluation:
         except EvaluationError as error:
             cost, failure = error.cost, error
         if not self.budget.spend(cost):
-            raise _StoppedError(f"messageExpression evaluation failed {_EXHAUSTED}")
+            raise _BudgetExceededError(f"messageExpression evaluation failed {_EXHAUSTED}")
         if isinstance(failure, CostExceeded):
             reason = (
                 "no further validation rules will be run due to call cost exceeds limit for messageExpression"
             )
-            raise _StoppedError(f'{reason}: "{rule.source.message_expression}"')
+            raise _BudgetExceededError(f'{reason}: "{rule.source.message_expression}"')
         text = str(text).strip()
         return text if len(text.encode()) <= _LONGEST_MESSAGE and "\n" not in text else ""
 
-    def _invalid(self, detail: str) -> None:
+    def _report_invalid(self, detail: str) -> None:
         self.field.invalid(self.node.schema.type, detail)
 
-    def _stop(self, detail: str) -> None:
-        self._invalid(detail)
-        raise _StoppedError
+    def _abort_validation(self, detail: str) -> None:
+        self._report_invalid(detail)
+        raise _BudgetExceededError
 
 
 _REPORTS: Final[dict[str, Callable[[Field, object, str], None]]] = {

@@ -14,14 +14,14 @@ from kube.cel.costs import estimate
 from kube.cel.environment import Environment, Program
 from kube.cel.errors import CompileError
 from kube.cel.schema.types import declared_type
-from kube.cel.syntax.tree import names
+from kube.cel.syntax.tree import references_variable
 from kube.cel.types import BOOL, STRING, Type, optional_of
 
 _SELF_TYPE: Final = "selfType"
 """The name of the type of `self` in messages. Upstream adds a random number."""
 
 
-def type_of(schema: JSONSchemaProps, *, is_root: bool = False) -> Type | None:
+def cel_self_type(schema: JSONSchemaProps, *, is_root: bool = False) -> Type | None:
     """Returns the CEL type of `self` in a schema's rules, including the types of its nested schemas."""
     return declared_type(schema, _SELF_TYPE, is_resource=is_root or schema.x_kubernetes_embedded_resource)
 
@@ -66,11 +66,11 @@ class Rule:
         return program
 
     @cached_property
-    def uses_old(self) -> bool:
+    def uses_old_self(self) -> bool:
         """Whether this is a transition rule, which compares the value with the old one."""
-        return names(self.program.tree, "oldSelf")
+        return references_variable(self.program.tree, "oldSelf")
 
-    def cost(self, program: Program) -> int:
+    def estimate_cost(self, program: Program) -> int:
         """Returns the estimated worst-case cost of one evaluation."""
         return estimate(program.tree, self.declared).most
 

@@ -9,10 +9,10 @@ from typing import Any, Final
 from kube.api.types.apiextensions_v1 import CustomResourceSubresourceScale
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import FieldError, Path, invalid
-from kube.apimachinery.gofmt import plain
+from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json.text import JsonTree
 
-_MOST: Final = 2**31 - 1
+_MAX_REPLICAS: Final = 2**31 - 1
 _GO_TYPES: Final = {
     bool: "bool",
     dict: "map[string]interface {}",
@@ -34,7 +34,7 @@ def scale_errors(
         yield from _replicas_errors(tree, paths.spec_replicas_path)
     yield from _replicas_errors(tree, paths.status_replicas_path)
     if paths.label_selector_path:
-        _, error = _find(tree, paths.label_selector_path, "")
+        _, error = _get_nested_field(tree, paths.label_selector_path, "")
         if error:
             yield invalid(Path(paths.label_selector_path), "", error)
 
@@ -43,38 +43,38 @@ def scale_value(tree: Mapping[str, JsonTree], path: str | None, absent: Any) -> 
     """Returns the value at ``path``, or ``absent`` if it is missing. Raises ApiError (500) if its type
     differs from that of ``absent``.
     """
-    value, error = _find(tree, path, absent) if path else (absent, "")
+    value, error = _get_nested_field(tree, path, absent) if path else (absent, "")
     if error:
         raise ApiError(500, "", error)
     return value
 
 
 def _replicas_errors(tree: Mapping[str, JsonTree], path: str) -> Iterator[FieldError]:
-    value, error = _find(tree, path, 0)
+    value, error = _get_nested_field(tree, path, 0)
     if not error and value < 0:
         error = "should be a non-negative integer"
-    elif not error and value > _MOST:
-        error = f"should be less than or equal to {_MOST}"
+    elif not error and value > _MAX_REPLICAS:
+        error = f"should be less than or equal to {_MAX_REPLICAS}"
     if error:
         yield invalid(Path(path), value, error)
 
 
-def _find(tree: JsonTree, path: str, absent: Any) -> tuple[Any, str]:
+def _get_nested_field(tree: JsonTree, path: str, absent: Any) -> tuple[Any, str]:
     """Returns the value at ``path`` (or ``absent``) and an error message, which is empty unless a type is wrong."""
     steps = path.removeprefix(".").split(".")
     for index, step in enumerate(steps):
         if tree is None:
             return absent, ""
         if not isinstance(tree, dict):
-            return absent, _mismatch(steps[: index + 1], tree, "map[string]interface{}")
+            return absent, _type_mismatch_message(steps[: index + 1], tree, "map[string]interface{}")
         if step not in tree:
             return absent, ""
         tree = tree[step]
     if type(tree) is not type(absent):
-        return absent, _mismatch(steps, tree, _GO_TYPES[type(absent)])
+        return absent, _type_mismatch_message(steps, tree, _GO_TYPES[type(absent)])
     return tree, ""
 
 
-def _mismatch(steps: Iterable[str], value: JsonTree, wanted: str) -> str:
+def _type_mismatch_message(steps: Iterable[str], value: JsonTree, wanted: str) -> str:
     at = "".join(f".{step}" for step in steps)
-    return f"{at} accessor error: {plain(value)} is of the type {_GO_TYPES[type(value)]}, expected {wanted}"
+    return f"{at} accessor error: {format_value(value)} is of the type {_GO_TYPES[type(value)]}, expected {wanted}"

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.apiextensions.custom_object import TYPED
+from kube.api.apiextensions.custom_object import COMMON_FIELDS
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.field import Path
 from kube.apimachinery.formats import FORMATS
@@ -44,7 +44,7 @@ class Schema:
 
     @cached_property
     def fields(self) -> Mapping[str, "Schema"]:
-        typed = TYPED if self.is_embedded else ()
+        typed = COMMON_FIELDS if self.is_embedded else ()
         return {
             name: type(self)(declared, is_in_metadata=self.is_in_metadata or name in typed)
             for name, declared in self.source.properties.items()
@@ -56,13 +56,13 @@ class Schema:
 
     @cached_property
     def additional(self) -> "Schema | None":
-        return self._inner(self.source.additional_properties)
+        return self._wrap_subschema(self.source.additional_properties)
 
     @cached_property
     def items(self) -> "Schema | None":
-        return self._inner(self.source.items)
+        return self._wrap_subschema(self.source.items)
 
-    def _inner(self, part: object) -> "Schema | None":
+    def _wrap_subschema(self, part: object) -> "Schema | None":
         if not isinstance(part, JSONSchemaProps):
             return None
         return type(self)(part, is_in_metadata=self.is_in_metadata)
@@ -95,7 +95,7 @@ class Schema:
     @cached_property
     def is_closed(self) -> bool:
         """Whether every nested value that survives pruning has a schema."""
-        return not (self.is_embedded or self.is_in_metadata or _keeps_undeclared(self.source))
+        return not (self.is_embedded or self.is_in_metadata or _allows_undeclared_fields(self.source))
 
     @cached_property
     def all_of(self) -> tuple["Schema", ...]:
@@ -135,22 +135,22 @@ class Schema:
         return name if name in _NUMBER_FORMATS.get(kind, ()) else ""
 
     @cached_property
-    def has_format(self) -> Callable[[str], bool] | None:
+    def format_checker(self) -> Callable[[str], bool] | None:
         """A function that checks a string against the format, or None if there is no such check."""
         return FORMATS.get(self.format.replace("-", "")) if self.format else None
 
 
-def _keeps_undeclared(source: object) -> bool:
+def _allows_undeclared_fields(source: object) -> bool:
     """Whether a schema, or one inside it, allows fields that have no schema."""
     if not isinstance(source, JSONSchemaProps):
         return isinstance(source, bool)  # a boolean additionalProperties
     if source.x_kubernetes_preserve_unknown_fields or source.x_kubernetes_embedded_resource:
         return True
     parts = (source.items, source.additional_properties, *source.properties.values())
-    return any(map(_keeps_undeclared, parts))
+    return any(map(_allows_undeclared_fields, parts))
 
 
-def containers(
+def walk_containers(
     value: JsonTree, schema: Schema | None, path: Path | None = None
 ) -> Iterator[tuple[dict[str, Any] | list[Any], Schema, Path | None]]:
     """Yields every JSON object and list in the value with its schema and path, parents first. ``path`` is
@@ -164,11 +164,11 @@ def containers(
             if isinstance(item, dict | list):
                 is_field = name in schema.source.properties
                 at = Path(name) if path is None else path.child(name) if is_field else path.key(name)
-                yield from containers(item, schema.child(name), at)
+                yield from walk_containers(item, schema.child(name), at)
     elif path is not None:
         for index, item in enumerate(value):
             if isinstance(item, dict | list):
-                yield from containers(item, schema.items, path.index(index))
+                yield from walk_containers(item, schema.items, path.index(index))
 
 
 class PruningSchema(Schema):

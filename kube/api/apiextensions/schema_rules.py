@@ -9,13 +9,13 @@ from collections.abc import Container, Iterator
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from kube.api.apiextensions.custom_object import TYPED
+from kube.api.apiextensions.custom_object import COMMON_FIELDS
 from kube.api.apiextensions.default_rules import validate_defaults
 from kube.api.apiextensions.structural import validate_structural
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.meta.struct import NO_RAW
-from kube.base.cost import load
+from kube.base.cost import import_off_loop
 
 _EMPTY: Final = JSONSchemaProps()
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
@@ -50,7 +50,7 @@ def validate_schema(
     """
     start = len(field.errors)
 
-    def is_faulty_since(index: int) -> bool:
+    def has_errors_since(index: int) -> bool:
         field.errors[index:] = [
             each for each in field.errors[index:] if (each.field, each.detail) not in tolerated
         ]
@@ -67,51 +67,51 @@ def validate_schema(
     checked = len(field.errors)
     if validate_structural(schema, field):
         validate_defaults(schema, field, is_root=True)
-    is_typed = not is_faulty_since(checked)
+    is_typed = not has_errors_since(checked)
     faulty: set[int] = set()
-    _validate(schema, field, faulty, _ROOT)
-    if ruled := _ruled_parts(schema):
-        load("kube.api.apiextensions.rule_definitions")
+    _validate_subschema(schema, field, faulty, _ROOT)
+    if ruled := _find_schemas_with_rules(schema):
+        import_off_loop("kube.api.apiextensions.rule_definitions")
         from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # importing CEL takes 100 ms
 
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)
-    if not is_faulty_since(start) and _names_a_dialect(schema):
+    if not has_errors_since(start) and _uses_schema_keyword(schema):
         field.invalid("", "OpenAPIV3Schema 'schema' is not supported")
-        is_faulty_since(start)
+        has_errors_since(start)
 
 
-def _names_a_dialect(schema: JSONSchemaProps) -> bool:
+def _uses_schema_keyword(schema: JSONSchemaProps) -> bool:
     """Whether ``$schema`` is set anywhere."""
     parts = (schema.items, schema.additional_properties, schema.not_, *schema.properties.values())
     return bool(schema.schema) or any(
-        _names_a_dialect(part)
+        _uses_schema_keyword(part)
         for part in (*parts, *schema.all_of, *schema.any_of, *schema.one_of)
         if isinstance(part, JSONSchemaProps)
     )
 
 
-def _ruled_parts(schema: JSONSchemaProps) -> set[int]:
+def _find_schemas_with_rules(schema: JSONSchemaProps) -> set[int]:
     """Returns the ``id()`` of every subschema that contains CEL rules at any depth. In real CRDs, most
     subschemas have no rules.
     """
     ruled: set[int] = set()
 
-    def find(part: JSONSchemaProps) -> bool:
+    def visit(part: JSONSchemaProps) -> bool:
         found = bool(part.x_kubernetes_validations)
         for inner in part.properties.values():
-            found = find(inner) or found
+            found = visit(inner) or found
         for other in (part.items, part.additional_properties):
             if isinstance(other, JSONSchemaProps):
-                found = find(other) or found
+                found = visit(other) or found
         if found:
             ruled.add(id(part))
         return found
 
-    find(schema)
+    visit(schema)
     return ruled
 
 
-class _Place(NamedTuple):
+class _SchemaPosition(NamedTuple):
     """The position of a subschema within the root schema."""
 
     is_root: bool = False
@@ -120,26 +120,30 @@ class _Place(NamedTuple):
     why_no_default: str = ""
     """The reason why a default is forbidden here, or empty if a default is allowed."""
 
-    def entries(self) -> _Place:
+    def for_map_values(self) -> _SchemaPosition:
         if not self.is_in_metadata:
             return _INSIDE
         return self._replace(why_no_default="inside additionalProperties applying to object metadata")
 
-    def field(self, name: str, schema: JSONSchemaProps) -> _Place:
+    def for_property(self, name: str, schema: JSONSchemaProps) -> _SchemaPosition:
         """Returns the position of the property ``name`` of ``schema``."""
-        if name in TYPED and (self.is_root or schema.x_kubernetes_embedded_resource):
-            return _Place(False, True, f"in top-level {name}" if self.is_root else self.why_no_default)
+        if name in COMMON_FIELDS and (self.is_root or schema.x_kubernetes_embedded_resource):
+            return _SchemaPosition(
+                False, True, f"in top-level {name}" if self.is_root else self.why_no_default
+            )
         return _INSIDE if self.is_root else self
 
 
-_ROOT: Final = _Place(is_root=True)
-_INSIDE: Final = _Place()
+_ROOT: Final = _SchemaPosition(is_root=True)
+_INSIDE: Final = _SchemaPosition()
 
 
-def _validate(schema: JSONSchemaProps, field: Field, faulty: set[int], place: _Place) -> None:
+def _validate_subschema(
+    schema: JSONSchemaProps, field: Field, faulty: set[int], place: _SchemaPosition
+) -> None:
     """Validates a schema recursively, adding the ``id()`` of each subschema that contains errors to ``faulty``."""
     before = len(field.errors)
-    field.child("type").choice(schema.type or None, _TYPES, named=False)
+    field.child("type").check_enum(schema.type or None, _TYPES, named=False)
     if place.why_no_default and schema.default is not NO_RAW:
         field.child("default").forbidden(f"must not be set {place.why_no_default}")
     if _UNSUPPORTED_OF(schema) != _UNSUPPORTED_OF(_EMPTY):
@@ -158,8 +162,8 @@ def _validate(schema: JSONSchemaProps, field: Field, faulty: set[int], place: _P
     if schema.properties and schema.additional_properties not in (None, True):
         detail = "additionalProperties and properties are mutual exclusive"
         field.child("additionalProperties").forbidden(detail)
-    for part, at, around in _inner(schema, field, place):
-        _validate(part, at, faulty, around)
+    for part, at, around in _iter_subschemas(schema, field, place):
+        _validate_subschema(part, at, faulty, around)
     if schema.x_kubernetes_preserve_unknown_fields is False:
         field.child("x-kubernetes-preserve-unknown-fields").invalid(False, "must be true or undefined")
     if schema.x_kubernetes_map_type is not None:
@@ -172,22 +176,22 @@ def _validate(schema: JSONSchemaProps, field: Field, faulty: set[int], place: _P
         faulty.add(id(schema))
 
 
-def _inner(
-    schema: JSONSchemaProps, field: Field, place: _Place
-) -> Iterator[tuple[JSONSchemaProps, Field, _Place]]:
+def _iter_subschemas(
+    schema: JSONSchemaProps, field: Field, place: _SchemaPosition
+) -> Iterator[tuple[JSONSchemaProps, Field, _SchemaPosition]]:
     """Yields the direct subschemas, including those under not, allOf, oneOf and anyOf, in upstream's order."""
     inside = _INSIDE if place.is_root else place
     if isinstance(schema.additional_properties, JSONSchemaProps):
-        yield schema.additional_properties, field.child("additionalProperties"), place.entries()
+        yield schema.additional_properties, field.child("additionalProperties"), place.for_map_values()
     if schema.properties:
         properties = field.child("properties")
         for name, part in schema.properties.items():
-            yield part, properties.key(name), place.field(name, schema)
+            yield part, properties.key(name), place.for_property(name, schema)
     if schema.not_ is not None:
         yield schema.not_, field.child("not"), inside
     if schema.all_of or schema.one_of or schema.any_of:
         for name, parts in (("allOf", schema.all_of), ("oneOf", schema.one_of), ("anyOf", schema.any_of)):
-            for at, part in field.child(name).each(parts):
+            for at, part in field.child(name).iter_items(parts):
                 yield part, at, inside
     if isinstance(schema.items, JSONSchemaProps):
         yield schema.items, field.child("items"), inside
@@ -201,7 +205,7 @@ def _validate_extension(schema: JSONSchemaProps, name: str, value: str, field: F
         field.child("type").required(detail)
     elif schema.type != wanted:
         field.child("type").invalid(schema.type, detail)
-    field.child(extension).choice(value, values, named=False)
+    field.child(extension).check_enum(value, values, named=False)
 
 
 def _validate_list(schema: JSONSchemaProps, field: Field) -> None:

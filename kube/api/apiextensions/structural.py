@@ -37,40 +37,40 @@ _NOT_WITHIN: Final = {
 }
 """The attributes forbidden inside allOf, anyOf, oneOf and not, keyed by the word used in the error message."""
 
-_CHECK: Final = 150
+_COST_PER_SCHEMA: Final = 150
 """The cost of all CRD checks on one subschema, in `kube.base.cost` units."""
 
 
 def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:
     """Reports all errors, sorted by message, and returns whether the schema is structural."""
     before = len(field.errors)
-    _validate(schema, "root", field)
+    _validate_invariants(schema, "root", field)
     _validate_completeness(schema, schema, field, field)
     field.errors[before:] = sorted(field.errors[before:], key=str)
     return len(field.errors) == before
 
 
-def _validate(schema: JSONSchemaProps, level: Level, field: Field) -> None:
+def _validate_invariants(schema: JSONSchemaProps, level: Level, field: Field) -> None:
     """Validates a schema that is not nested in allOf, anyOf, oneOf or not."""
-    spend(_CHECK)
+    spend(_COST_PER_SCHEMA)
     if schema.type == "array" and schema.items is None:
         field.child("items").required("must be specified")
     if isinstance(schema.items, JSONSchemaProps):
-        _validate(schema.items, "item", field.child("items"))
+        _validate_invariants(schema.items, "item", field.child("items"))
     for name, part in schema.properties.items():
-        _validate(part, "field", field.child("properties").key(name))
+        _validate_invariants(part, "field", field.child("properties").key(name))
     additional = schema.additional_properties
     if additional is not None and level == "root":
         field.child("additionalProperties").forbidden("must not be used at the root")
     if isinstance(additional, JSONSchemaProps):
-        _validate(additional, "field", field.child("additionalProperties"))
+        _validate_invariants(additional, "field", field.child("additionalProperties"))
     if schema.x_kubernetes_int_or_string:
         detail = "must be false if x-kubernetes-int-or-string is true"
         if schema.x_kubernetes_preserve_unknown_fields:
             field.child("x-kubernetes-preserve-unknown-fields").invalid(True, detail)
         if schema.x_kubernetes_embedded_resource:
             field.child("x-kubernetes-embedded-resource").invalid(True, detail)
-    _validate_value(schema, field, may_say_int_or_string=True)
+    _validate_value_constraints(schema, field, may_say_int_or_string=True)
     _validate_type(schema, level, field)
     if schema.properties and (level == "root" or schema.x_kubernetes_embedded_resource):
         _validate_type_meta(schema, level, field.child("properties"))
@@ -118,13 +118,15 @@ def _validate_type_meta(schema: JSONSchemaProps, level: Level, field: Field) -> 
             )
 
 
-def _validate_value(schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False) -> None:
+def _validate_value_constraints(
+    schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False
+) -> None:
     """Validates allOf, anyOf, oneOf, not and pattern. An ``anyOf`` of integer and string is allowed, to match
     ``x-kubernetes-int-or-string``.
     """
     if schema.any_of and not (may_say_int_or_string and schema.any_of == _INT_OR_STRING):
         field.child("anyOf").validate_each(schema.any_of, _validate_nested)
-    for i, (at, part) in enumerate(field.child("allOf").each(schema.all_of)):
+    for i, (at, part) in enumerate(field.child("allOf").iter_items(schema.all_of)):
         says = may_say_int_or_string and i == 0 and part.any_of == _INT_OR_STRING
         _validate_nested(part, at, may_say_int_or_string=says)
     field.child("oneOf").validate_each(schema.one_of, _validate_nested)
@@ -140,13 +142,13 @@ def _validate_value(schema: JSONSchemaProps, field: Field, *, may_say_int_or_str
 
 def _validate_nested(schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False) -> None:
     """Validates a schema nested in allOf, anyOf, oneOf or not."""
-    _validate_value(schema, field, may_say_int_or_string=may_say_int_or_string)
+    _validate_value_constraints(schema, field, may_say_int_or_string=may_say_int_or_string)
     if isinstance(schema.items, JSONSchemaProps):
         _validate_nested(schema.items, field.child("items"))
     for name, part in schema.properties.items():
         _validate_nested(part, field.child("properties").key(name))
     for word, attributes in _NOT_WITHIN.items():
-        for at, value in field.members(schema, *attributes):
+        for at, value in field.iter_members(schema, *attributes):
             if value and value is not NO_RAW:
                 at.forbidden(f"must be {word} to be structural")
     if "metadata" in schema.properties:
@@ -160,13 +162,13 @@ def _validate_completeness(
     declare them.
     """
     if restriction.not_ is not None:
-        _validate_declared(restriction.not_, schema, field, restricting.child("not"))
-    for parts_field, parts in restricting.members(restriction, "all_of", "any_of", "one_of"):
-        for at, part in parts_field.each(parts):
-            _validate_declared(part, schema, field, at)
+        _validate_fields_declared(restriction.not_, schema, field, restricting.child("not"))
+    for parts_field, parts in restricting.iter_members(restriction, "all_of", "any_of", "one_of"):
+        for at, part in parts_field.iter_items(parts):
+            _validate_fields_declared(part, schema, field, at)
 
 
-def _validate_declared(
+def _validate_fields_declared(
     restriction: JSONSchemaProps, schema: JSONSchemaProps | None, field: Field, restricting: Field
 ) -> None:
     if schema is None:
@@ -175,8 +177,8 @@ def _validate_declared(
     _validate_completeness(restriction, schema, field, restricting)
     if isinstance(restriction.items, JSONSchemaProps):
         items = schema.items if isinstance(schema.items, JSONSchemaProps) else None
-        _validate_declared(restriction.items, items, field.child("items"), restricting.child("items"))
+        _validate_fields_declared(restriction.items, items, field.child("items"), restricting.child("items"))
     for name, part in restriction.properties.items():
         declared = schema.properties.get(name)
         places = (each.child("properties").key(name) for each in (field, restricting))
-        _validate_declared(part, declared, *places)
+        _validate_fields_declared(part, declared, *places)

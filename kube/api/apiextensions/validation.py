@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from operator import itemgetter
 from typing import Any, Final
 
-from kube.api.apiextensions.correlation import NEVER_KEPT, Correlation, is_unchanged
+from kube.api.apiextensions.correlation import NEVER_RATCHETED, Correlation, is_unchanged
 from kube.api.apiextensions.schema import Schema
-from kube.api.validation_base.field import PART
+from kube.api.validation_base.field import COST_PER_ITEM
 from kube.apimachinery import field
-from kube.apimachinery.gofmt import general, quote
+from kube.apimachinery.gofmt import format_number, quote
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_same
 from kube.base.cost import spend
@@ -34,7 +34,7 @@ _FORMATS: Final = {"integer": "int64", "number": "float64"}
 """The format that upstream's error messages use for each numeric type."""
 
 
-class Errors(dict[str, field.FieldError]):
+class SchemaErrors(dict[str, field.FieldError]):
     """The validation errors of an object, keyed by message so that duplicates are reported once.
 
     ``root`` is the prefix of all field paths, and is empty for a whole object.
@@ -44,7 +44,7 @@ class Errors(dict[str, field.FieldError]):
         super().__init__()
         self.root = root
 
-    def place(self, path: str) -> field.Path:
+    def field_path(self, path: str) -> field.Path:
         path = path.removeprefix(".")
         return field.Path(f"{self.root}.{path}" if self.root and path else self.root or path or "<nil>")
 
@@ -56,17 +56,17 @@ class Errors(dict[str, field.FieldError]):
         type_: field.FieldErrorType = field.FieldErrorType.INVALID,
     ) -> None:
         if message not in self:
-            self[message] = field.FieldError(type_, str(self.place(path)), value, message)
+            self[message] = field.FieldError(type_, str(self.field_path(path)), value, message)
 
-    def add_general(self, message: str) -> None:
+    def add_without_path(self, message: str) -> None:
         """Adds an error that has no field path."""
         self.add("", message, "")
 
-    def merge(self, others: "Errors") -> None:
+    def merge(self, others: "SchemaErrors") -> None:
         for key, error in others.items():
             self.setdefault(key, error)
 
-    def merge_best(self, failures: Iterable[tuple[int, "Errors"]]) -> int:
+    def merge_closest_match(self, failures: Iterable[tuple[int, "SchemaErrors"]]) -> int:
         """Adds the errors of the alternative that passed the most checks, and returns its number of passed checks."""
         count, errors = max(failures, key=itemgetter(0))
         self.merge(errors)
@@ -74,7 +74,7 @@ class Errors(dict[str, field.FieldError]):
 
 
 def validate(
-    value: JsonTree, schema: Schema, path: str, errors: Errors, old: Correlation | None = None
+    value: JsonTree, schema: Schema, path: str, errors: SchemaErrors, old: Correlation | None = None
 ) -> int:
     """Adds a value's errors to ``errors``. Returns the number of checks passed, counted as upstream does.
 
@@ -91,7 +91,7 @@ def validate(
     if schema.is_composed:
         passed += _check_composition(value, schema, path, errors)
     if kind is str:
-        passed += _check_text(value, schema, path, errors)
+        passed += _check_string(value, schema, path, errors)
     elif kind is int or kind is float:
         passed += _check_number(value, schema, path, errors)
     elif kind is list:
@@ -103,56 +103,56 @@ def validate(
     return passed
 
 
-def _wrong_type(path: str, wanted: str, value: str, errors: Errors) -> None:
+def _report_wrong_type(path: str, wanted: str, value: str, errors: SchemaErrors) -> None:
     message = f"{path} in body must be of type {wanted}: {quote(value)}"
     errors.add(path, message, value, field.FieldErrorType.TYPE_INVALID)
 
 
-def _check_type(value: JsonTree, schema: Schema, path: str, errors: Errors) -> int:
+def _check_type(value: JsonTree, schema: Schema, path: str, errors: SchemaErrors) -> int:
     types, kind = schema.types, type(value)
     if value is None:
         if not types or schema.nullable:
             return 1
-        _wrong_type(path, ",".join(types), "null", errors)
+        _report_wrong_type(path, ",".join(types), "null", errors)
         return 0
     name = _KINDS[kind]
     if name in types or (kind is int and "number" in types):
         return 1
     if schema.format:
         if kind is not str and kind is not list:
-            _wrong_type(path, schema.format, _FORMATS.get(name, ""), errors)
+            _report_wrong_type(path, schema.format, _FORMATS.get(name, ""), errors)
             return 0
         if "number" not in types and "integer" not in types:
             return 1
-    _wrong_type(path, ",".join(types), name, errors)
+    _report_wrong_type(path, ",".join(types), name, errors)
     return 0
 
 
-def _check_enum(value: JsonTree, schema: Schema, path: str, errors: Errors) -> None:
+def _check_enum(value: JsonTree, schema: Schema, path: str, errors: SchemaErrors) -> None:
     """Checks a value against the schema's enum. As upstream, null never matches."""
     allowed = schema.enum
     if not allowed or (value is not None and any(is_same(value, each) for each in allowed)):
         return
     texts = [each if isinstance(each, str) else encode(each).decode() for each in allowed]
-    errors.setdefault(f"{path} enum", field.not_supported(errors.place(path), value, texts))
+    errors.setdefault(f"{path} enum", field.not_supported(errors.field_path(path), value, texts))
 
 
-def _check_text(value: str, schema: Schema, path: str, errors: Errors) -> int:
+def _check_string(value: str, schema: Schema, path: str, errors: SchemaErrors) -> int:
     source = schema.source
     if source.max_length is not None and len(value) > source.max_length:
-        errors.setdefault(f"{path} length", field.too_long(errors.place(path), source.max_length))
+        errors.setdefault(f"{path} length", field.too_long(errors.field_path(path), source.max_length))
     elif source.min_length is not None and len(value) < source.min_length:
         errors.add(path, f"{path} in body should be at least {source.min_length} chars long", value)
-    elif source.pattern and (complaint := _mismatch(value, schema)):
+    elif source.pattern and (complaint := _failed_pattern(value, schema)):
         errors.add(path, f"{path} in body should match '{complaint}'", value)
-    if schema.has_format is None:
+    if schema.format_checker is None:
         return 1
-    if not schema.has_format(value):
-        _wrong_type(path, schema.format, value, errors)
+    if not schema.format_checker(value):
+        _report_wrong_type(path, schema.format, value, errors)
     return 2
 
 
-def _mismatch(value: str, schema: Schema) -> str:
+def _failed_pattern(value: str, schema: Schema) -> str:
     """Returns the pattern to show in the error if the value does not match, or an empty string if it matches."""
     pattern = schema.pattern
     if isinstance(pattern, str):
@@ -161,34 +161,36 @@ def _mismatch(value: str, schema: Schema) -> str:
     return "" if pattern.matches(value) else schema.source.pattern
 
 
-def _check_number(value: float, schema: Schema, path: str, errors: Errors) -> int:
+def _check_number(value: float, schema: Schema, path: str, errors: SchemaErrors) -> int:
     source, is_integer = schema.source, type(value) is int
     if _is_out_of_range(value, schema):
         form = f"with format {schema.format}" if schema.format else "(default format)"
-        errors.add_general(f"Checked value must be of type {schema.types[0]} {form} in {path}")
+        errors.add_without_path(f"Checked value must be of type {schema.types[0]} {form} in {path}")
 
-    def bound(limit: float) -> float:
+    def coerce_limit(limit: float) -> float:
         """Integers are compared with the integer part of a limit."""
         return int(limit) if is_integer else limit
 
     if source.multiple_of is not None:
-        factor = bound(source.multiple_of)
+        factor = coerce_limit(source.multiple_of)
         if factor <= 0:
             errors.add(
-                path, f"factor MultipleOf declared for {path} must be positive: {general(factor)}", factor
+                path,
+                f"factor MultipleOf declared for {path} must be positive: {format_number(factor)}",
+                factor,
             )
         elif not _is_multiple(value, factor):
-            errors.add(path, f"{path} in body should be a multiple of {general(factor)}", value)
+            errors.add(path, f"{path} in body should be a multiple of {format_number(factor)}", value)
     if source.minimum is not None:
-        least = bound(source.minimum)
+        least = coerce_limit(source.minimum)
         if value < least or (source.exclusive_minimum and value == least):
             words = "greater than" if source.exclusive_minimum else "greater than or equal to"
-            errors.add(path, f"{path} in body should be {words} {general(least)}", value)
+            errors.add(path, f"{path} in body should be {words} {format_number(least)}", value)
     if source.maximum is not None:
-        most = bound(source.maximum)
+        most = coerce_limit(source.maximum)
         if value > most or (source.exclusive_maximum and value == most):
             words = "less than" if source.exclusive_maximum else "less than or equal to"
-            errors.add(path, f"{path} in body should be {words} {general(most)}", value)
+            errors.add(path, f"{path} in body should be {words} {format_number(most)}", value)
     return 2
 
 
@@ -206,8 +208,10 @@ def _is_multiple(value: float, factor: float) -> bool:
     return abs(times) < 2**53 and abs(times - round(times)) <= 1e-9 * abs(round(times))
 
 
-def _check_list(value: list[Any], schema: Schema, path: str, errors: Errors, old: Correlation | None) -> int:
-    spend(PART * len(value))
+def _check_list(
+    value: list[Any], schema: Schema, path: str, errors: SchemaErrors, old: Correlation | None
+) -> int:
+    spend(COST_PER_ITEM * len(value))
     source, items, passed = schema.source, schema.items, 2
     if items is not None:
         for index, item in enumerate(value):
@@ -216,14 +220,16 @@ def _check_list(value: list[Any], schema: Schema, path: str, errors: Errors, old
     if source.min_items is not None and len(value) < source.min_items:
         errors.add(path, f"{path} in body should have at least {source.min_items} items", len(value))
     if source.max_items is not None and len(value) > source.max_items:
-        errors.setdefault(f"{path} items", field.too_many(errors.place(path), len(value), source.max_items))
+        errors.setdefault(
+            f"{path} items", field.too_many(errors.field_path(path), len(value), source.max_items)
+        )
     return passed
 
 
 def _check_object(
-    value: dict[str, Any], schema: Schema, path: str, errors: Errors, old: Correlation | None
+    value: dict[str, Any], schema: Schema, path: str, errors: SchemaErrors, old: Correlation | None
 ) -> int:
-    spend(PART * len(value))
+    spend(COST_PER_ITEM * len(value))
     source, properties, passed = schema.source, schema.source.properties, 1
     if source.min_properties is not None and len(value) < source.min_properties:
         errors.add(
@@ -231,61 +237,61 @@ def _check_object(
         )
     if source.max_properties is not None and len(value) > source.max_properties:
         errors.setdefault(
-            f"{path} properties", field.too_many(errors.place(path), len(value), source.max_properties)
+            f"{path} properties", field.too_many(errors.field_path(path), len(value), source.max_properties)
         )
     for name, item in value.items():
         child = schema.child(name)
         if child is not None:
             is_first = not path and name in properties
-            before = None if old is None or (not path and name in NEVER_KEPT) else old.field(name)
+            before = None if old is None or (not path and name in NEVER_RATCHETED) else old.field(name)
             passed += validate(item, child, name if is_first else f"{path}.{name}", errors, before)
         elif source.additional_properties is False:
             errors.add(path, f"{path}.{name} in body is a forbidden property", name)
     for name in source.required:
         if name not in value:
-            errors.setdefault(f"{path}.{name} required", field.required(errors.place(f"{path}.{name}")))
+            errors.setdefault(f"{path}.{name} required", field.required(errors.field_path(f"{path}.{name}")))
     return passed
 
 
-def _check_composition(value: JsonTree, schema: Schema, path: str, errors: Errors) -> int:
+def _check_composition(value: JsonTree, schema: Schema, path: str, errors: SchemaErrors) -> int:
     """Checks allOf, anyOf, oneOf and not. Ratcheting is disabled here, because an unchanged field would
     satisfy every alternative and fail ``not``.
     """
 
-    def judge(alternatives: Iterable[Schema]) -> Iterator[tuple[int, Errors]]:
+    def validate_alternatives(alternatives: Iterable[Schema]) -> Iterator[tuple[int, SchemaErrors]]:
         for alternative in alternatives:
-            found = Errors(errors.root)
+            found = SchemaErrors(errors.root)
             yield validate(value, alternative, path, found), found
 
     passed = 0
     if schema.any_of:
-        failures: list[tuple[int, Errors]] = []
-        for count, found in judge(schema.any_of):
+        failures: list[tuple[int, SchemaErrors]] = []
+        for count, found in validate_alternatives(schema.any_of):
             if not found:
                 passed += count
                 break
             failures.append((count, found))
         else:
-            errors.add_general(f"{quote(path)} must validate at least one schema (anyOf)")
-            passed += errors.merge_best(failures)
+            errors.add_without_path(f"{quote(path)} must validate at least one schema (anyOf)")
+            passed += errors.merge_closest_match(failures)
     if schema.one_of:
-        judged = list(judge(schema.one_of))
+        judged = list(validate_alternatives(schema.one_of))
         valid = [count for count, found in judged if not found]
         if len(valid) == 1:
             passed += valid[0]
         else:
             how = f"Found {len(valid)} valid alternatives" if valid else "Found none valid"
-            errors.add_general(f"{quote(path)} must validate one and only one schema (oneOf). {how}")
-            passed += 0 if valid else errors.merge_best(judged)
+            errors.add_without_path(f"{quote(path)} must validate one and only one schema (oneOf). {how}")
+            passed += 0 if valid else errors.merge_closest_match(judged)
     if schema.all_of:
-        judged = list(judge(schema.all_of))
+        judged = list(validate_alternatives(schema.all_of))
         for count, found in judged:
             passed += count
             errors.merge(found)
         failed = sum(bool(found) for _, found in judged)
         if failed:
             how = ". None validated" if failed == len(judged) else ""
-            errors.add_general(f"{quote(path)} must validate all the schemas (allOf){how}")
-    if schema.negated is not None and not next(judge((schema.negated,)))[1]:
-        errors.add_general(f"{quote(path)} must not validate the schema (not)")
+            errors.add_without_path(f"{quote(path)} must validate all the schemas (allOf){how}")
+    if schema.negated is not None and not next(validate_alternatives((schema.negated,)))[1]:
+        errors.add_without_path(f"{quote(path)} must not validate the schema (not)")
     return passed

@@ -36,48 +36,48 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
     """Check all versions. ``field`` is the path of the list of versions, and ``known`` has the versions
     before an update.
     """
-    shared = _shared(versions)
-    for at, version in field.each(versions):
+    shared = _find_shared_attributes(versions)
+    for at, version in field.iter_items(versions):
         if version.schema is None or version.schema.open_api_v3_schema is None:
             at.child("schema", "openAPIV3Schema").required()
-    for at, version in field.each(versions):
-        at.child("name").check_joined(version.name, names.dns1035_label)
+    for at, version in field.iter_items(versions):
+        at.child("name").check_joined(version.name, names.check_dns1035_label)
         _validate_deprecation(version, at.child("deprecationWarning"))
-        for attribute, (name, _, validate) in _PARTS.items():
+        for attribute, (name, _, validate) in _VERSION_ATTRIBUTES.items():
             if attribute not in shared:
                 validate(version, at.child(name), known)
     if len({version.name for version in versions}) < len(versions):
-        field.invalid(_shown(versions, shared), "must contain unique version names")
+        field.invalid(_without_shared_attributes(versions, shared), "must contain unique version names")
     if sum(version.storage for version in versions) != 1:
         detail = "must have exactly one version marked as storage version"
-        field.invalid(_shown(versions, shared), detail)
+        field.invalid(_without_shared_attributes(versions, shared), detail)
 
 
-def validate_shared(versions: Versions, field: Field, known: Versions) -> None:
+def validate_shared_attributes(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
-    shared = _shared(versions)
+    shared = _find_shared_attributes(versions)
     # If any version has the status subresource, its restrictions apply to the shared schema.
     first = max(versions, key=_has_status, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:
         shared.remove("selectable_fields")
         field.child("selectableFields").invalid("", "may only be set when validations.schema is included")
-    for attribute, (_, name, validate) in _PARTS.items():
+    for attribute, (_, name, validate) in _VERSION_ATTRIBUTES.items():
         if attribute in shared:
             validate(first, field.child(name), known)
 
 
-def _shown(versions: Versions, shared: set[str]) -> Versions:
+def _without_shared_attributes(versions: Versions, shared: set[str]) -> Versions:
     """Returns the versions with their shared attributes cleared, as error messages display them."""
     none = {attribute: getattr(_EMPTY, attribute) for attribute in shared}
     return tuple(replace(version, **none) for version in versions)
 
 
-def _shared(versions: Versions) -> set[str]:
+def _find_shared_attributes(versions: Versions) -> set[str]:
     first = versions[0] if versions else None
     return {
         attribute
-        for attribute in _PARTS
+        for attribute in _VERSION_ATTRIBUTES
         if first is not None
         and all(getattr(version, attribute) == getattr(first, attribute) for version in versions)
     }
@@ -94,7 +94,7 @@ def _validate_schema(version: Version, field: Field, known: Versions) -> None:
         tolerated = {(error.field, error.detail) for old in known for error in _schema_errors(old, field)}
         errors = _schema_errors(version, field, tolerated) if tolerated else errors
     for error in errors:
-        field.add(error)
+        field.add_error(error)
 
 
 def _schema_errors(
@@ -158,7 +158,7 @@ def _validate_selectable_fields(version: Version, field: Field, known: Versions)
             field.invalid("", "may only be set when `version.schema.openAPIV3Schema` is not included")
         return
     paths: set[str] = set()
-    for index, selectable in field.each(version.selectable_fields):
+    for index, selectable in field.iter_items(version.selectable_fields):
         at = index.child("jsonPath")
         if selectable.json_path:
             _validate_selectable_field(selectable.json_path, schema, paths, at)
@@ -192,7 +192,7 @@ def _validate_deprecation(version: Version, field: Field) -> None:
     if not version.deprecated:
         field.invalid(text, "can only be set for deprecated versions")
         return
-    if names.longer_than(text, 256):
+    if names.exceeds_bytes(text, 256):
         field.invalid(text, "must be <= 256 characters long")
     if not text:
         field.invalid(text, "must not be an empty string")
@@ -202,7 +202,7 @@ def _validate_deprecation(version: Version, field: Field) -> None:
         field.invalid(text, f"{detail} {at}")
 
 
-_PARTS: Final[Mapping[str, tuple[str, str, Callable[[Version, Field, Versions], Any]]]] = {
+_VERSION_ATTRIBUTES: Final[Mapping[str, tuple[str, str, Callable[[Version, Field, Versions], Any]]]] = {
     "schema": ("schema", "validation", _validate_schema),
     "subresources": ("subresources", "subresources", _validate_subresources),
     "additional_printer_columns": (

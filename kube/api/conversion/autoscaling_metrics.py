@@ -10,7 +10,7 @@ import msgspec
 
 from kube.api.types import autoscaling_v1 as v1
 from kube.api.types import autoscaling_v2 as v2
-from kube.apimachinery.serializer import prepared
+from kube.apimachinery.serializer import ensure_decoder
 
 _RESOURCE: Final = {
     "name": "name",
@@ -51,11 +51,11 @@ _STATUS: Final = {
 
 
 def metric_to_v1(metric: v2.MetricSpec) -> v1.MetricSpec:
-    return msgspec.convert(_to_v1(metric, _SPEC), prepared(v1.MetricSpec))
+    return msgspec.convert(_to_v1(metric, _SPEC), ensure_decoder(v1.MetricSpec))
 
 
-def current_to_v1(metric: v2.MetricStatus) -> v1.MetricStatus:
-    return msgspec.convert(_to_v1(metric, _STATUS), prepared(v1.MetricStatus))
+def metric_status_to_v1(metric: v2.MetricStatus) -> v1.MetricStatus:
+    return msgspec.convert(_to_v1(metric, _STATUS), ensure_decoder(v1.MetricStatus))
 
 
 def metric_from_v1(metric: v1.MetricSpec) -> v2.MetricSpec:
@@ -67,11 +67,11 @@ def metric_from_v1(metric: v1.MetricSpec) -> v2.MetricSpec:
         else:
             of_resource = source in ("resource", "containerResource")
             target["type"] = "AverageValue" if of_resource or "averageValue" in target else "Value"
-    return msgspec.convert(tree, prepared(v2.MetricSpec))
+    return msgspec.convert(tree, ensure_decoder(v2.MetricSpec))
 
 
-def current_from_v1(metric: v1.MetricStatus) -> v2.MetricStatus:
-    return msgspec.convert(_from_v1(metric, _STATUS), prepared(v2.MetricStatus))
+def metric_status_from_v1(metric: v1.MetricStatus) -> v2.MetricStatus:
+    return msgspec.convert(_from_v1(metric, _STATUS), ensure_decoder(v2.MetricStatus))
 
 
 def _to_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:

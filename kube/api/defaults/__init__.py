@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 @cache
-def defaulter(cls: type) -> Callable[[Any], Any] | None:
+def get_defaulter(cls: type) -> Callable[[Any], Any] | None:
     """Returns the defaulting function for ``cls``, or None if the type has no defaults."""
     module = f"{__name__}.{cls.__module__.rpartition('.')[2]}"
     if find_spec(module) is None:
@@ -26,9 +26,9 @@ def defaulter(cls: type) -> Callable[[Any], Any] | None:
     return function
 
 
-def default(obj: T) -> T:
+def apply_defaults(obj: T) -> T:
     """Returns ``obj`` with defaults applied, or the same object if nothing was missing. Idempotent."""
     cls: type = type(obj)
-    function = defaulter(cls)
+    function = get_defaulter(cls)
     made: T = obj if function is None else function(obj)
     return made

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.types import apiextensions_v1
 
 
@@ -37,8 +37,10 @@ def _default_names(
     return replace(names, singular=singular, list_kind=list_kind)
 
 
-_CONVERSION: Final = fields(webhook=fields(client_config=fields(service=fields(port=443))))
-_DEFINITION: Final = fields(spec=fields(names=_default_names, conversion=_CONVERSION))
+_CONVERSION: Final = field_defaults(
+    webhook=field_defaults(client_config=field_defaults(service=field_defaults(port=443)))
+)
+_DEFINITION: Final = field_defaults(spec=field_defaults(names=_default_names, conversion=_CONVERSION))
 
 DEFAULTS: Final[Mapping[type, Default]] = {
     apiextensions_v1.CustomResourceDefinition: default_custom_resource_definition

@@ -12,7 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.defaults.core_v1 import default_persistent_volume_claim
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.defaults.pod import default_pod_template_spec
 from kube.api.types import apps_v1
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -24,13 +24,13 @@ _RETAIN: Final = apps_v1.StatefulSetPersistentVolumeClaimRetentionPolicy(
 )
 
 
-def _strategy(empty: Any, **defaults: Any) -> Default:
+def _make_strategy_defaulter(empty: Any, **defaults: Any) -> Default:
     """Returns a defaulter for an update strategy. The type defaults to RollingUpdate, and ``defaults`` apply
     to its parameters.
     """
-    complete = fields(**defaults)
+    complete = field_defaults(**defaults)
 
-    def default(strategy: Any) -> Any:
+    def default_strategy(strategy: Any) -> Any:
         if strategy.type not in ("", ROLLING_UPDATE):
             return strategy
         rolling = complete(strategy.rolling_update or empty)
@@ -38,13 +38,15 @@ def _strategy(empty: Any, **defaults: Any) -> Default:
             return strategy
         return replace(strategy, type=ROLLING_UPDATE, rolling_update=rolling)
 
-    return default
+    return default_strategy
 
 
-_SET_STRATEGY: Final = _strategy(apps_v1.RollingUpdateStatefulSetStrategy(), partition=0, max_unavailable=1)
+_SET_STRATEGY: Final = _make_strategy_defaulter(
+    apps_v1.RollingUpdateStatefulSetStrategy(), partition=0, max_unavailable=1
+)
 
 
-def _stateful_set_strategy(strategy: apps_v1.StatefulSetUpdateStrategy) -> Any:
+def _default_stateful_set_strategy(strategy: apps_v1.StatefulSetUpdateStrategy) -> Any:
     """Defaults a StatefulSet's update strategy. ``rollingUpdate`` is only created if the type was defaulted too."""
     return strategy if strategy.type and strategy.rolling_update is None else _SET_STRATEGY(strategy)
 
@@ -52,7 +54,7 @@ def _stateful_set_strategy(strategy: apps_v1.StatefulSetUpdateStrategy) -> Any:
 TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
 
 
-def _template_generation(meta: ObjectMeta) -> ObjectMeta:
+def _default_template_generation(meta: ObjectMeta) -> ObjectMeta:
     """Adds the template generation annotation, which replaces a field that old API versions always encoded."""
     if TEMPLATE_GENERATION in meta.annotations:
         return meta
@@ -60,28 +62,32 @@ def _template_generation(meta: ObjectMeta) -> ObjectMeta:
 
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    apps_v1.DaemonSet: fields(
-        metadata=_template_generation,
-        spec=fields(
-            update_strategy=_strategy(apps_v1.RollingUpdateDaemonSet(), max_unavailable=1, max_surge=0),
+    apps_v1.DaemonSet: field_defaults(
+        metadata=_default_template_generation,
+        spec=field_defaults(
+            update_strategy=_make_strategy_defaulter(
+                apps_v1.RollingUpdateDaemonSet(), max_unavailable=1, max_surge=0
+            ),
             revision_history_limit=REVISION_HISTORY,
             template=default_pod_template_spec,
         ),
     ),
-    apps_v1.Deployment: fields(
-        spec=fields(
+    apps_v1.Deployment: field_defaults(
+        spec=field_defaults(
             replicas=1,
-            strategy=_strategy(apps_v1.RollingUpdateDeployment(), max_unavailable="25%", max_surge="25%"),
+            strategy=_make_strategy_defaulter(
+                apps_v1.RollingUpdateDeployment(), max_unavailable="25%", max_surge="25%"
+            ),
             revision_history_limit=REVISION_HISTORY,
             progress_deadline_seconds=600,
             template=default_pod_template_spec,
         )
     ),
-    apps_v1.ReplicaSet: fields(spec=fields(replicas=1, template=default_pod_template_spec)),
-    apps_v1.StatefulSet: fields(
-        spec=fields(
+    apps_v1.ReplicaSet: field_defaults(spec=field_defaults(replicas=1, template=default_pod_template_spec)),
+    apps_v1.StatefulSet: field_defaults(
+        spec=field_defaults(
             pod_management_policy="OrderedReady",
-            update_strategy=_stateful_set_strategy,
+            update_strategy=_default_stateful_set_strategy,
             persistent_volume_claim_retention_policy=_RETAIN,
             replicas=1,
             revision_history_limit=REVISION_HISTORY,

@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.types.autoscaling_v1 import HorizontalPodAutoscaler
 
-DEFAULTS: Final[Mapping[type, Default]] = {HorizontalPodAutoscaler: fields(spec=fields(min_replicas=1))}
+DEFAULTS: Final[Mapping[type, Default]] = {
+    HorizontalPodAutoscaler: field_defaults(spec=field_defaults(min_replicas=1))
+}

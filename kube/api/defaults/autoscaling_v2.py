@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.types import autoscaling_v2 as v2
 
 CPU_UTILIZATION: Final = 80
@@ -27,9 +27,9 @@ SCALE_DOWN: Final = v2.HPAScalingRules(select_policy="Max", policies=(_DOUBLE,))
 """The stabilization window is absent here because the controller has a flag for it."""
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    v2.HorizontalPodAutoscaler: fields(
-        spec=fields(
-            min_replicas=1, metrics=(_CPU,), behavior=fields(scale_up=SCALE_UP, scale_down=SCALE_DOWN)
+    v2.HorizontalPodAutoscaler: field_defaults(
+        spec=field_defaults(
+            min_replicas=1, metrics=(_CPU,), behavior=field_defaults(scale_up=SCALE_UP, scale_down=SCALE_DOWN)
         )
     )
 }

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.defaults.pod import default_pod_template_spec
 from kube.api.types.batch_v1 import CronJob, Job, JobSpec
 
@@ -20,9 +20,9 @@ BACKOFF_LIMIT: Final = 6
 UNLIMITED: Final = 2**31 - 1
 """The default backoffLimit of a Job that sets backoffLimitPerIndex."""
 
-_FAILURE_POLICY: Final = fields(rules=fields(on_pod_conditions=fields(status="True")))
+_FAILURE_POLICY: Final = field_defaults(rules=field_defaults(on_pod_conditions=field_defaults(status="True")))
 _PARTS: Final = {"template": default_pod_template_spec, "pod_failure_policy": _FAILURE_POLICY}
-_SPEC: Final = fields(
+_SPEC: Final = field_defaults(
     **_PARTS, parallelism=1, completion_mode="NonIndexed", suspend=False, manual_selector=False
 )
 
@@ -50,13 +50,13 @@ def _default_spec(spec: JobSpec) -> Any:
 
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    CronJob: fields(
-        spec=fields(
+    CronJob: field_defaults(
+        spec=field_defaults(
             concurrency_policy="Allow",
             suspend=False,
             successful_jobs_history_limit=3,
             failed_jobs_history_limit=1,
-            job_template=fields(spec=fields(**_PARTS)),
+            job_template=field_defaults(spec=field_defaults(**_PARTS)),
         )
     ),
     Job: default_job,

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import default_each, fields
+from kube.api.defaults.fields import default_each, field_defaults
 from kube.api.defaults.quantities import default_resource_list
 from kube.api.defaults.volumes import default_field_ref
 from kube.api.helpers.images import default_pull_policy
@@ -20,27 +20,27 @@ AnyContainer = TypeVar("AnyContainer", v1.Container, v1.EphemeralContainer)
 TERMINATION_MESSAGE_PATH: Final = "/dev/termination-log"
 TERMINATION_MESSAGE_POLICY: Final = "File"
 
-_HTTP_GET: Final = fields(path="/", scheme="HTTP")
-_HOOK: Final = fields(http_get=_HTTP_GET)
-_PROBE: Final = fields(
+_HTTP_GET: Final = field_defaults(path="/", scheme="HTTP")
+_HOOK: Final = field_defaults(http_get=_HTTP_GET)
+_PROBE: Final = field_defaults(
     timeout_seconds=1,
     period_seconds=10,
     success_threshold=1,
     failure_threshold=3,
     http_get=_HTTP_GET,
-    grpc=fields(service=""),
+    grpc=field_defaults(service=""),
 )
-_PROBES_AND_HOOKS: Final = fields(
+_PROBES_AND_HOOKS: Final = field_defaults(
     liveness_probe=_PROBE,
     readiness_probe=_PROBE,
     startup_probe=_PROBE,
-    lifecycle=fields(post_start=_HOOK, pre_stop=_HOOK),
+    lifecycle=field_defaults(post_start=_HOOK, pre_stop=_HOOK),
 )
 
 
 def default_container(container: AnyContainer) -> AnyContainer:
-    """Applies a container's defaults. This runs on every pod write, so it is hand-coded; ``fields`` would
-    take twice as long.
+    """Applies a container's defaults. This runs on every pod write, so it is hand-coded; ``field_defaults``
+    would take twice as long.
     """
     changes: dict[str, Any] = {}
     if not container.image_pull_policy:

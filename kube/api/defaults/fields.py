@@ -1,8 +1,8 @@
 """Builds defaulting functions from field names and default values.
 
-``fields(replicas=1, template=default_pod_template_spec)`` returns a function that applies defaults to a
-struct. A plain value is assigned if the attribute is unset, that is, equal to its value in an empty struct. A
-function is applied to the attribute if it is set, or to each element of a list. A struct value replaces an
+``field_defaults(replicas=1, template=default_pod_template_spec)`` returns a function that applies defaults to
+a struct. A plain value is assigned if the attribute is unset, that is, equal to its value in an empty struct.
+A function is applied to the attribute if it is set, or to each element of a list. A struct value replaces an
 unset attribute, or fills in the unset fields of a set one.
 """
 
@@ -17,26 +17,28 @@ from msgspec.structs import asdict, replace
 
 from kube.base.cost import spend
 
-_ITEM_WORK: Final = 20
+_COST_PER_ITEM: Final = 20
 """The cost of defaulting one list item, excluding nested items, in `kube.base.cost` units."""
 
 Default = Callable[[Any], Any]
 """A defaulting function. It returns the same object if nothing is missing."""
 
 
-def fields(**defaults: Any) -> Default:
+def field_defaults(**defaults: Any) -> Default:
     values = {name: default for name, default in defaults.items() if not callable(default)}
     functions = [(name, default) for name, default in defaults.items() if callable(default)]
-    functions += [(name, _parts(value)) for name, value in values.items() if isinstance(value, Struct)]
+    functions += [
+        (name, _defaulter_from_struct(value)) for name, value in values.items() if isinstance(value, Struct)
+    ]
 
     @cache
-    def absent(cls: Any) -> tuple[tuple[str, Any, Any], ...]:
+    def get_unset_values(cls: Any) -> tuple[tuple[str, Any, Any], ...]:
         empty = cls()
         return tuple((name, getattr(empty, name), value) for name, value in values.items())
 
-    def complete(obj: Any) -> Any:
+    def apply_defaults(obj: Any) -> Any:
         changes: dict[str, Any] | None = None
-        for name, nothing, value in absent(obj.__class__) if values else ():
+        for name, nothing, value in get_unset_values(obj.__class__) if values else ():
             if getattr(obj, name) == nothing:
                 changes = changes or {}
                 changes[name] = value
@@ -48,19 +50,19 @@ def fields(**defaults: Any) -> Default:
                     changes[name] = filled
         return obj if changes is None else replace(obj, **changes)
 
-    return complete
+    return apply_defaults
 
 
-def _parts(default: Struct) -> Default:
+def _defaulter_from_struct(default: Struct) -> Default:
     """Returns a defaulter that fills in a struct's unset attributes from ``default``."""
     empty = default.__class__()
     parts = ((name, value) for name, value in asdict(default).items() if value != getattr(empty, name))
-    return fields(**dict(parts))
+    return field_defaults(**dict(parts))
 
 
 def default_each(items: tuple[Any, ...], default: Default) -> tuple[Any, ...]:
     """Applies ``default`` to each item. Returns the same tuple if nothing changes."""
-    spend(_ITEM_WORK * len(items))
+    spend(_COST_PER_ITEM * len(items))
     for i, item in enumerate(items):
         filled = default(item)
         if filled is not item:

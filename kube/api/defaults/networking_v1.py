@@ -10,10 +10,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.types.networking_v1 import IngressClass, NetworkPolicy, NetworkPolicySpec
 
-_PORTS: Final = fields(ports=fields(protocol="TCP"))
+_PORTS: Final = field_defaults(ports=field_defaults(protocol="TCP"))
 
 
 def _default_policy_types(spec: NetworkPolicySpec) -> NetworkPolicySpec:
@@ -22,9 +22,9 @@ def _default_policy_types(spec: NetworkPolicySpec) -> NetworkPolicySpec:
     return replace(spec, policy_types=("Ingress", "Egress") if spec.egress else ("Ingress",))
 
 
-_RULES: Final = fields(ingress=_PORTS, egress=_PORTS)
+_RULES: Final = field_defaults(ingress=_PORTS, egress=_PORTS)
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    IngressClass: fields(spec=fields(parameters=fields(scope="Cluster"))),
-    NetworkPolicy: fields(spec=lambda spec: _RULES(_default_policy_types(spec))),
+    IngressClass: field_defaults(spec=field_defaults(parameters=field_defaults(scope="Cluster"))),
+    NetworkPolicy: field_defaults(spec=lambda spec: _RULES(_default_policy_types(spec))),
 }

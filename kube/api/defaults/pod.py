@@ -20,11 +20,11 @@ from kube.api.helpers.resources import (
     all_containers_have_limit,
     container_limits,
     container_requests,
-    quantities,
+    to_quantities,
 )
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.quantity import parse_quantity
-from kube.base.cache import once_for_equals
+from kube.base.cache import memoize_recent_calls
 
 TERMINATION_GRACE_PERIOD: Final = 30
 DEFAULT_SCHEDULER: Final = "default-scheduler"
@@ -34,34 +34,34 @@ _NO_CONTEXT: Final = v1.PodSecurityContext()
 def default_pod(pod: v1.Pod) -> v1.Pod:
     spec = pod.spec
     if not spec.node_name:
-        spec = _of_template(spec) or spec
-    elif not _is_complete(replace(spec, node_name="")):
-        spec = _complete_spec(spec)
+        spec = _default_unbound_pod_spec(spec) or spec
+    elif not _has_all_defaults(replace(spec, node_name="")):
+        spec = _apply_all_spec_defaults(spec)
     status = _sync_pod_ips(pod.status)
     if spec is pod.spec and status is pod.status:
         return pod
     return replace(pod, spec=spec, status=status)
 
 
-def _complete_spec(spec: v1.PodSpec) -> v1.PodSpec:
-    return _default_spec_of_pod(default_pod_spec(spec))
+def _apply_all_spec_defaults(spec: v1.PodSpec) -> v1.PodSpec:
+    return _apply_pod_only_defaults(default_pod_spec(spec))
 
 
-@once_for_equals
-def _of_template(spec: v1.PodSpec) -> v1.PodSpec | None:
+@memoize_recent_calls
+def _default_unbound_pod_spec(spec: v1.PodSpec) -> v1.PodSpec | None:
     """Returns the defaulted spec of an unbound pod, or None if nothing was missing. Cached, because many such
     pods have equal specs.
     """
-    complete = _complete_spec(spec)
+    complete = _apply_all_spec_defaults(spec)
     return None if complete is spec else complete
 
 
-@once_for_equals
-def _is_complete(spec: v1.PodSpec) -> bool:
+@memoize_recent_calls
+def _has_all_defaults(spec: v1.PodSpec) -> bool:
     """Returns whether the spec already has all defaults. Cached, because kubelets constantly write statuses
     with unchanged specs.
     """
-    return _complete_spec(spec) is spec
+    return _apply_all_spec_defaults(spec) is spec
 
 
 def default_pod_template_spec(template: v1.PodTemplateSpec) -> v1.PodTemplateSpec:
@@ -108,11 +108,11 @@ def _default_lists(spec: v1.PodSpec, changes: dict[str, Any]) -> None:
         changes["resources"] = stated
 
 
-def _default_spec_of_pod(spec: v1.PodSpec) -> v1.PodSpec:
+def _apply_pod_only_defaults(spec: v1.PodSpec) -> v1.PodSpec:
     changes: dict[str, Any] = {}
     containers, init_containers = spec.containers, spec.init_containers
-    containers = _request_what_is_limited(containers)
-    init_containers = _request_what_is_limited(init_containers)
+    containers = _default_requests_from_limits(containers)
+    init_containers = _default_requests_from_limits(init_containers)
     if spec.host_network:
         containers = default_each(containers, _default_host_ports)
         init_containers = default_each(init_containers, _default_host_ports)
@@ -125,7 +125,7 @@ def _default_spec_of_pod(spec: v1.PodSpec) -> v1.PodSpec:
     return replace(spec, **changes) if changes else spec
 
 
-def _request_what_is_limited(containers: tuple[v1.Container, ...]) -> tuple[v1.Container, ...]:
+def _default_requests_from_limits(containers: tuple[v1.Container, ...]) -> tuple[v1.Container, ...]:
     for container in containers:
         if container.resources.limits:
             return default_each(containers, _default_requests)
@@ -161,16 +161,16 @@ def default_pod_level_resources(spec: v1.PodSpec) -> v1.PodSpec:
     if stated is None or not (stated.limits or stated.requests):
         return spec
     limits, requests = dict(stated.limits), dict(stated.requests)
-    for name, quantity in quantities(container_limits(spec)).items():
+    for name, quantity in to_quantities(container_limits(spec)).items():
         if is_huge_page(name) and name not in requests:
             limits.setdefault(name, quantity)
-    for name, quantity in quantities(container_requests(spec)).items():
+    for name, quantity in to_quantities(container_requests(spec)).items():
         if is_pod_level(name) and is_overcommit_allowed(name):
             requests.setdefault(name, quantity)
     for name, quantity in limits.items():
         if is_pod_level(name):
             requests.setdefault(name, quantity)
-    for name, quantity in quantities(container_limits(spec)).items():
+    for name, quantity in to_quantities(container_limits(spec)).items():
         if is_pod_level(name) and name in requests and all_containers_have_limit(spec, name):
             limits.setdefault(name, max(quantity, requests[name], key=parse_quantity))
     return replace(spec, resources=replace(stated, limits=limits, requests=requests))

@@ -15,13 +15,13 @@ _MILLI: Final = NANO // 1000
 
 
 @memoize(8192)
-def _in_thousandths(quantity: Quantity) -> Quantity:
+def _round_up_to_milli(quantity: Quantity) -> Quantity:
     return round_up(quantity, _MILLI)
 
 
 def default_resource_list(quantities: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
     """Rounds the quantities up to thousandths. Returns the same mapping if nothing changes."""
     for quantity in quantities.values():
-        if _in_thousandths(quantity) != quantity:  # equal strings may be different objects
-            return {name: _in_thousandths(each) for name, each in quantities.items()}
+        if _round_up_to_milli(quantity) != quantity:  # equal strings may be different objects
+            return {name: _round_up_to_milli(each) for name, each in quantities.items()}
     return quantities

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.types.resource_v1 import (
     DeviceSubRequest,
     ExactDeviceRequest,
@@ -19,8 +19,8 @@ from kube.api.types.resource_v1 import (
 )
 
 EXACT_COUNT: Final = "ExactCount"
-_TOLERATIONS: Final = fields(tolerations=fields(operator="Equal"))
-_EXACT: Final = fields(allocation_mode=EXACT_COUNT)
+_TOLERATIONS: Final = field_defaults(tolerations=field_defaults(operator="Equal"))
+_EXACT: Final = field_defaults(allocation_mode=EXACT_COUNT)
 
 
 def _default_request(request: ExactDeviceRequest | DeviceSubRequest) -> ExactDeviceRequest | DeviceSubRequest:
@@ -28,10 +28,13 @@ def _default_request(request: ExactDeviceRequest | DeviceSubRequest) -> ExactDev
     return request if request.count or request.allocation_mode != EXACT_COUNT else replace(request, count=1)
 
 
-_REQUEST: Final = fields(exactly=_default_request, first_available=_default_request)
-_SPEC: Final = fields(devices=fields(requests=_REQUEST))
+_REQUEST: Final = field_defaults(exactly=_default_request, first_available=_default_request)
+_SPEC: Final = field_defaults(devices=field_defaults(requests=_REQUEST))
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    ResourceClaim: fields(spec=_SPEC, status=fields(allocation=fields(devices=fields(results=_TOLERATIONS)))),
-    ResourceClaimTemplate: fields(spec=fields(spec=_SPEC)),
+    ResourceClaim: field_defaults(
+        spec=_SPEC,
+        status=field_defaults(allocation=field_defaults(devices=field_defaults(results=_TOLERATIONS))),
+    ),
+    ResourceClaimTemplate: field_defaults(spec=field_defaults(spec=_SPEC)),
 }

@@ -7,11 +7,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.types.scheduling_v1beta1 import DisruptionMode, PodGroup, PodGroupSpec, SingleDisruptionMode
 
 
-def _with_mode(spec: PodGroupSpec) -> PodGroupSpec:
+def _default_disruption_mode(spec: PodGroupSpec) -> PodGroupSpec:
     return (
         spec
         if spec.disruption_mode is not None
@@ -19,4 +19,4 @@ def _with_mode(spec: PodGroupSpec) -> PodGroupSpec:
     )
 
 
-DEFAULTS: Final[Mapping[type, Default]] = {PodGroup: fields(spec=_with_mode)}
+DEFAULTS: Final[Mapping[type, Default]] = {PodGroup: field_defaults(spec=_default_disruption_mode)}

@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.defaults.quantities import default_resource_list
-from kube.api.defaults.volumes import VALUES
+from kube.api.defaults.volumes import SHARED_SOURCE_DEFAULTS
 from kube.api.types.storage_v1 import CSIDriver, StorageClass, VolumeAttachment
 
-_VOLUME: Final = fields(capacity=default_resource_list, **VALUES)
+_VOLUME: Final = field_defaults(capacity=default_resource_list, **SHARED_SOURCE_DEFAULTS)
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    CSIDriver: fields(
-        spec=fields(
+    CSIDriver: field_defaults(
+        spec=field_defaults(
             attach_required=True,
             pod_info_on_mount=False,
             volume_lifecycle_modes=("Persistent",),
@@ -27,6 +27,6 @@ DEFAULTS: Final[Mapping[type, Default]] = {
             se_linux_mount=False,
         )
     ),
-    StorageClass: fields(reclaim_policy="Delete", volume_binding_mode="Immediate"),
-    VolumeAttachment: fields(spec=fields(source=fields(inline_volume_spec=_VOLUME))),
+    StorageClass: field_defaults(reclaim_policy="Delete", volume_binding_mode="Immediate"),
+    VolumeAttachment: field_defaults(spec=field_defaults(source=field_defaults(inline_volume_spec=_VOLUME))),
 }

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, fields
+from kube.api.defaults.fields import Default, field_defaults
 from kube.api.defaults.quantities import default_resource_list
 from kube.api.helpers.images import default_pull_policy
 from kube.api.types import core_v1 as v1
@@ -20,26 +20,27 @@ TOKEN_EXPIRATION: Final = 3600
 FILESYSTEM: Final = "Filesystem"
 
 _EMPTY_DIR: Final = v1.EmptyDirVolumeSource()
-VALUES: Final[Mapping[str, Default]] = {
-    "host_path": fields(type=""),
-    "iscsi": fields(iscsi_interface="default"),
-    "rbd": fields(pool="rbd", user="admin", keyring="/etc/ceph/keyring"),
-    "azure_disk": fields(caching_mode="ReadWrite", fs_type="ext4", read_only=False, kind="Shared"),
-    "scale_io": fields(storage_mode="ThinProvisioned", fs_type="xfs"),
+SHARED_SOURCE_DEFAULTS: Final[Mapping[str, Default]] = {
+    "host_path": field_defaults(type=""),
+    "iscsi": field_defaults(iscsi_interface="default"),
+    "rbd": field_defaults(pool="rbd", user="admin", keyring="/etc/ceph/keyring"),
+    "azure_disk": field_defaults(caching_mode="ReadWrite", fs_type="ext4", read_only=False, kind="Shared"),
+    "scale_io": field_defaults(storage_mode="ThinProvisioned", fs_type="xfs"),
 }
 """The volume sources whose defaults are the same in pods and in persistent volumes."""
 
-default_claim_spec: Final = fields(
-    resources=fields(limits=default_resource_list, requests=default_resource_list), volume_mode=FILESYSTEM
+default_claim_spec: Final = field_defaults(
+    resources=field_defaults(limits=default_resource_list, requests=default_resource_list),
+    volume_mode=FILESYSTEM,
 )
-_WITH_MODE: Final = fields(default_mode=DEFAULT_MODE)
-default_field_ref: Final = fields(api_version="v1")
-_DOWNWARD_FILE: Final = fields(field_ref=default_field_ref)
+_WITH_MODE: Final = field_defaults(default_mode=DEFAULT_MODE)
+default_field_ref: Final = field_defaults(api_version="v1")
+_DOWNWARD_FILE: Final = field_defaults(field_ref=default_field_ref)
 
 
-_PROJECTION: Final = fields(
-    service_account_token=fields(expiration_seconds=TOKEN_EXPIRATION),
-    downward_api=fields(items=_DOWNWARD_FILE),
+_PROJECTION: Final = field_defaults(
+    service_account_token=field_defaults(expiration_seconds=TOKEN_EXPIRATION),
+    downward_api=field_defaults(items=_DOWNWARD_FILE),
 )
 
 
@@ -65,14 +66,14 @@ def _default_image(source: v1.ImageVolumeSource) -> v1.ImageVolumeSource:
 SOURCES: Final[Mapping[str, Default]] = {
     "secret": _WITH_MODE,
     "config_map": _WITH_MODE,
-    "projected": fields(
+    "projected": field_defaults(
         sources=_default_projection,
         default_mode=DEFAULT_MODE,
     ),
-    "downward_api": fields(items=_DOWNWARD_FILE, default_mode=DEFAULT_MODE),
-    "ephemeral": fields(volume_claim_template=fields(spec=default_claim_spec)),
+    "downward_api": field_defaults(items=_DOWNWARD_FILE, default_mode=DEFAULT_MODE),
+    "ephemeral": field_defaults(volume_claim_template=field_defaults(spec=default_claim_spec)),
     "image": _default_image,
-    **VALUES,
+    **SHARED_SOURCE_DEFAULTS,
 }
 
 _COMMON: Final = ("config_map", "secret", "projected")
@@ -88,10 +89,10 @@ def default_volume(volume: v1.Volume) -> v1.Volume:
         if source is not None:
             filled = SOURCES[name](source)
             return volume if filled is source else replace(volume, **{name: filled})
-    return _default_rare_volume(volume)
+    return _default_uncommon_source(volume)
 
 
-def _default_rare_volume(volume: v1.Volume) -> v1.Volume:
+def _default_uncommon_source(volume: v1.Volume) -> v1.Volume:
     for name, default in SOURCES.items():
         source = getattr(volume, name)
         if source is not None and (filled := default(source)) is not source:

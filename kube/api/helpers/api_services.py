@@ -8,7 +8,7 @@ def is_available(service: APIService) -> bool:
     return has_condition(service.status.conditions, "Available")
 
 
-def is_only_simulated(service: APIService) -> bool:
+def has_only_simulated_backend(service: APIService) -> bool:
     """Returns whether the extension server's pods are simulated, with no program behind them. Such a server
     has no objects.
     """

@@ -79,10 +79,10 @@ class SpecSchedule(Struct, frozen=True):
             if local.year > limit:
                 return None
             if local.month not in self.month.values:
-                moment = self._midnight(local.year + local.month // 12, local.month % 12 + 1, 1)
+                moment = self._start_of_day(local.year + local.month // 12, local.month % 12 + 1, 1)
             elif not self._day_matches(local):
                 day = datetime(local.year, local.month, local.day, tzinfo=UTC) + timedelta(days=1)
-                moment = self._midnight(day.year, day.month, day.day)
+                moment = self._start_of_day(day.year, day.month, day.day)
             elif local.hour not in self.hour.values:
                 moment += timedelta(minutes=60 - local.minute)
             elif local.minute not in self.minute.values:
@@ -90,7 +90,7 @@ class SpecSchedule(Struct, frozen=True):
             else:
                 return moment
 
-    def _midnight(self, year: int, month: int, day: int) -> datetime:
+    def _start_of_day(self, year: int, month: int, day: int) -> datetime:
         """Returns the start of a local day in UTC, even if a DST change skips midnight."""
         return datetime(year, month, day, tzinfo=self.zone).astimezone(UTC)
 
@@ -117,7 +117,7 @@ class ConstantDelaySchedule(Struct, frozen=True):
 Schedule = SpecSchedule | ConstantDelaySchedule
 
 
-def location(name: str) -> tzinfo:
+def load_time_zone(name: str) -> tzinfo:
     """Returns the IANA time zone with this name. Raises CronError."""
     if name in ("", "UTC"):
         return UTC
@@ -136,13 +136,13 @@ def parse(text: str, zone: tzinfo = UTC) -> Schedule:
         setting, _, text = text.partition(" ")
         name = setting.partition("=")[2]
         try:
-            zone = location(name)
+            zone = load_time_zone(name)
         except CronError as error:
             raise CronError(f"provided bad location {name}: {error}") from error
         text = text.strip()
     if text.startswith("@"):
         if text.startswith("@every "):
-            return _every(text)
+            return _parse_every(text)
         if text not in _DESCRIPTORS:
             raise CronError(f"unrecognized descriptor: {text}")
         text = _DESCRIPTORS[text]
@@ -153,7 +153,7 @@ def parse(text: str, zone: tzinfo = UTC) -> Schedule:
     return SpecSchedule(minute, hour, day_of_month, month, day_of_week, zone)
 
 
-def _every(text: str) -> ConstantDelaySchedule:
+def _parse_every(text: str) -> ConstantDelaySchedule:
     try:
         nanoseconds = duration_nanoseconds(text.removeprefix("@every "))
     except TimeError as error:
@@ -179,15 +179,15 @@ def _parse_range(text: str, bounds: _Bounds) -> tuple[range, bool]:
     if star:
         start, end = bounds.least, bounds.most
     else:
-        start = _number_or_name(low, bounds)
+        start = _parse_int_or_name(low, bounds)
         if len(high) > 1:
             raise CronError(f"too many hyphens: {text}")
-        end = _number_or_name(high[0], bounds) if high else start
+        end = _parse_int_or_name(high[0], bounds) if high else start
     step = 1
     if len(steps) > 1:
         raise CronError(f"too many slashes: {text}")
     if steps:
-        step = _number(steps[0])
+        step = _parse_int(steps[0])
         end = end if high else bounds.most
         star = star and step <= 1
     if start < bounds.least:
@@ -201,13 +201,13 @@ def _parse_range(text: str, bounds: _Bounds) -> tuple[range, bool]:
     return range(start, end + 1, step), star
 
 
-def _number_or_name(text: str, bounds: _Bounds) -> int:
+def _parse_int_or_name(text: str, bounds: _Bounds) -> int:
     if text.lower() in bounds.names:
         return bounds.least + bounds.names.index(text.lower())
-    return _number(text)
+    return _parse_int(text)
 
 
-def _number(text: str) -> int:
+def _parse_int(text: str) -> int:
     digits = text[1:] if text[:1] in ("+", "-") else text
     if not (digits.isascii() and digits.isdigit()):
         raise CronError(f'failed to parse int from {text}: strconv.Atoi: parsing "{text}": invalid syntax')

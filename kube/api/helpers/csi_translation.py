@@ -23,7 +23,7 @@ _Fields = dict[str, Any] | None
 """The fields of a CSI volume source except ``driver``, or None if the driver does not support the volume."""
 
 
-def _aws(disk: Any, _: v1.PersistentVolume) -> _Fields:
+def _translate_aws_ebs(disk: Any, _: v1.PersistentVolume) -> _Fields:
     handle = disk.volume_id
     if handle.startswith("aws://"):
         handle = handle.rstrip("/").rpartition("/")[2]
@@ -31,7 +31,7 @@ def _aws(disk: Any, _: v1.PersistentVolume) -> _Fields:
     return {"volume_handle": handle, "read_only": disk.read_only, "volume_attributes": attributes}
 
 
-def _azure_disk(disk: Any, _: v1.PersistentVolume) -> _Fields:
+def _translate_azure_disk(disk: Any, _: v1.PersistentVolume) -> _Fields:
     if (disk.kind or "managed").lower() != "managed":
         return None
     attributes = {"kind": "Managed", "cachingmode": disk.caching_mode, "fstype": disk.fs_type}
@@ -42,7 +42,7 @@ def _azure_disk(disk: Any, _: v1.PersistentVolume) -> _Fields:
     }
 
 
-def _azure_file(share: Any, volume: v1.PersistentVolume) -> _Fields:
+def _translate_azure_file(share: Any, volume: v1.PersistentVolume) -> _Fields:
     reference, metadata = volume.spec.claim_ref, volume.metadata
     namespace = getattr(share, "secret_namespace", None) or (
         metadata.namespace if reference is None else reference.namespace
@@ -58,11 +58,11 @@ def _azure_file(share: Any, volume: v1.PersistentVolume) -> _Fields:
     }
 
 
-def _cinder(disk: Any, _: v1.PersistentVolume) -> _Fields:
+def _translate_cinder(disk: Any, _: v1.PersistentVolume) -> _Fields:
     return {"volume_handle": disk.volume_id, "read_only": disk.read_only}
 
 
-def _gce(disk: Any, volume: v1.PersistentVolume) -> _Fields:
+def _translate_gce_pd(disk: Any, volume: v1.PersistentVolume) -> _Fields:
     """Translates a GCE disk. A disk in several zones is identified by their region, the zone name without its
     last segment.
     """
@@ -76,27 +76,27 @@ def _gce(disk: Any, volume: v1.PersistentVolume) -> _Fields:
     }
 
 
-def _portworx(disk: Any, volume: v1.PersistentVolume) -> _Fields:
+def _translate_portworx(disk: Any, volume: v1.PersistentVolume) -> _Fields:
     name, namespace = map(volume.metadata.annotations.get, _PORTWORX_SECRET)
     secret = v1.SecretReference(name=name, namespace=namespace) if name and namespace else None
     users = ("controller_publish", "node_stage", "node_publish", "controller_expand", "node_expand")
     return {"volume_handle": disk.volume_id, **{f"{user}_secret_ref": secret for user in users}}
 
 
-def _vsphere(disk: Any, _: v1.PersistentVolume) -> _Fields:
+def _translate_vsphere(disk: Any, _: v1.PersistentVolume) -> _Fields:
     policy = disk.storage_policy_name
     attributes = {"storagepolicyname": policy} if policy else {}
     return {"volume_handle": disk.volume_path, "volume_attributes": attributes}
 
 
 _TRANSLATIONS: Final[Mapping[str, Callable[[Any, v1.PersistentVolume], _Fields]]] = {
-    "aws_elastic_block_store": _aws,
-    "azure_disk": _azure_disk,
-    "azure_file": _azure_file,
-    "cinder": _cinder,
-    "gce_persistent_disk": _gce,
-    "portworx_volume": _portworx,
-    "vsphere_volume": _vsphere,
+    "aws_elastic_block_store": _translate_aws_ebs,
+    "azure_disk": _translate_azure_disk,
+    "azure_file": _translate_azure_file,
+    "cinder": _translate_cinder,
+    "gce_persistent_disk": _translate_gce_pd,
+    "portworx_volume": _translate_portworx,
+    "vsphere_volume": _translate_vsphere,
 }
 
 
@@ -113,7 +113,7 @@ def _csi_source(volume: Any, context: v1.PersistentVolume) -> v1.CSIPersistentVo
     return v1.CSIPersistentVolumeSource(driver=plugin.driver, fs_type=fs_type, **fields)
 
 
-def translated(volume: v1.PersistentVolume) -> v1.PersistentVolume:
+def translate_pv_to_csi(volume: v1.PersistentVolume) -> v1.PersistentVolume:
     """Returns the volume with its in-tree source replaced by a CSI source, or unchanged if it is not migrated."""
     source = _csi_source(volume.spec, volume)
     if source is None:
@@ -127,7 +127,7 @@ def translated(volume: v1.PersistentVolume) -> v1.PersistentVolume:
     return replace(volume, spec=spec)
 
 
-def of_inline(volume: v1.Volume, namespace: str) -> v1.PersistentVolume | None:
+def translate_inline_to_csi(volume: v1.Volume, namespace: str) -> v1.PersistentVolume | None:
     """Translates a pod's inline in-tree volume to a CSI PersistentVolume without a UID. Returns None for
     other volumes.
     """

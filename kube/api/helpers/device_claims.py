@@ -13,11 +13,11 @@ from kube.api.types.resource_v1 import (
 from kube.api.types.scheduling_v1beta1 import PodGroup, PodGroupResourceClaim
 from kube.apimachinery.meta.accessor import controller_of, is_controlled_by
 
-GANGS: Final = "scheduling.k8s.io"
+POD_GROUP_API_GROUP: Final = "scheduling.k8s.io"
 """The API group of PodGroups."""
 FINALIZER: Final = "resource.kubernetes.io/delete-protection"
 """The finalizer on an allocated ResourceClaim, which ensures that it is deallocated before it is deleted."""
-MOST_USERS: Final = 256
+MAX_CONSUMERS: Final = 256
 """The maximum number of consumers that a ResourceClaim can be reserved for."""
 
 
@@ -41,7 +41,7 @@ def claim_name(user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceC
 
 def check_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
     """Raises NoClaimError unless the ResourceClaim is owned by ``user`` or by the pod's PodGroup."""
-    if is_controlled_by(claim, user) or (isinstance(user, Pod) and _is_for_group_of(user, claim)):
+    if is_controlled_by(claim, user) or (isinstance(user, Pod) and _is_owned_by_pod_group(user, claim)):
         return
     theirs = f"{claim.metadata.namespace}/{claim.metadata.name}"
     ours = f"{type(user).__name__} {user.metadata.namespace}/{user.metadata.name}"
@@ -51,7 +51,7 @@ def check_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
     raise NoClaimError(f"ResourceClaim {theirs} was not created for {ours} ({why})")
 
 
-def _is_for_group_of(pod: Pod, claim: ResourceClaim) -> bool:
+def _is_owned_by_pod_group(pod: Pod, claim: ResourceClaim) -> bool:
     """Returns whether the pod's PodGroup owns the ResourceClaim. It compares names, because a pod doesn't
     have its group's UID.
     """
@@ -60,7 +60,7 @@ def _is_for_group_of(pod: Pod, claim: ResourceClaim) -> bool:
         owner is not None
         and pod.spec.scheduling_group is not None
         and (owner.kind, owner.name) == ("PodGroup", pod.spec.scheduling_group.pod_group_name)
-        and owner.api_version.startswith(f"{GANGS}/")
+        and owner.api_version.startswith(f"{POD_GROUP_API_GROUP}/")
     )
 
 
@@ -69,16 +69,16 @@ def is_reserved_for(claim: ResourceClaim, pod: Pod) -> bool:
     group = pod.spec.scheduling_group
     return any(
         consumer.uid == pod.metadata.uid
-        or (group is not None and consumer.name == group.pod_group_name and is_group(consumer))
+        or (group is not None and consumer.name == group.pod_group_name and is_pod_group_consumer(consumer))
         for consumer in claim.status.reserved_for
     )
 
 
-def is_group(consumer: ResourceClaimConsumerReference) -> bool:
-    return (consumer.api_group, consumer.resource) == (GANGS, "podgroups")
+def is_pod_group_consumer(consumer: ResourceClaimConsumerReference) -> bool:
+    return (consumer.api_group, consumer.resource) == (POD_GROUP_API_GROUP, "podgroups")
 
 
-def shares(group: PodGroup, claim: PodResourceClaim) -> bool:
+def group_shares_claim(group: PodGroup, claim: PodResourceClaim) -> bool:
     """Returns whether the PodGroup has an identical claim entry, in which case the pod shares the group's
     ResourceClaim.
     """
@@ -89,22 +89,28 @@ def shares(group: PodGroup, claim: PodResourceClaim) -> bool:
     )
 
 
-def consumer(pod: Pod, group: PodGroup | None, claim: ResourceClaim) -> ResourceClaimConsumerReference:
+def consumer_reference(
+    pod: Pod, group: PodGroup | None, claim: ResourceClaim
+) -> ResourceClaimConsumerReference:
     """Returns the consumer to reserve the ResourceClaim for: the PodGroup if its pods share the claim,
     otherwise the pod.
     """
     made = {each.name: each.resource_claim_name for each in pod.status.resource_claim_statuses}
     if group is not None and any(
-        claim.metadata.name == (each.resource_claim_name or made.get(each.name)) and shares(group, each)
+        claim.metadata.name == (each.resource_claim_name or made.get(each.name))
+        and group_shares_claim(group, each)
         for each in pod.spec.resource_claims
     ):
         return ResourceClaimConsumerReference(
-            api_group=GANGS, resource="podgroups", name=group.metadata.name, uid=group.metadata.uid
+            api_group=POD_GROUP_API_GROUP,
+            resource="podgroups",
+            name=group.metadata.name,
+            uid=group.metadata.uid,
         )
     return ResourceClaimConsumerReference(resource="pods", name=pod.metadata.name, uid=pod.metadata.uid)
 
 
-def is_selected(rule: DeviceTaintRule, driver: str, pool: str, device: str) -> bool:
+def rule_selects_device(rule: DeviceTaintRule, driver: str, pool: str, device: str) -> bool:
     selector = rule.spec.device_selector
     return selector is not None and (
         selector.driver in (None, driver)

@@ -17,11 +17,11 @@ SINCE: Final = "since"
 """The key in the tracking ConfigMap that holds the date on which tracking began."""
 
 
-def day_of(seconds: float) -> str:
+def format_date(seconds: float) -> str:
     return from_seconds(seconds)[:10]
 
 
-def start_of(day: str) -> float | None:
+def parse_date(day: str) -> float | None:
     """Returns the Unix time at which a date begins, or None if the string is not a date."""
     try:
         return to_seconds(Time(f"{day}T00:00:00Z"))

@@ -14,18 +14,18 @@ NAME_FIELD: Final = "metadata.name"
 Values = tuple[str, ...]
 
 
-def _integer(text: str | None) -> int | None:
+def _parse_int(text: str | None) -> int | None:
     try:
         return int(text) if text is not None and text.strip() == text and "_" not in text else None
     except ValueError:
         return None
 
 
-def _compared(value: str | None, values: Values) -> int | None:
+def _compare_as_integers(value: str | None, values: Values) -> int | None:
     """Compares a label value with the requirement's single value as integers. Returns -1, 0 or 1, or None if
     either is not an integer.
     """
-    left, right = _integer(value), _integer(values[0]) if len(values) == 1 else None
+    left, right = _parse_int(value), _parse_int(values[0]) if len(values) == 1 else None
     if left is None or right is None:
         return None
     return (left > right) - (left < right)
@@ -36,8 +36,8 @@ OPERATORS: Final[Mapping[str, Callable[[str | None, Values], bool]]] = {
     "NotIn": lambda value, values: value not in values,
     "Exists": lambda value, _: value is not None,
     "DoesNotExist": lambda value, _: value is None,
-    "Gt": lambda value, values: _compared(value, values) == 1,
-    "Lt": lambda value, values: _compared(value, values) == -1,
+    "Gt": lambda value, values: _compare_as_integers(value, values) == 1,
+    "Lt": lambda value, values: _compare_as_integers(value, values) == -1,
 }
 """Maps each operator to a predicate on the label's value (None if absent) and the requirement's values."""
 
@@ -61,11 +61,11 @@ def _matches_term(term: NodeSelectorTerm, node: Node) -> bool:
     if not term.match_expressions and not term.match_fields:
         return False
     fields = {NAME_FIELD: node.metadata.name}
-    return all(_holds(each, node.metadata.labels) for each in term.match_expressions) and all(
-        _holds(each, fields) for each in term.match_fields
+    return all(_matches_requirement(each, node.metadata.labels) for each in term.match_expressions) and all(
+        _matches_requirement(each, fields) for each in term.match_fields
     )
 
 
-def _holds(requirement: NodeSelectorRequirement, held: Mapping[str, str]) -> bool:
+def _matches_requirement(requirement: NodeSelectorRequirement, held: Mapping[str, str]) -> bool:
     operator = OPERATORS.get(requirement.operator)
     return operator is not None and operator(held.get(requirement.key), requirement.values)

@@ -121,10 +121,12 @@ def containers(spec: v1.PodSpec) -> Iterator[tuple[str, int, v1.Container | v1.E
 
 def host_ports(spec: v1.PodSpec) -> list[v1.ContainerPort]:
     """Returns the ports of the pod's containers and sidecars that set a hostPort."""
-    return [port for container in _long_running(spec) for port in container.ports if port.host_port > 0]
+    return [
+        port for container in _containers_and_sidecars(spec) for port in container.ports if port.host_port > 0
+    ]
 
 
-def _long_running(spec: v1.PodSpec) -> tuple[v1.Container, ...]:
+def _containers_and_sidecars(spec: v1.PodSpec) -> tuple[v1.Container, ...]:
     return (*spec.containers, *(each for each in spec.init_containers if each.restart_policy == "Always"))
 
 
@@ -132,14 +134,14 @@ def find_port(pod: v1.Pod, port: int | str, protocol: str = "TCP") -> int | None
     """Resolves a target port to a number. A named port is looked up in the containers and sidecars."""
     if isinstance(port, int):
         return port
-    for container in _long_running(pod.spec):
+    for container in _containers_and_sidecars(pod.spec):
         for candidate in container.ports:
             if candidate.name == port and candidate.protocol == protocol:
                 return candidate.container_port
     return None
 
 
-def group_key(pod: v1.Pod) -> str | None:
+def pod_group_key(pod: v1.Pod) -> str | None:
     """Returns the ``namespace/name`` of the pod's PodGroup, or None if the pod is not in a group."""
     group = pod.spec.scheduling_group
     if group is None or not group.pod_group_name:

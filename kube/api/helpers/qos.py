@@ -10,14 +10,14 @@ from typing import Final
 from kube.api.helpers.resources import is_pod_level_resources_set
 from kube.api.types.core_v1 import Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.quantity import Quantity, parse_quantity
-from kube.base.cache import memoize, once_for_equals
+from kube.base.cache import memoize, memoize_recent_calls
 from kube.base.cost import spend
 
 GUARANTEED: Final = "Guaranteed"
 BURSTABLE: Final = "Burstable"
 BEST_EFFORT: Final = "BestEffort"
 
-_CONTAINER_WORK: Final = 20
+_COST_PER_CONTAINER: Final = 20
 """The cost of processing one container, in `kube.base.cost` units."""
 
 
@@ -26,13 +26,13 @@ def pod_qos(pod: Pod) -> str:
     return pod.status.qos_class or compute_pod_qos(pod.spec)
 
 
-@once_for_equals
+@memoize_recent_calls
 def compute_pod_qos(spec: PodSpec) -> str:
     if spec.resources is not None and is_pod_level_resources_set(spec):
-        return _classify((_compute(spec.resources),))
-    spend(_CONTAINER_WORK * (len(spec.containers) + len(spec.init_containers)))
+        return _classify((_cpu_and_memory(spec.resources),))
+    spend(_COST_PER_CONTAINER * (len(spec.containers) + len(spec.init_containers)))
     return _classify(
-        tuple(_compute(container.resources) for container in (*spec.containers, *spec.init_containers))
+        tuple(_cpu_and_memory(container.resources) for container in (*spec.containers, *spec.init_containers))
     )
 
 
@@ -40,7 +40,7 @@ _Compute = tuple[Quantity | None, Quantity | None]
 """A pair of CPU and memory quantities."""
 
 
-def _compute(requirements: ResourceRequirements) -> tuple[_Compute, _Compute]:
+def _cpu_and_memory(requirements: ResourceRequirements) -> tuple[_Compute, _Compute]:
     """Returns the CPU and memory requests and limits, which determine the QoS class."""
     requests, limits = requirements.requests, requirements.limits
     return (requests.get("cpu"), requests.get("memory")), (limits.get("cpu"), limits.get("memory"))
@@ -52,15 +52,15 @@ def _classify(requirements: tuple[tuple[_Compute, _Compute], ...]) -> str:
     limits: dict[int, int] = {}
     guaranteed = True
     for requested, limited in requirements:
-        _add_compute(requests, requested)
-        if _add_compute(limits, limited) != len(limited):
+        _add_positive_quantities(requests, requested)
+        if _add_positive_quantities(limits, limited) != len(limited):
             guaranteed = False
     if not requests and not limits:
         return BEST_EFFORT
     return GUARANTEED if guaranteed and requests == limits else BURSTABLE
 
 
-def _add_compute(total: dict[int, int], quantities: _Compute) -> int:
+def _add_positive_quantities(total: dict[int, int], quantities: _Compute) -> int:
     """Adds the positive quantities to ``total``, and returns how many there were."""
     found = 0
     for which, quantity in enumerate(quantities):

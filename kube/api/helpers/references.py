@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kube.api.helpers.pods import containers
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import PersistentVolume, Pod, Volume
 
 _WITH_SECRET: Final = ("cephfs", "cinder", "flex_volume", "rbd", "scale_io", "iscsi", "storageos")
@@ -14,7 +14,7 @@ _WITH_SECRET: Final = ("cephfs", "cinder", "flex_volume", "rbd", "scale_io", "is
 _CSI_SECRETS: Final = ("node_publish_secret_ref", "node_stage_secret_ref", "node_expand_secret_ref")
 
 
-def secrets_of(pod: Pod) -> Iterator[str]:
+def pod_secret_names(pod: Pod) -> Iterator[str]:
     spec = pod.spec
     for reference in spec.image_pull_secrets:
         yield reference.name
@@ -26,10 +26,10 @@ def secrets_of(pod: Pod) -> Iterator[str]:
             if variable.value_from is not None and variable.value_from.secret_key_ref is not None:
                 yield variable.value_from.secret_key_ref.name
     for volume in spec.volumes:
-        yield from _secrets_of_volume(volume)
+        yield from _volume_secret_names(volume)
 
 
-def _secrets_of_volume(volume: Volume) -> Iterator[str]:
+def _volume_secret_names(volume: Volume) -> Iterator[str]:
     if volume.secret is not None:
         yield volume.secret.secret_name
     elif volume.projected is not None:
@@ -48,7 +48,7 @@ def _secrets_of_volume(volume: Volume) -> Iterator[str]:
                 yield held.secret_ref.name
 
 
-def config_maps_of(pod: Pod) -> Iterator[str]:
+def pod_config_map_names(pod: Pod) -> Iterator[str]:
     for _, _, container in containers(pod.spec):
         for source in container.env_from:
             if source.config_map_ref is not None:
@@ -65,11 +65,11 @@ def config_maps_of(pod: Pod) -> Iterator[str]:
                     yield projected.config_map.name
 
 
-def volume_claims_of(pod: Pod) -> Iterator[str]:
-    return (name for name, _ in claims_of(pod))
+def pod_pvc_names(pod: Pod) -> Iterator[str]:
+    return (name for name, _ in iter_pod_pvcs(pod))
 
 
-def resource_claims_of(pod: Pod) -> Iterator[str]:
+def pod_resource_claim_names(pod: Pod) -> Iterator[str]:
     """Yields the names of the pod's ResourceClaims, skipping those not yet generated from a template."""
     made = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     for claim in pod.spec.resource_claims:
@@ -81,7 +81,7 @@ def resource_claims_of(pod: Pod) -> Iterator[str]:
         yield extended.resource_claim_name
 
 
-def secrets_of_volume(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
+def pv_secret_refs(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
     """Yields the namespace and name of each Secret that a node needs for the volume."""
     spec = volume.spec
     home = spec.claim_ref.namespace if spec.claim_ref is not None else ""
@@ -96,14 +96,14 @@ def secrets_of_volume(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
             yield reference.namespace or home, reference.name
 
 
-def reference_in(pod: Pod) -> str:
+def find_api_object_reference(pod: Pod) -> str:
     """Returns the type of an API object that the pod references, worded for an error message, or an empty string."""
     spec = pod.spec
     if spec.service_account_name:
         return "serviceaccounts"
-    if any(secrets_of(pod)):
+    if any(pod_secret_names(pod)):
         return "secrets"
-    if any(config_maps_of(pod)):
+    if any(pod_config_map_names(pod)):
         return "configmaps"
     if spec.resource_claims:
         return "resourceclaims"

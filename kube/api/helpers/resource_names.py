@@ -20,7 +20,7 @@ HUGE_PAGES_PREFIX: Final = "hugepages-"
 REQUESTS_PREFIX: Final = "requests."
 DEVICE_CLASS_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
 """The prefix of resource names that request a device from the DeviceClass named after it."""
-OF_EXTENDED_RESOURCE: Final = "resource.kubernetes.io/extended-resource-claim"
+EXTENDED_RESOURCE_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/extended-resource-claim"
 """The annotation on a ResourceClaim that the scheduler created for a pod's extended resources."""
 
 COUNTED_OBJECTS: Final = frozenset(
@@ -72,7 +72,7 @@ def is_extended(name: str) -> bool:
     """
     if is_native(name) or name.startswith(REQUESTS_PREFIX):
         return False
-    return not names.label_key(f"{REQUESTS_PREFIX}{name}")
+    return not names.check_label_key(f"{REQUESTS_PREFIX}{name}")
 
 
 def is_device(name: str) -> bool:

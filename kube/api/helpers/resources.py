@@ -21,11 +21,11 @@ _NOTHING: Final[Quantities] = {}
 _BYTES: Final = frozenset({"memory", "ephemeral-storage", "storage"})
 
 
-def amounts(quantities: Quantities) -> Amounts:
+def to_amounts(quantities: Quantities) -> Amounts:
     return {name: parse_quantity(quantity) for name, quantity in quantities.items()}
 
 
-def quantities(values: Mapping[str, int]) -> dict[str, Quantity]:
+def to_quantities(values: Mapping[str, int]) -> dict[str, Quantity]:
     """Converts nano-unit amounts to quantities, with binary suffixes for byte resources and decimal suffixes
     otherwise.
     """
@@ -52,13 +52,13 @@ def is_restartable_init_container(container: v1.Container) -> bool:
     return container.restart_policy == "Always"
 
 
-def aggregate(spec: v1.PodSpec, of: Callable[[v1.Container], Quantities]) -> Amounts:
+def aggregate_containers(spec: v1.PodSpec, of: Callable[[v1.Container], Quantities]) -> Amounts:
     """Returns, per resource, the larger of the sum over containers and sidecars and the peak during
     initialization (KEP-753).
     """
     total: Amounts = {}
     for container in spec.containers:
-        used = amounts(of(container))
+        used = to_amounts(of(container))
         if total:
             add_amounts(total, used)
         else:
@@ -74,7 +74,7 @@ def _add_init_containers(
     sidecars: Amounts = {}
     peak: Amounts = {}
     for container in containers:
-        used = amounts(of(container))
+        used = to_amounts(of(container))
         if is_restartable_init_container(container):
             add_amounts(total, used)
             add_amounts(sidecars, used)
@@ -94,11 +94,11 @@ def _spec_limits(container: v1.Container) -> Quantities:
 
 
 def container_requests(spec: v1.PodSpec) -> Amounts:
-    return aggregate(spec, _spec_requests)
+    return aggregate_containers(spec, _spec_requests)
 
 
 def container_limits(spec: v1.PodSpec) -> Amounts:
-    return aggregate(spec, _spec_limits)
+    return aggregate_containers(spec, _spec_limits)
 
 
 def is_pod_level_requests_set(spec: v1.PodSpec) -> bool:
@@ -130,11 +130,11 @@ def pod_requests(
     """
     total = _container_requests(pod, use_status, non_missing or {})
     if pod.status.node_allocatable_resource_claim_statuses:
-        add_amounts(total, _claimed(pod.status.node_allocatable_resource_claim_statuses))
+        add_amounts(total, _resource_claim_usage(pod.status.node_allocatable_resource_claim_statuses))
     if pod.spec.resources is not None and is_pod_level_requests_set(pod.spec):
-        _apply_pod_level(total, amounts(pod.spec.resources.requests))
+        _apply_pod_level(total, to_amounts(pod.spec.resources.requests))
     if pod.spec.overhead:
-        add_amounts(total, amounts(pod.spec.overhead))
+        add_amounts(total, to_amounts(pod.spec.overhead))
     return total
 
 
@@ -144,29 +144,31 @@ Reader = Callable[[v1.Container], Quantities]
 def _container_requests(pod: v1.Pod, use_status: bool, non_missing: Mapping[str, int]) -> Amounts:
     spec = pod.spec
     if not use_status:
-        return aggregate(spec, _filled(_spec_requests, non_missing))
-    statuses = _statuses(pod)
+        return aggregate_containers(spec, _with_default_requests(_spec_requests, non_missing))
+    statuses = _container_statuses_by_name(pod)
     infeasible = _is_resize_infeasible(pod)
 
-    def allocated(container: v1.Container) -> Quantities:
+    def allocated_requests(container: v1.Container) -> Quantities:
         status = statuses.get(container.name)
         if status is not None and status.allocated_resources:
             return status.allocated_resources
         return _NOTHING if infeasible else container.resources.requests
 
-    def actuated(container: v1.Container) -> Quantities:
+    def actuated_requests(container: v1.Container) -> Quantities:
         status = statuses.get(container.name)
         if status is not None and status.resources is not None and status.resources.requests:
             return status.resources.requests
-        return allocated(container)
+        return allocated_requests(container)
 
-    total = {} if infeasible else aggregate(spec, _filled(_spec_requests, non_missing))
-    max_amounts(total, aggregate(spec, _filled(actuated, non_missing)))
-    max_amounts(total, aggregate(spec, _filled(allocated, non_missing)))
+    total = (
+        {} if infeasible else aggregate_containers(spec, _with_default_requests(_spec_requests, non_missing))
+    )
+    max_amounts(total, aggregate_containers(spec, _with_default_requests(actuated_requests, non_missing)))
+    max_amounts(total, aggregate_containers(spec, _with_default_requests(allocated_requests, non_missing)))
     return total
 
 
-def _filled(of: Reader, non_missing: Mapping[str, int]) -> Reader:
+def _with_default_requests(of: Reader, non_missing: Mapping[str, int]) -> Reader:
     if not non_missing:
         return of
     stand_ins = {name: Quantity(format_quantity(value)) for name, value in non_missing.items()}
@@ -178,26 +180,26 @@ def pod_limits(pod: v1.Pod) -> Amounts:
 
     A resize in progress counts as the maximum of the desired and actual limits.
     """
-    spec, statuses, infeasible = pod.spec, _statuses(pod), _is_resize_infeasible(pod)
+    spec, statuses, infeasible = pod.spec, _container_statuses_by_name(pod), _is_resize_infeasible(pod)
 
-    def actuated(container: v1.Container) -> Quantities:
+    def actuated_limits(container: v1.Container) -> Quantities:
         status = statuses.get(container.name)
         if status is not None and status.resources is not None and status.resources.limits:
             return status.resources.limits
         return _NOTHING if infeasible else container.resources.limits
 
     total = {} if infeasible else container_limits(spec)
-    max_amounts(total, aggregate(spec, actuated))
+    max_amounts(total, aggregate_containers(spec, actuated_limits))
     if spec.resources is not None and is_pod_level_resources_set(spec):
-        _apply_pod_level(total, amounts(spec.resources.limits))
+        _apply_pod_level(total, to_amounts(spec.resources.limits))
     if spec.overhead:
-        for name, value in amounts(spec.overhead).items():
+        for name, value in to_amounts(spec.overhead).items():
             if total.get(name):
                 total[name] += value
     return total
 
 
-def _statuses(pod: v1.Pod) -> dict[str, v1.ContainerStatus]:
+def _container_statuses_by_name(pod: v1.Pod) -> dict[str, v1.ContainerStatus]:
     status = pod.status
     return {each.name: each for each in (*status.init_container_statuses, *status.container_statuses)}
 
@@ -210,7 +212,7 @@ def _is_resize_infeasible(pod: v1.Pod) -> bool:
     )
 
 
-def _claimed(statuses: Iterable[v1.NodeAllocatableResourceClaimStatus]) -> Amounts:
+def _resource_claim_usage(statuses: Iterable[v1.NodeAllocatableResourceClaimStatus]) -> Amounts:
     """Returns the node allocatable resources consumed by a pod's ResourceClaims."""
     total: Amounts = {}
     for status in statuses:

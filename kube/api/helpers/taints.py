@@ -40,11 +40,11 @@ def tolerates(toleration: Toleration, taint: Taint) -> bool:
         case "Exists":
             return True
         case "Lt" | "Gt":
-            return _compares(taint.value, toleration.operator, toleration.value)
+            return _compare_as_integers(taint.value, toleration.operator, toleration.value)
     return False
 
 
-def _compares(left: str, operator: str, right: str) -> bool:
+def _compare_as_integers(left: str, operator: str, right: str) -> bool:
     if not (_INTEGER.fullmatch(left) and _INTEGER.fullmatch(right)):
         return False
     return int(left) < int(right) if operator == "Lt" else int(left) > int(right)
@@ -77,11 +77,11 @@ def add_toleration(tolerations: Sequence[Toleration], toleration: Toleration) ->
     and effect.
     """
     for i, each in enumerate(tolerations):
-        if _same_target(each, toleration):
+        if _is_same_toleration(each, toleration):
             return (*tolerations[:i], toleration, *tolerations[i + 1 :])
     return (*tolerations, toleration)
 
 
-def _same_target(a: Toleration, b: Toleration) -> bool:
+def _is_same_toleration(a: Toleration, b: Toleration) -> bool:
     same_operator = (a.operator or "Equal") == (b.operator or "Equal")
     return same_operator and (a.key, a.value, a.effect) == (b.key, b.value, b.effect)

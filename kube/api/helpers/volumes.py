@@ -50,7 +50,7 @@ def uses_storage(pod: Pod) -> bool:
     return False
 
 
-def claims_of(pod: Pod) -> Iterator[tuple[str, bool]]:
+def iter_pod_pvcs(pod: Pod) -> Iterator[tuple[str, bool]]:
     """Yields the name of each PVC that the pod uses, and whether it belongs to an ephemeral volume."""
     for volume in pod.spec.volumes:
         if volume.persistent_volume_claim is not None:
@@ -59,19 +59,19 @@ def claims_of(pod: Pod) -> Iterator[tuple[str, bool]]:
             yield f"{pod.metadata.name}-{volume.name}", True
 
 
-def class_of_claim(claim: PersistentVolumeClaim) -> str:
+def pvc_storage_class(claim: PersistentVolumeClaim) -> str:
     return claim.metadata.annotations.get(STORAGE_CLASS, claim.spec.storage_class_name or "")
 
 
-def class_of_volume(volume: PersistentVolume) -> str:
+def pv_storage_class(volume: PersistentVolume) -> str:
     return volume.metadata.annotations.get(STORAGE_CLASS, volume.spec.storage_class_name)
 
 
-def capacity(volume: PersistentVolume) -> int:
+def storage_capacity(volume: PersistentVolume) -> int:
     return parse_quantity(volume.spec.capacity.get("storage", "0"))
 
 
-def request(claim: PersistentVolumeClaim) -> int:
+def requested_storage(claim: PersistentVolumeClaim) -> int:
     return parse_quantity(claim.spec.resources.requests.get("storage", "0"))
 
 
@@ -89,7 +89,7 @@ def is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     )
 
 
-def has_same_mode(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+def has_same_volume_mode(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     return (volume.spec.volume_mode or "Filesystem") == (claim.spec.volume_mode or "Filesystem")
 
 
@@ -98,36 +98,36 @@ def _has_same_attributes(volume: PersistentVolume, claim: PersistentVolumeClaim)
     return (wanted or "") == (found or "")
 
 
-def mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
+def get_mismatch_reason(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
     """Returns why the volume can't satisfy the PVC, or an empty string (upstream's checkVolumeSatisfyClaim)."""
     if volume.metadata.deletion_timestamp is not None:
         return f'the volume is marked for deletion "{volume.metadata.name}"'
-    if capacity(volume) < request(claim):
+    if storage_capacity(volume) < requested_storage(claim):
         return "requested PV is too small"
-    if class_of_volume(volume) != class_of_claim(claim):
+    if pv_storage_class(volume) != pvc_storage_class(claim):
         return "storageClassName does not match"
     if not _has_same_attributes(volume, claim):
         return "volumeAttributesClassName does not match"
-    if not has_same_mode(volume, claim):
+    if not has_same_volume_mode(volume, claim):
         return "incompatible volumeMode"
     if not set(claim.spec.access_modes) <= set(volume.spec.access_modes):
         return "incompatible accessMode"
     return ""
 
 
-def is_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+def is_binding_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Returns whether an unbound PVC can be bound to this volume, which must be available or pre-bound to it."""
     if is_bound_to(volume, claim):
         return (
             volume.metadata.deletion_timestamp is None
-            and capacity(volume) >= request(claim)
-            and has_same_mode(volume, claim)
+            and storage_capacity(volume) >= requested_storage(claim)
+            and has_same_volume_mode(volume, claim)
             and _has_same_attributes(volume, claim)
         )
     return (
         volume.spec.claim_ref is None
         and volume.status.phase == AVAILABLE
-        and not mismatch(volume, claim)
+        and not get_mismatch_reason(volume, claim)
         and (
             claim.spec.selector is None
             or from_label_selector(claim.spec.selector).matches(volume.metadata.labels)
@@ -135,7 +135,7 @@ def is_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool
     )
 
 
-def bound_volume(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume:
+def with_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume:
     """Returns the volume with its claimRef set to the PVC, or the same object if it is already set."""
     held, metadata = volume.spec.claim_ref, volume.metadata
     is_chosen = is_bound_to(volume, claim)
@@ -154,5 +154,5 @@ def bound_volume(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Pers
     return replace(volume, metadata=metadata, spec=replace(volume.spec, claim_ref=reference))
 
 
-def claim_keys(pod: Pod) -> list[str]:
-    return [f"{pod.metadata.namespace}/{name}" for name, _ in claims_of(pod)]
+def pod_pvc_keys(pod: Pod) -> list[str]:
+    return [f"{pod.metadata.namespace}/{name}" for name, _ in iter_pod_pvcs(pod)]

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.api import schema
-from kube.api.descriptions import Descriptions, TypeText
+from kube.api.descriptions import Descriptions, TypeDescription
 from kube.api.json_schema.facts import ALSO_REQUIRED, ATOMIC, NOT_REQUIRED, UNIONS
 from kube.api.json_schema.names import META, definition_name
 from kube.api.schema import Field, GoType
@@ -135,60 +135,63 @@ class SchemaBuilder:
             key = self._pending.pop()
             if isinstance(key, str):
                 if key not in self._custom:
-                    found[key] = self._special(key)
+                    found[key] = self._build_special_definition(key)
             else:
-                found[definition_name(*key)] = self._definition(*key)
+                found[definition_name(*key)] = self._build_definition(*key)
         return dict(sorted(found.items()))
 
     def object_meta(self) -> Schema:
         """Returns the schema for the ``metadata`` property of a custom resource."""
-        return self._metadata("ObjectMeta", "Standard object's metadata", "metadata")
+        return self._metadata_schema("ObjectMeta", "Standard object's metadata", "metadata")
 
     def list_meta(self) -> Schema:
         """Returns the schema for the ``metadata`` property of a custom resource list."""
-        return self._metadata("ListMeta", "Standard list metadata", "types-kinds")
+        return self._metadata_schema("ListMeta", "Standard list metadata", "types-kinds")
 
-    def _metadata(self, kind: str, text: str, section: str) -> Schema:
+    def _metadata_schema(self, kind: str, text: str, section: str) -> Schema:
         described = f"{text}. More info: {CONVENTIONS}#{section}"
-        return self._siblings({**self.reference(("meta/v1", kind)), "description": described})
+        return self._wrap_ref_in_all_of({**self.reference(("meta/v1", kind)), "description": described})
 
     def type_meta(self) -> dict[str, Schema]:
-        texts = self._texts.of(f"{META}.Status")
-        return {name: _described({"type": "string"}, texts.of(name)) for name in ("apiVersion", "kind")}
+        texts = self._texts.for_type(f"{META}.Status")
+        return {
+            name: _add_description({"type": "string"}, texts.for_property(name))
+            for name in ("apiVersion", "kind")
+        }
 
-    def _special(self, name: str) -> Schema:
+    def _build_special_definition(self, name: str) -> Schema:
         if name == VERSION_INFO:
             body = _version_info()
         else:
             body = dict(_SPECIAL[name] if self.v3 else _SPECIAL_V2.get(name, _SPECIAL[name]))
-        return _described(body, self._texts.of(name).description)
+        return _add_description(body, self._texts.for_type(name).description)
 
-    def _definition(self, package: str, name: str) -> Schema:
+    def _build_definition(self, package: str, name: str) -> Schema:
         key = f"{package}.{name}"
         full = definition_name(package, name)
         if full in _SPECIAL:
-            return self._special(full)
-        texts = self._texts.of(full)
+            return self._build_special_definition(full)
+        texts = self._texts.for_type(full)
         is_kind = schema.is_kind(package, name)
         properties = self.type_meta() if is_kind else {}
         fields = [
             each for each in schema.fields_of(package, name) if f"{key}.{each.json}" not in self._omitted
         ]
-        properties |= {field.json: self._property(field, texts) for field in fields}
-        body: Schema = _described({"type": "object"}, texts.description)
-        if required := sorted(_required(key, fields)):
+        properties |= {field.json: self._property_schema(field, texts) for field in fields}
+        body: Schema = _add_description({"type": "object"}, texts.description)
+        if required := sorted(_required_field_names(key, fields)):
             body["required"] = required
         if properties:
             body["properties"] = dict(sorted(properties.items()))
-        if is_kind and (kinds := self._kinds(package, name)):
+        if is_kind and (kinds := self._group_version_kinds(package, name)):
             body["x-kubernetes-group-version-kind"] = kinds
         if key in ATOMIC:
             body["x-kubernetes-map-type"] = "atomic"
         if key in UNIONS:
-            body["x-kubernetes-unions"] = [_union(*UNIONS[key])]
+            body["x-kubernetes-unions"] = [_union_extension(*UNIONS[key])]
         return body
 
-    def _kinds(self, package: str, name: str) -> list[dict[str, str]]:
+    def _group_version_kinds(self, package: str, name: str) -> list[dict[str, str]]:
         folder, _, version = package.partition("/")
         if folder != "meta":
             return [{"group": schema.GROUPS[folder], "kind": name, "version": version}]
@@ -196,33 +199,35 @@ class SchemaBuilder:
             return [{"group": g, "kind": name, "version": v} for g, v in sorted(self._group_versions)]
         return [{"group": "", "kind": name, "version": "v1"}]
 
-    def _property(self, field: Field, texts: TypeText) -> Schema:
-        body = self._typed(field, field.type, field.type.wrappers)
-        body |= _annotations(field)
+    def _property_schema(self, field: Field, texts: TypeDescription) -> Schema:
+        body = self._schema_for_go_type(field, field.type, field.type.wrappers)
+        body |= _kubernetes_extensions(field)
         if self.v3:
-            body |= _default(field, body)
-        return self._siblings(_described(body, texts.of(field.json)))
+            body |= _field_default(field, body)
+        return self._wrap_ref_in_all_of(_add_description(body, texts.for_property(field.json)))
 
-    def _typed(self, field: Field, kind: GoType, wrappers: tuple[str, ...]) -> Schema:
+    def _schema_for_go_type(self, field: Field, kind: GoType, wrappers: tuple[str, ...]) -> Schema:
         """Returns the schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
         if not wrappers:
-            return self._named(field, kind)
+            return self._schema_for_named_type(field, kind)
         outer, rest = wrappers[0], wrappers[1:]
         if outer == "*":
-            return self._typed(field, kind, rest)
+            return self._schema_for_go_type(field, kind, rest)
         if outer == "[]" and kind.name == "byte" and not rest:
             return dict(_SCALARS["byte"])
-        inner = self._element(self._typed(field, kind, rest), kind, rest, is_list=outer == "[]")
+        inner = self._element_schema(
+            self._schema_for_go_type(field, kind, rest), kind, rest, is_list=outer == "[]"
+        )
         if outer == "[]":
             return {"type": "array", "items": inner}
         return {"type": "object", "additionalProperties": inner}
 
-    def _element(self, inner: Schema, kind: GoType, rest: tuple[str, ...], *, is_list: bool) -> Schema:
+    def _element_schema(self, inner: Schema, kind: GoType, rest: tuple[str, ...], *, is_list: bool) -> Schema:
         if self.v3 and not rest:
             inner |= _zero_default(kind, inner)
-        return self._siblings(inner) if is_list or kind.is_struct else inner
+        return self._wrap_ref_in_all_of(inner) if is_list or kind.is_struct else inner
 
-    def _named(self, field: Field, kind: GoType) -> Schema:
+    def _schema_for_named_type(self, field: Field, kind: GoType) -> Schema:
         if kind.is_struct:
             return self.reference((kind.package, kind.name))
         if kind.name in _NAMED:
@@ -234,31 +239,31 @@ class SchemaBuilder:
             body["enum"] = sorted(field.enum)
         return body
 
-    def _siblings(self, body: Schema) -> Schema:
+    def _wrap_ref_in_all_of(self, body: Schema) -> Schema:
         """Wraps a ``$ref`` that has sibling keys in ``allOf``, as OpenAPI v3 requires."""
         if not self.v3 or "$ref" not in body or len(body) == 1:
             return body
         return {"allOf": [{"$ref": body.pop("$ref")}], **body}
 
 
-def _described(body: Schema, text: str) -> Schema:
+def _add_description(body: Schema, text: str) -> Schema:
     if text:
         body["description"] = text
     return body
 
 
-def _required(key: str, fields: Iterable[Field]) -> set[str]:
+def _required_field_names(key: str, fields: Iterable[Field]) -> set[str]:
     names = {field.json for field in fields if field.presence in _ALWAYS}
     names |= set(ALSO_REQUIRED.get(key, "").split())
     return names - set(NOT_REQUIRED.get(key, "").split())
 
 
-def _union(discriminator: str, members: Mapping[str, str]) -> Schema:
+def _union_extension(discriminator: str, members: Mapping[str, str]) -> Schema:
     union: Schema = {"fields-to-discriminateBy": dict(members)}
     return {"discriminator": discriminator, **union} if discriminator else union
 
 
-def _annotations(field: Field) -> Schema:
+def _kubernetes_extensions(field: Field) -> Schema:
     found: Schema = {}
     if field.list_type:
         found["x-kubernetes-list-type"] = field.list_type
@@ -279,11 +284,11 @@ def _zero_default(kind: GoType, body: Schema) -> Schema:
     """
     if kind.is_struct:
         fields = schema.fields_of(kind.package, kind.name)
-        return {} if _required(f"{kind.package}.{kind.name}", fields) else {"default": {}}
+        return {} if _required_field_names(f"{kind.package}.{kind.name}", fields) else {"default": {}}
     return {"default": _ZEROS[kind.name]} if kind.name in _ZEROS and "enum" not in body else {}
 
 
-def _default(field: Field, body: Schema) -> Schema:
+def _field_default(field: Field, body: Schema) -> Schema:
     """Returns a ``default`` entry with the declared default, or with the zero value if Go always encodes the field."""
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}

@@ -33,7 +33,7 @@ def package_of(reference: str) -> str:
     return f"{folder}/{version}"
 
 
-def group_words(group: str) -> tuple[str, ...]:
+def split_group_name(group: str) -> tuple[str, ...]:
     """Splits an API group into words for operation IDs and tags: ``rbac.authorization.k8s.io`` gives ``rbac``
     and ``authorization``.
     """
@@ -44,13 +44,13 @@ def upper_first(text: str) -> str:
     return text[:1].upper() + text[1:]
 
 
-def operation_group(group: str, version: str) -> str:
+def operation_id_group(group: str, version: str) -> str:
     """Returns the group version as it appears in operation IDs, such as ``CoreV1`` or ``RbacAuthorizationV1``."""
-    return "".join(map(upper_first, (*group_words(group), version)))
+    return "".join(map(upper_first, (*split_group_name(group), version)))
 
 
-def tag(group: str, version: str) -> str:
+def operation_tag(group: str, version: str) -> str:
     """Returns the OpenAPI tag for a group version, such as ``core_v1`` or ``rbacAuthorization_v1``."""
-    first, *rest = group_words(group)
+    first, *rest = split_group_name(group)
     name = first + "".join(map(upper_first, rest))
     return f"{name}_{version}" if version else name

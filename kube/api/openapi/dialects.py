@@ -17,9 +17,11 @@ _TOKEN: Final = {
 _REASONS: Final = {200: "OK", 201: "Created", 202: "Accepted"}
 
 
-def document(version: str, items: Iterable[PathItem], builder: SchemaBuilder) -> dict[str, Any]:
+def build_document(version: str, items: Iterable[PathItem], builder: SchemaBuilder) -> dict[str, Any]:
     """Builds the OpenAPI document for the given paths, including the definitions that they reference."""
-    paths = {item.path: _path(item, builder) for item in sorted(items, key=lambda item: item.path)}
+    paths = {
+        item.path: _render_path_item(item, builder) for item in sorted(items, key=lambda item: item.path)
+    }
     common = {
         "info": {"title": "Kubernetes", "version": version},
         "paths": paths,
@@ -31,16 +33,16 @@ def document(version: str, items: Iterable[PathItem], builder: SchemaBuilder) ->
     return {"swagger": "2.0", **common, "definitions": builder.definitions(), "securityDefinitions": _TOKEN}
 
 
-def _path(item: PathItem, builder: SchemaBuilder) -> dict[str, Any]:
+def _render_path_item(item: PathItem, builder: SchemaBuilder) -> dict[str, Any]:
     found: dict[str, Any] = {
-        operation.method: _operation(operation, builder) for operation in item.operations
+        operation.method: _render_operation(operation, builder) for operation in item.operations
     }
     if item.parameters:
-        found["parameters"] = [_parameter(parameter, builder.v3) for parameter in item.parameters]
+        found["parameters"] = [_render_parameter(parameter, builder.v3) for parameter in item.parameters]
     return found
 
 
-def _operation(operation: Operation, builder: SchemaBuilder) -> dict[str, Any]:
+def _render_operation(operation: Operation, builder: SchemaBuilder) -> dict[str, Any]:
     responses: dict[str, Any] = {}
     for code, key in operation.responses:
         schema: Schema = {"type": "string"} if key == TEXT else builder.reference(key)
@@ -55,7 +57,7 @@ def _operation(operation: Operation, builder: SchemaBuilder) -> dict[str, Any]:
         "operationId": operation.id,
         "responses": {**responses, "401": {"description": "Unauthorized"}},
     }
-    parameters = [_parameter(parameter, builder.v3) for parameter in operation.parameters]
+    parameters = [_render_parameter(parameter, builder.v3) for parameter in operation.parameters]
     if operation.body is not None:
         schema = builder.reference(operation.body)
         required = {"required": True} if operation.body_required else {}
@@ -79,7 +81,7 @@ def _operation(operation: Operation, builder: SchemaBuilder) -> dict[str, Any]:
     return found
 
 
-def _parameter(parameter: Parameter, v3: bool) -> dict[str, Any]:
+def _render_parameter(parameter: Parameter, v3: bool) -> dict[str, Any]:
     found: dict[str, Any] = {"name": parameter.name, "in": parameter.location}
     if parameter.description:
         found["description"] = parameter.description

@@ -8,11 +8,11 @@ from typing import Any, Final, Literal
 import msgspec
 from msgspec import Struct
 
-from kube.api.descriptions import Descriptions, descriptions
+from kube.api.descriptions import Descriptions, load_descriptions
 from kube.api.json_schema.builder import CONVENTIONS, SchemaBuilder
 from kube.api.openapi import dialects, foreign, gnostic, operations
-from kube.api.openapi.foreign import ForeignDocument
-from kube.api.openapi.operations import PathItem, resource_keys, resource_paths
+from kube.api.openapi.foreign import ExtensionServerDocument
+from kube.api.openapi.operations import PathItem, resource_paths, resource_schema_keys
 from kube.api.releases.features import unknown_fields
 from kube.api.resources import Resource, ResourceTable
 from kube.base.version import minor_version
@@ -41,7 +41,7 @@ class OpenAPI:
         table: ResourceTable,
         version: str,
         *,
-        texts: Callable[[], Descriptions] = descriptions,
+        texts: Callable[[], Descriptions] = load_descriptions,
     ) -> None:
         """``version`` is the server's version, such as ``v1.37.0``."""
         self._table = table
@@ -49,50 +49,54 @@ class OpenAPI:
         self._texts = texts
         self._revision = table.revision
         self._v2: dict[str, Document] = {}
-        self._foreign: tuple[ForeignDocument, ...] = ()
+        self._foreign: tuple[ExtensionServerDocument, ...] = ()
         self._v3: dict[str, Document] = {}
 
-    def _refresh(self) -> None:
+    def _drop_stale_documents(self) -> None:
         """Drops the v2 document when the table has changed, and those v3 documents whose content has changed."""
         if self._revision != self._table.revision:
             self._revision = self._table.revision
             self._v2 = {}
-            self._v3 = {path: kept for path, kept in tuple(self._v3.items()) if kept.etag == self._hash(path)}
+            self._v3 = {
+                path: kept
+                for path, kept in tuple(self._v3.items())
+                if kept.etag == self._hash_document_inputs(path)
+            }
 
     def v2_json(self) -> Document:
-        self._refresh()
+        self._drop_stale_documents()
         if "json" not in self._v2:
-            self._v2["json"] = _document(msgspec.json.encode(self._v2_document()))
+            self._v2["json"] = _document_with_etag(msgspec.json.encode(self._v2_document()))
         return self._v2["json"]
 
     def v2_protobuf(self) -> Document:
         """Returns ``/openapi/v2`` as protobuf, for clients that accept ``V2_PROTOBUF_ACCEPTED``."""
-        self._refresh()
+        self._drop_stale_documents()
         if "protobuf" not in self._v2:
-            self._v2["protobuf"] = _document(gnostic.encode(self._v2_document()))
+            self._v2["protobuf"] = _document_with_etag(gnostic.encode(self._v2_document()))
         return self._v2["protobuf"]
 
-    def v2(
-        self, form: Literal["json", "protobuf"], others: Sequence[ForeignDocument] = ()
+    def v2_builder(
+        self, form: Literal["json", "protobuf"], others: Sequence[ExtensionServerDocument] = ()
     ) -> Callable[[], Document]:
         """Returns a function that builds ``/openapi/v2``. It may be called from any thread, since it can take
         a second with many CRDs.
 
         ``others`` are the documents of extension servers.
         """
-        self._refresh()
+        self._drop_stale_documents()
         if [each.etag for each in others] != [each.etag for each in self._foreign]:
             self._foreign, self._v2 = tuple(others), {}
         kept = self._v2
         then = OpenAPI(self._table if form in kept else self._table.copy(), self._version, texts=self._texts)
         then._foreign = self._foreign
 
-        def make() -> Document:
+        def build_document() -> Document:
             if form not in kept:
                 kept[form] = then.v2_json() if form == "json" else then.v2_protobuf()
             return kept[form]
 
-        return make
+        return build_document
 
     def v3_index(self, others: Mapping[str, str] = MappingProxyType({})) -> bytes:
         """Returns the ``/openapi/v3`` index, which lists each document's URL with a hash of its content.
@@ -100,7 +104,10 @@ class OpenAPI:
         ``others`` maps paths to the URLs of extension servers' documents.
         """
         paths = {
-            path: {"serverRelativeURL": others.get(path) or f"/openapi/v3/{path}?hash={self._hash(path)}"}
+            path: {
+                "serverRelativeURL": others.get(path)
+                or f"/openapi/v3/{path}?hash={self._hash_document_inputs(path)}"
+            }
             for path in self.v3_paths()
         }
         return msgspec.json.encode({"paths": paths})
@@ -114,38 +121,40 @@ class OpenAPI:
             found.update(f"{root}/{version}" for version in group.versions if (group.name, version) in known)
         return tuple(sorted(found))
 
-    def v3(self, path: str) -> Callable[[], Document] | None:
+    def v3_builder(self, path: str) -> Callable[[], Document] | None:
         """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. It may be called
         from any thread, since large CRDs make it slow. The document's ETag is its hash in the index.
         """
-        self._refresh()
-        items, rows, kept = self._items(path), self._rows(path), self._v3
+        self._drop_stale_documents()
+        items, rows, kept = self._path_items(path), self._resources_for_path(path), self._v3
         if items is None:
             return None
-        etag = self._hash(path)
+        etag = self._hash_document_inputs(path)
 
-        def make() -> Document:
+        def build_document() -> Document:
             if path not in kept:
-                tree = dialects.document(self._version, items, self._builder(v3_dialect=True, rows=rows))
+                tree = dialects.build_document(
+                    self._version, items, self._create_schema_builder(v3_dialect=True, rows=rows)
+                )
                 kept[path] = Document(msgspec.json.encode(tree), etag)
             return kept[path]
 
-        return make
+        return build_document
 
     def _v2_document(self) -> dict[str, Any]:
-        parts = foreign.usable(self._foreign)
+        parts = foreign.extract_group_versions(self._foreign)
         left_out = {f"apis/{group}/{version}" for group, version in parts}
         rows = tuple(row for row in self._table if row.group_version not in parts)
         paths = (path for path in self.v3_paths() if path not in left_out)
-        builder = self._builder(v3_dialect=False, rows=rows)
-        document = dialects.document(
-            self._version, [item for path in paths for item in self._items(path) or ()], builder
+        builder = self._create_schema_builder(v3_dialect=False, rows=rows)
+        document = dialects.build_document(
+            self._version, [item for path in paths for item in self._path_items(path) or ()], builder
         )
         for part in parts.values():
-            foreign.add(document, part)
+            foreign.merge_into_document(document, part)
         return document
 
-    def _builder(self, *, v3_dialect: bool, rows: tuple[Resource, ...]) -> SchemaBuilder:
+    def _create_schema_builder(self, *, v3_dialect: bool, rows: tuple[Resource, ...]) -> SchemaBuilder:
         builder = SchemaBuilder(
             v3=v3_dialect,
             texts=self._texts(),
@@ -154,12 +163,12 @@ class OpenAPI:
         )
         for row in rows:
             if row.is_custom:
-                self._define(row, builder)
+                self._define_custom_resource(row, builder)
         return builder
 
-    def _define(self, row: Resource, builder: SchemaBuilder) -> None:
+    def _define_custom_resource(self, row: Resource, builder: SchemaBuilder) -> None:
         """Adds the OpenAPI definitions for a custom resource and its list type."""
-        name, list_name = map(str, resource_keys(row))
+        name, list_name = map(str, resource_schema_keys(row))
         kind = {"group": row.group, "kind": row.kind, "version": row.version}
         kinds = "x-kubernetes-group-version-kind"
         reference = builder.define(name, {**row.published_schema(builder), kinds: [kind]})
@@ -176,7 +185,7 @@ class OpenAPI:
             },
         )
 
-    def _rows(self, path: str) -> tuple[Resource, ...]:
+    def _resources_for_path(self, path: str) -> tuple[Resource, ...]:
         first, *rest = path.split("/")
         if first == "apis" and len(rest) == 2:
             return self._table.in_group_version(rest[0], rest[1])
@@ -184,7 +193,7 @@ class OpenAPI:
             return self._table.in_group_version("", rest[0])
         return ()
 
-    def _items(self, path: str) -> list[PathItem] | None:
+    def _path_items(self, path: str) -> list[PathItem] | None:
         if path == "version":
             return [operations.version_path()]
         if path == "apis":
@@ -192,21 +201,21 @@ class OpenAPI:
         for group in self._table.groups():
             if path == (f"apis/{group.name}" if group.name else "api"):
                 return [operations.group_path(group)]
-        rows = self._rows(path)
+        rows = self._resources_for_path(path)
         if not rows:
             return None
         discovery = operations.group_version_path(rows[0].group, rows[0].version)
         return [discovery, *(item for row in rows for item in resource_paths(row))]
 
-    def _hash(self, path: str) -> str:
+    def _hash_document_inputs(self, path: str) -> str:
         """Hashes a document's inputs, so that the index can be served without building the documents."""
         digest = sha512(_FORMAT)
         for part in (path, self._version, self._texts().source):
             digest.update(msgspec.json.encode(part))
-        for row in self._rows(path):
+        for row in self._resources_for_path(path):
             digest.update(row.fingerprint)
         return digest.hexdigest().upper()
 
 
-def _document(body: bytes) -> Document:
+def _document_with_etag(body: bytes) -> Document:
     return Document(body, sha512(body).hexdigest().upper())

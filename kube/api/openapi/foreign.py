@@ -10,10 +10,10 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.openapi import gnostic
-from kube.api.openapi.v2_conversion import in_v3
+from kube.api.openapi.v2_conversion import convert_to_v3
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import check_content
-from kube.apimachinery.serializer import prepared
+from kube.apimachinery.serializer import ensure_decoder
 
 _MACHINERY: Final = "io.k8s.apimachinery."
 """The name prefix of the OpenAPI definitions that are identical on every server."""
@@ -21,7 +21,7 @@ _REFERENCE: Final = "#/definitions/"
 _PARAMETER: Final = "#/parameters/"
 
 
-class ForeignDocument(msgspec.Struct, frozen=True):
+class ExtensionServerDocument(msgspec.Struct, frozen=True):
     """The OpenAPI v2 document of the extension server that serves a group version."""
 
     group: str
@@ -35,9 +35,11 @@ class ForeignDocument(msgspec.Struct, frozen=True):
 
     def as_v3(self) -> bytes:
         """Returns the document converted to OpenAPI v3."""
-        part = usable([self]).get((self.group, self.version), {"paths": {}, "definitions": {}})
+        part = extract_group_versions([self]).get(
+            (self.group, self.version), {"paths": {}, "definitions": {}}
+        )
         info = {"title": "Kubernetes", "version": self.version}
-        return msgspec.json.encode({"openapi": "3.0.0", "info": info, **in_v3(part)})
+        return msgspec.json.encode({"openapi": "3.0.0", "info": info, **convert_to_v3(part)})
 
 
 class _Swagger(msgspec.Struct, frozen=True):
@@ -47,14 +49,16 @@ class _Swagger(msgspec.Struct, frozen=True):
     """Parameters that several operations share."""
 
 
-def usable(documents: Iterable[ForeignDocument]) -> dict[tuple[str, str], dict[str, Any]]:
+def extract_group_versions(
+    documents: Iterable[ExtensionServerDocument],
+) -> dict[tuple[str, str], dict[str, Any]]:
     """Extracts the paths and definitions of each group version, skipping malformed documents."""
     found = {}
     for document in documents:
         try:
             check_content(document.body)
-            whole = msgspec.json.decode(document.body, type=prepared(_Swagger))
-            part = _part(whole, f"/apis/{document.group}/{document.version}/")
+            whole = msgspec.json.decode(document.body, type=ensure_decoder(_Swagger))
+            part = _extract_paths(whole, f"/apis/{document.group}/{document.version}/")
             gnostic.encode(part)  # check that it can be encoded for older clients
         except (
             ApiError,
@@ -71,50 +75,53 @@ def usable(documents: Iterable[ForeignDocument]) -> dict[tuple[str, str], dict[s
     return found
 
 
-def _part(whole: _Swagger, prefix: str) -> dict[str, Any]:
+def _extract_paths(whole: _Swagger, prefix: str) -> dict[str, Any]:
     """Returns the paths that begin with ``prefix``, and the definitions that they reference."""
     paths = {
-        path: _with_parameters(item, whole.parameters)
+        path: _inline_shared_parameters(item, whole.parameters)
         for path, item in whole.paths.items()
         if path.startswith(prefix)
     }
     definitions: dict[str, Any] = {}
-    missing = list(_references(paths))
+    missing = list(_iter_refs(paths))
     while missing:
         name = missing.pop()
         if name not in definitions:
             definitions[name] = whole.definitions[name]
-            missing += _references(definitions[name])
+            missing += _iter_refs(definitions[name])
     return {"paths": paths, "definitions": definitions}
 
 
-def _with_parameters(item: Mapping[str, Any], shared: Mapping[str, Any]) -> dict[str, Any]:
+def _inline_shared_parameters(item: Mapping[str, Any], shared: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a path item with references to shared parameters inlined, including in its operations."""
 
-    def resolved(part: Mapping[str, Any]) -> dict[str, Any]:
+    def resolve_parameters(part: Mapping[str, Any]) -> dict[str, Any]:
         given = part.get("parameters", ())
         own = [shared[each["$ref"].removeprefix(_PARAMETER)] if "$ref" in each else each for each in given]
         return {**part, "parameters": own} if own else dict(part)
 
     return {
-        key: resolved(part) if isinstance(part, Mapping) else part for key, part in resolved(item).items()
+        key: resolve_parameters(part) if isinstance(part, Mapping) else part
+        for key, part in resolve_parameters(item).items()
     }
 
 
-def _references(tree: Any) -> Iterator[str]:
+def _iter_refs(tree: Any) -> Iterator[str]:
     if isinstance(tree, Mapping):
         reference = tree.get("$ref")
         if isinstance(reference, str):
             yield reference.removeprefix(_REFERENCE)
         for value in tree.values():
-            yield from _references(value)
+            yield from _iter_refs(value)
     elif isinstance(tree, list):
         for value in tree:
-            yield from _references(value)
+            yield from _iter_refs(value)
 
 
-def add(document: dict[str, Any], part: Mapping[str, Any]) -> None:
-    """Merges a result of ``usable`` into a document. Definitions whose names conflict are renamed."""
+def merge_into_document(document: dict[str, Any], part: Mapping[str, Any]) -> None:
+    """Merges a result of ``extract_group_versions`` into a document. Definitions whose names conflict are
+    renamed.
+    """
     definitions, names = document["definitions"], {}
     for name, definition in part["definitions"].items():
         if name in definitions and not name.startswith(_MACHINERY) and definitions[name] != definition:
@@ -122,18 +129,18 @@ def add(document: dict[str, Any], part: Mapping[str, Any]) -> None:
                 free for number in range(2, 10_000) if (free := f"{name}_v{number}") not in definitions
             )
     for name, definition in part["definitions"].items():
-        definitions.setdefault(names.get(name, name), _renamed(definition, names))
-    document["paths"].update(_renamed(part["paths"], names))
+        definitions.setdefault(names.get(name, name), _rename_refs(definition, names))
+    document["paths"].update(_rename_refs(part["paths"], names))
 
 
-def _renamed(tree: Any, names: Mapping[str, str]) -> Any:
+def _rename_refs(tree: Any, names: Mapping[str, str]) -> Any:
     if not names:
         return tree
     if isinstance(tree, Mapping):
         return {
             key: f"{_REFERENCE}{names.get(value.removeprefix(_REFERENCE), value.removeprefix(_REFERENCE))}"
             if key == "$ref" and isinstance(value, str)
-            else _renamed(value, names)
+            else _rename_refs(value, names)
             for key, value in tree.items()
         }
-    return [_renamed(value, names) for value in tree] if isinstance(tree, list) else tree
+    return [_rename_refs(value, names) for value in tree] if isinstance(tree, list) else tree

@@ -7,7 +7,13 @@ from msgspec import Struct
 
 from kube.api import schema
 from kube.api.json_schema.builder import PATCH, VERSION_INFO, TypeKey
-from kube.api.json_schema.names import custom_definition_name, operation_group, package_of, tag, upper_first
+from kube.api.json_schema.names import (
+    custom_definition_name,
+    operation_id_group,
+    operation_tag,
+    package_of,
+    upper_first,
+)
 from kube.api.resources import GroupInfo, Resource, Subresource
 
 SchemaKey = TypeKey | str
@@ -65,7 +71,7 @@ class PathItem(Struct, frozen=True):
     operations: tuple[Operation, ...]
 
 
-def _query(*rows: tuple[str, str, str]) -> tuple[Parameter, ...]:
+def _query_parameters(*rows: tuple[str, str, str]) -> tuple[Parameter, ...]:
     return tuple(Parameter(name, "query", type_, text) for name, type_, text in rows)
 
 
@@ -82,9 +88,11 @@ _VALIDATION: Final = (
     "string",
     "What unknown and duplicate fields lead to: Ignore, Warn (the default) or Strict.",
 )
-WRITE: Final = _query(_DRY_RUN, _MANAGER, _VALIDATION)
-FORCE: Final = _query(("force", "boolean", "Takes over fields that others manage; for apply patches only."))
-DELETE: Final = _query(
+WRITE: Final = _query_parameters(_DRY_RUN, _MANAGER, _VALIDATION)
+FORCE: Final = _query_parameters(
+    ("force", "boolean", "Takes over fields that others manage; for apply patches only.")
+)
+DELETE: Final = _query_parameters(
     _DRY_RUN,
     ("gracePeriodSeconds", "integer", "Seconds before the object is gone; 0 deletes at once."),
     (
@@ -95,7 +103,7 @@ DELETE: Final = _query(
     ("orphanDependents", "boolean", "Deprecated in favour of propagationPolicy."),
     ("propagationPolicy", "string", "What happens to dependents: Orphan, Background or Foreground."),
 )
-SELECT: Final = _query(
+SELECT: Final = _query_parameters(
     ("continue", "string", "Token of the previous page."),
     ("fieldSelector", "string", "Restricts the objects by their fields."),
     ("labelSelector", "string", "Restricts the objects by their labels."),
@@ -105,7 +113,7 @@ SELECT: Final = _query(
     ("sendInitialEvents", "boolean", "A watch begins with the objects that exist, then sends a bookmark."),
     ("timeoutSeconds", "integer", "Longest duration of the call."),
 )
-WATCH: Final = _query(
+WATCH: Final = _query_parameters(
     ("allowWatchBookmarks", "boolean", "Asks for events that only have the current version."),
     ("watch", "boolean", "Stream of changes instead of a list."),
 )
@@ -124,7 +132,7 @@ _ITEM_VERBS: Final = {
 _PARAMETER_TYPES: Final = {"string": "string", "bool": "boolean", "int32": "integer", "int64": "integer"}
 
 
-def resource_keys(row: Resource) -> tuple[SchemaKey, SchemaKey]:
+def resource_schema_keys(row: Resource) -> tuple[SchemaKey, SchemaKey]:
     package = package_of(row.type_reference)
     if package and schema.GROUPS[package.partition("/")[0]] == row.group:
         return (package, row.kind), (package, row.list_kind)
@@ -143,38 +151,38 @@ def option_parameters(package: str, kind: str) -> tuple[Parameter, ...]:
     )
 
 
-class _Writer:
+class _ResourcePathBuilder:
     """Builds the OpenAPI paths of one resource."""
 
     def __init__(self, row: Resource) -> None:
         self._row = row
-        self._item, self._list = resource_keys(row)
-        self._group = operation_group(row.group, row.version)
-        self._tag = tag(row.group, row.version)
+        self._item, self._list = resource_schema_keys(row)
+        self._group = operation_id_group(row.group, row.version)
+        self._tag = operation_tag(row.group, row.version)
         self._scope = "Namespaced" if row.namespaced else ""
         patches = [kind for kind in PATCH_TYPES if not (row.is_custom and kind == STRATEGIC)]
         self._patches = tuple(patches)
         self._name = Parameter("name", "path", "string", f"Name of the {row.kind}.")
 
-    def paths(self) -> Iterator[PathItem]:
+    def build_paths(self) -> Iterator[PathItem]:
         row = self._row
         if "list" in row.verbs and row.namespaced:
             operation = self._list_operation(f"list{self._group}{row.kind}ForAllNamespaces")
             yield PathItem(row.path(), (PRETTY,), (operation,))
-        if collection := tuple(self._collection()):
-            yield PathItem(row.path("{namespace}"), self._shared(), collection)
+        if collection := tuple(self._collection_operations()):
+            yield PathItem(row.path("{namespace}"), self._path_parameters(), collection)
         verbs = [verb for verb in row.verbs if verb in ("get", "update", "patch", "delete")]
         if verbs:
             operations = tuple(self._object_operation(verb) for verb in verbs)
-            yield PathItem(row.path("{namespace}", "{name}"), self._shared(self._name), operations)
+            yield PathItem(row.path("{namespace}", "{name}"), self._path_parameters(self._name), operations)
         for subresource in row.subresources:
-            yield from self._subresource(subresource)
+            yield from self._subresource_paths(subresource)
 
-    def _shared(self, *more: Parameter, pretty: bool = True) -> tuple[Parameter, ...]:
+    def _path_parameters(self, *more: Parameter, pretty: bool = True) -> tuple[Parameter, ...]:
         namespace = (NAMESPACE,) if self._row.namespaced else ()
         return (*more, *namespace, *((PRETTY,) if pretty else ()))
 
-    def _collection(self) -> Iterator[Operation]:
+    def _collection_operations(self) -> Iterator[Operation]:
         row = self._row
         name = f"{self._scope}{row.kind}"
         if "list" in row.verbs:
@@ -213,7 +221,7 @@ class _Writer:
     def _object_operation(self, verb: str) -> Operation:
         row = self._row
         returned = self._item if verb != "delete" or row.returns_deleted else _STATUS
-        return self._verb(
+        return self._operation_for_verb(
             verb,
             f"{self._scope}{row.kind}",
             f"{verb.capitalize()} a {row.kind}.",
@@ -222,7 +230,7 @@ class _Writer:
             returned=returned,
         )
 
-    def _verb(
+    def _operation_for_verb(
         self,
         verb: str,
         suffix: str,
@@ -257,23 +265,25 @@ class _Writer:
             responses=tuple((code, returned) for code in codes),
         )
 
-    def _subresource(self, subresource: Subresource) -> Iterator[PathItem]:
+    def _subresource_paths(self, subresource: Subresource) -> Iterator[PathItem]:
         row = self._row
         path = row.path("{namespace}", "{name}", subresource.name)
         if subresource.is_connection:
-            yield from self._connection(subresource, path)
+            yield from self._connect_paths(subresource, path)
             return
         if subresource.options:
-            yield PathItem(path, self._shared(self._name), (self._with_options(subresource),))
+            yield PathItem(
+                path, self._path_parameters(self._name), (self._get_with_options_operation(subresource),)
+            )
             return
         package = package_of(subresource.module)
         key: SchemaKey = self._item
         if (subresource.group, subresource.version, subresource.kind) != row.gvk:
             key = (package, subresource.kind)
         kind = (subresource.group, subresource.version, subresource.kind)
-        suffix = self._suffix(subresource)
+        suffix = self._operation_id_suffix(subresource)
         operations = tuple(
-            self._verb(
+            self._operation_for_verb(
                 verb,
                 suffix,
                 f"{verb.capitalize()} {subresource.name} of a {row.kind}.",
@@ -283,16 +293,16 @@ class _Writer:
             )
             for verb in subresource.verbs
         )
-        yield PathItem(path, self._shared(self._name), operations)
+        yield PathItem(path, self._path_parameters(self._name), operations)
 
-    def _suffix(self, subresource: Subresource) -> str:
+    def _operation_id_suffix(self, subresource: Subresource) -> str:
         return f"{self._scope}{self._row.kind}{upper_first(subresource.name)}"
 
-    def _with_options(self, subresource: Subresource) -> Operation:
+    def _get_with_options_operation(self, subresource: Subresource) -> Operation:
         package = package_of(subresource.module)
         return Operation(
             method="get",
-            id=f"read{self._group}{self._suffix(subresource)}",
+            id=f"read{self._group}{self._operation_id_suffix(subresource)}",
             tag=self._tag,
             description=f"Read {subresource.name} of a {self._row.kind}.",
             action="get",
@@ -303,15 +313,15 @@ class _Writer:
             responses=((200, TEXT),),
         )
 
-    def _connection(self, subresource: Subresource, path: str) -> Iterator[PathItem]:
+    def _connect_paths(self, subresource: Subresource, path: str) -> Iterator[PathItem]:
         package = package_of(subresource.module)
         parameters = option_parameters(package, subresource.kind)
 
-        def operations(suffix: str) -> tuple[Operation, ...]:
+        def connect_operations(suffix: str) -> tuple[Operation, ...]:
             return tuple(
                 Operation(
                     method=method.lower(),
-                    id=f"connect{self._group}{method.capitalize()}{self._suffix(subresource)}{suffix}",
+                    id=f"connect{self._group}{method.capitalize()}{self._operation_id_suffix(subresource)}{suffix}",
                     tag=self._tag,
                     description=f"Connect {method} requests to {subresource.name} of a {self._row.kind}.",
                     action="connect",
@@ -323,18 +333,20 @@ class _Writer:
                 for method in subresource.methods
             )
 
-        shared = (*self._shared(self._name, pretty=False), *parameters)
-        yield PathItem(path, shared, operations(""))
+        shared = (*self._path_parameters(self._name, pretty=False), *parameters)
+        yield PathItem(path, shared, connect_operations(""))
         if subresource.takes_path:
             rest = Parameter("path", "path", "string", "Path at the backend.")
-            yield PathItem(f"{path}/{{path}}", (*shared, rest), operations("WithPath"))
+            yield PathItem(f"{path}/{{path}}", (*shared, rest), connect_operations("WithPath"))
 
 
 def resource_paths(row: Resource) -> tuple[PathItem, ...]:
-    return tuple(_Writer(row).paths())
+    return tuple(_ResourcePathBuilder(row).build_paths())
 
 
-def _get(path: str, operation_id: str, tag_: str, description: str, key: SchemaKey) -> PathItem:
+def _get_only_path_item(
+    path: str, operation_id: str, tag_: str, description: str, key: SchemaKey
+) -> PathItem:
     operation = Operation(
         method="get",
         id=operation_id,
@@ -349,10 +361,10 @@ def _get(path: str, operation_id: str, tag_: str, description: str, key: SchemaK
 def group_version_path(group: str, version: str) -> PathItem:
     """Returns the OpenAPI path item for a group version's discovery endpoint."""
     path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
-    return _get(
+    return _get_only_path_item(
         path,
-        f"get{operation_group(group, version)}APIResources",
-        tag(group, version),
+        f"get{operation_id_group(group, version)}APIResources",
+        operation_tag(group, version),
         "Get the resources of the version.",
         ("meta/v1", "APIResourceList"),
     )
@@ -361,21 +373,25 @@ def group_version_path(group: str, version: str) -> PathItem:
 def group_path(group: GroupInfo) -> PathItem:
     """Returns the OpenAPI path item for a group's discovery endpoint, which is ``/api/`` for the core group."""
     if not group.name:
-        return _get(
+        return _get_only_path_item(
             "/api/", "getCoreAPIVersions", "core", "Get the core versions.", ("meta/v1", "APIVersions")
         )
-    return _get(
+    return _get_only_path_item(
         f"/apis/{group.name}/",
-        f"get{operation_group(group.name, '')}APIGroup",
-        tag(group.name, ""),
+        f"get{operation_id_group(group.name, '')}APIGroup",
+        operation_tag(group.name, ""),
         "Get the versions of the group.",
         ("meta/v1", "APIGroup"),
     )
 
 
 def groups_path() -> PathItem:
-    return _get("/apis/", "getAPIVersions", "apis", "Get the groups.", ("meta/v1", "APIGroupList"))
+    return _get_only_path_item(
+        "/apis/", "getAPIVersions", "apis", "Get the groups.", ("meta/v1", "APIGroupList")
+    )
 
 
 def version_path() -> PathItem:
-    return _get("/version/", "getCodeVersion", "version", "Get the version of the server.", VERSION_INFO)
+    return _get_only_path_item(
+        "/version/", "getCodeVersion", "version", "Get the version of the server.", VERSION_INFO
+    )

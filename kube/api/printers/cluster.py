@@ -10,12 +10,12 @@ from kube.api.printers.columns import (
     UNKNOWN,
     Cell,
     Printers,
-    between,
     column,
-    optional,
-    since,
-    timed,
-    whole,
+    format_time_since,
+    make_printer,
+    optional_field,
+    printer_with_name_and_age,
+    time_column,
 )
 from kube.api.types import core_v1 as v1
 from kube.api.types.resource_v1 import ResourceClaim
@@ -28,35 +28,35 @@ def _node_status(obj: v1.Node) -> str:
     return f"{status},SchedulingDisabled" if obj.spec.unschedulable else status
 
 
-def _kernel(obj: v1.Node) -> str:
+def _format_kernel_version(obj: v1.Node) -> str:
     info = obj.status.node_info
     architecture = f" ({info.architecture})" if info.architecture else ""
     return (info.kernel_version or UNKNOWN) + architecture
 
 
 def _first_seen(obj: v1.Event, now: float) -> str:
-    return since(obj.first_timestamp or obj.event_time, now)
+    return format_time_since(obj.first_timestamp or obj.event_time, now)
 
 
 def _last_seen(obj: v1.Event, now: float) -> str:
     if obj.series is not None:
-        return since(obj.series.last_observed_time, now)
-    return since(obj.last_timestamp, now) if obj.last_timestamp else _first_seen(obj, now)
+        return format_time_since(obj.series.last_observed_time, now)
+    return format_time_since(obj.last_timestamp, now) if obj.last_timestamp else _first_seen(obj, now)
 
 
-def _involved(obj: v1.Event) -> str:
+def _format_involved_object(obj: v1.Event) -> str:
     kind, name = obj.involved_object.kind.lower(), obj.involved_object.name
     return f"{kind}/{name}" if name else kind
 
 
-def _source(obj: v1.Event) -> str:
+def _format_event_source(obj: v1.Event) -> str:
     source = [obj.source.component or obj.reporting_component, obj.source.host or obj.reporting_instance]
     return ", ".join(source) if source[1] else source[0]
 
 
-def _health(attribute: str, unknown: str = "") -> Any:
+def _make_health_formatter(attribute: str, unknown: str = "") -> Any:
 
-    def value(obj: v1.ComponentStatus) -> Cell:
+    def format_cell(obj: v1.ComponentStatus) -> Cell:
         found = next((each for each in obj.conditions if each.type == "Healthy"), None)
         if found is None:
             return unknown
@@ -65,16 +65,16 @@ def _health(attribute: str, unknown: str = "") -> Any:
         text: str = getattr(found, attribute)
         return text
 
-    return value
+    return format_cell
 
 
-def _quota(obj: v1.ResourceQuota, *, limits: bool) -> str:
+def _format_quota_usage(obj: v1.ResourceQuota, *, limits: bool) -> str:
     used, hard = obj.status.used, obj.status.hard
     names = sorted(name for name in hard if name.startswith("limits.") == limits)
     return ", ".join(f"{name}: {used.get(name, '0')}/{hard[name]}" for name in names)
 
 
-def _claim_state(obj: ResourceClaim) -> str:
+def _resource_claim_state(obj: ResourceClaim) -> str:
     states = ["deleted"] if obj.metadata.deletion_timestamp else []
     if obj.status.allocation is not None:
         states += ["allocated", "reserved"] if obj.status.reserved_for else ["allocated"]
@@ -82,7 +82,7 @@ def _claim_state(obj: ResourceClaim) -> str:
 
 
 PRINTERS: Final[Printers] = {
-    ("", "Node"): whole(
+    ("", "Node"): make_printer(
         NAME,
         column("Status", "Whether the node is ready, and closed to new pods.", _node_status),
         column("Roles", "What the node's labels say it is for.", lambda obj: ",".join(roles(obj)) or NONE),
@@ -106,7 +106,12 @@ PRINTERS: Final[Printers] = {
             lambda obj: obj.status.node_info.os_image or UNKNOWN,
             wide=True,
         ),
-        column("Kernel-Version", "Version of the kernel, and the architecture.", _kernel, wide=True),
+        column(
+            "Kernel-Version",
+            "Version of the kernel, and the architecture.",
+            _format_kernel_version,
+            wide=True,
+        ),
         column(
             "Container-Runtime",
             "Name and version of the container runtime.",
@@ -114,27 +119,27 @@ PRINTERS: Final[Printers] = {
             wide=True,
         ),
     ),
-    ("", "Namespace"): between(
+    ("", "Namespace"): printer_with_name_and_age(
         column("Status", "Active, or Terminating while its content is deleted.", "status.phase")
     ),
-    ("", "ConfigMap"): between(
+    ("", "ConfigMap"): printer_with_name_and_age(
         column("Data", "Number of entries.", lambda obj: len(obj.data) + len(obj.binary_data))
     ),
-    ("", "Secret"): between(
+    ("", "Secret"): printer_with_name_and_age(
         column("Type", "What the secret is for.", "type"),
         column("Data", "Number of entries.", lambda obj: len(obj.data)),
     ),
-    ("", "Event"): whole(
-        timed("Last Seen", "Time since the event was last seen.", _last_seen),
+    ("", "Event"): make_printer(
+        time_column("Last Seen", "Time since the event was last seen.", _last_seen),
         column("Type", "Normal or Warning.", "type"),
         column("Reason", "Why it happened, in one word.", "reason"),
-        column("Object", "What it happened to.", _involved),
+        column("Object", "What it happened to.", _format_involved_object),
         column(
             "Subobject", "The part of the object, as a field path.", "involved_object.field_path", wide=True
         ),
-        column("Source", "Who reports it, and from where.", _source, wide=True),
+        column("Source", "Who reports it, and from where.", _format_event_source, wide=True),
         column("Message", "What happened.", lambda obj: obj.message.strip()),
-        timed("First Seen", "Time since the event was first seen.", _first_seen, wide=True),
+        time_column("First Seen", "Time since the event was first seen.", _first_seen, wide=True),
         column(
             "Count",
             "How often it was seen.",
@@ -143,47 +148,51 @@ PRINTERS: Final[Printers] = {
         ),
         column("Name", "Name of the event.", "metadata.name", format_="name", wide=True),
     ),
-    ("", "ComponentStatus"): whole(
+    ("", "ComponentStatus"): make_printer(
         NAME,
-        column("Status", "Healthy or not.", _health("status", "Unknown")),
-        column("Message", "What the component answers.", _health("message")),
-        column("Error", "What is wrong.", _health("error")),
+        column("Status", "Healthy or not.", _make_health_formatter("status", "Unknown")),
+        column("Message", "What the component answers.", _make_health_formatter("message")),
+        column("Error", "What is wrong.", _make_health_formatter("error")),
     ),
-    ("", "ResourceQuota"): between(
+    ("", "ResourceQuota"): printer_with_name_and_age(
         column(
             "Request",
             "Use and limit of what pods request and of object counts.",
-            lambda obj: _quota(obj, limits=False),
+            lambda obj: _format_quota_usage(obj, limits=False),
         ),
-        column("Limit", "Use and limit of pods' limits.", lambda obj: _quota(obj, limits=True)),
+        column("Limit", "Use and limit of pods' limits.", lambda obj: _format_quota_usage(obj, limits=True)),
     ),
-    ("coordination.k8s.io", "Lease"): between(
-        column("Holder", "Who holds the lease.", optional("spec.holder_identity", ""))
+    ("coordination.k8s.io", "Lease"): printer_with_name_and_age(
+        column("Holder", "Who holds the lease.", optional_field("spec.holder_identity", ""))
     ),
-    ("node.k8s.io", "RuntimeClass"): between(column("Handler", "The runtime's configuration.", "handler")),
-    ("scheduling.k8s.io", "PriorityClass"): whole(
+    ("node.k8s.io", "RuntimeClass"): printer_with_name_and_age(
+        column("Handler", "The runtime's configuration.", "handler")
+    ),
+    ("scheduling.k8s.io", "PriorityClass"): make_printer(
         NAME,
         column("Value", "The priority that pods of the class get.", "value", "integer"),
         column("Global-Default", "Whether pods without a class get this one.", "global_default", "boolean"),
         AGE,
-        column("PreemptionPolicy", "Whether its pods may evict others.", optional("preemption_policy", "")),
+        column(
+            "PreemptionPolicy", "Whether its pods may evict others.", optional_field("preemption_policy", "")
+        ),
     ),
-    ("resource.k8s.io", "ResourceClaim"): between(
-        column("State", "Pending, allocated, reserved or deleted.", _claim_state)
+    ("resource.k8s.io", "ResourceClaim"): printer_with_name_and_age(
+        column("State", "Pending, allocated, reserved or deleted.", _resource_claim_state)
     ),
-    ("resource.k8s.io", "ResourceSlice"): between(
-        column("Node", "The node that has the devices.", optional("spec.node_name", "")),
+    ("resource.k8s.io", "ResourceSlice"): printer_with_name_and_age(
+        column("Node", "The node that has the devices.", optional_field("spec.node_name", "")),
         column("Driver", "The driver that manages them.", "spec.driver"),
         column("Pool", "The pool that they belong to.", "spec.pool.name"),
     ),
-    ("resource.k8s.io", "DeviceTaintRule"): between(
+    ("resource.k8s.io", "DeviceTaintRule"): printer_with_name_and_age(
         column("Key", "Key of the taint.", "spec.taint.key"),
         column("Value", "Value of the taint.", "spec.taint.value"),
         column("Effect", "What the taint does to pods that do not tolerate it.", "spec.taint.effect"),
-        timed(
+        time_column(
             "TimeAdded",
             "Time since the devices were tainted.",
-            lambda obj, now: since(added, now) if (added := obj.spec.taint.time_added) else "",
+            lambda obj, now: format_time_since(added, now) if (added := obj.spec.taint.time_added) else "",
         ),
     ),
 }

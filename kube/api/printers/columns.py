@@ -6,7 +6,7 @@ from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 from kube.apimachinery.meta.v1 import ObjectMeta, TableColumnDefinition, TableRowCondition
 from kube.apimachinery.time import MicroTime, Time, to_seconds
 
@@ -53,7 +53,7 @@ Printers = Mapping[tuple[str, str], Printer]
 """Printers by group and kind."""
 
 
-def definition(
+def column_definition(
     name: str, description: str, type_: str = "string", *, format_: str = "", wide: bool = False
 ) -> TableColumnDefinition:
     """Returns a column definition. A ``wide`` column is only shown with ``-o wide``."""
@@ -62,8 +62,10 @@ def definition(
     )
 
 
-def timed(name: str, description: str, cell: Callable[[Any, float], Cell], *, wide: bool = False) -> Column:
-    return Column(definition(name, description, wide=wide), cell)
+def time_column(
+    name: str, description: str, cell: Callable[[Any, float], Cell], *, wide: bool = False
+) -> Column:
+    return Column(column_definition(name, description, wide=wide), cell)
 
 
 def column(
@@ -77,41 +79,41 @@ def column(
 ) -> Column:
     """Returns a column whose cells come from ``value``, a dotted attribute path or a function of the object."""
     read = attrgetter(value) if isinstance(value, str) else value
-    described = definition(name, description, type_, format_=format_, wide=wide)
+    described = column_definition(name, description, type_, format_=format_, wide=wide)
     return Column(described, lambda obj, _: read(obj))
 
 
-def optional(path: str, absent: str = UNSET) -> Callable[[Any], str]:
+def optional_field(path: str, absent: str = UNSET) -> Callable[[Any], str]:
     """Returns a function that formats the attribute at ``path``, or returns ``absent`` if it is None."""
     read = attrgetter(path)
 
-    def value(obj: Any) -> str:
+    def format_cell(obj: Any) -> str:
         found = read(obj)
         return absent if found is None else str(found)
 
-    return value
+    return format_cell
 
 
-def whole(*columns: Column, order: Callable[[Any], tuple[int, str]] | None = None) -> Printer:
+def make_printer(*columns: Column, order: Callable[[Any], tuple[int, str]] | None = None) -> Printer:
     functions = tuple(column.cell for column in columns)
 
-    def cells(obj: Any, now: float) -> Cells:
+    def compute_cells(obj: Any, now: float) -> Cells:
         return tuple(cell(obj, now) for cell in functions)
 
-    return Printer(tuple(column.definition for column in columns), cells, order=order)
+    return Printer(tuple(column.definition for column in columns), compute_cells, order=order)
 
 
-def between(*columns: Column) -> Printer:
+def printer_with_name_and_age(*columns: Column) -> Printer:
     """Returns a printer with these columns between Name and Age."""
-    return whole(NAME, *columns, AGE)
+    return make_printer(NAME, *columns, AGE)
 
 
-def since(moment: Time | MicroTime | None, now: float) -> str:
-    return human(now - to_seconds(moment)) if moment else UNKNOWN
+def format_time_since(moment: Time | MicroTime | None, now: float) -> str:
+    return human_duration(now - to_seconds(moment)) if moment else UNKNOWN
 
 
-def age(obj: HasMetadata, now: float) -> str:
-    return since(obj.metadata.creation_timestamp, now)
+def format_age(obj: HasMetadata, now: float) -> str:
+    return format_time_since(obj.metadata.creation_timestamp, now)
 
 
 def format_labels(labels: Mapping[str, str]) -> str:
@@ -119,7 +121,7 @@ def format_labels(labels: Mapping[str, str]) -> str:
     return ",".join(sorted(f"{key}={value}" for key, value in labels.items())) or NONE
 
 
-def abridged(texts: Iterable[str]) -> str:
+def format_truncated_list(texts: Iterable[str]) -> str:
     """Joins the first three strings and counts the rest: ``a,b,c + 2 more...``."""
     every = list(texts)
     if len(every) > 3:
@@ -133,17 +135,17 @@ PLAIN_NAME: Final = column("Name", _NAME, "metadata.name")
 """A Name column without the usual ``name`` format."""
 
 
-def default_name(*annotations: str) -> Column:
+def name_column_marking_default(*annotations: str) -> Column:
     """Returns a Name column that appends "(default)" if one of the annotations is "true"."""
 
-    def value(obj: HasMetadata) -> str:
+    def format_cell(obj: HasMetadata) -> str:
         marked = any(obj.metadata.annotations.get(annotation) == "true" for annotation in annotations)
         return f"{obj.metadata.name} (default)" if marked else obj.metadata.name
 
-    return column("Name", _NAME, value, format_="name")
+    return column("Name", _NAME, format_cell, format_="name")
 
 
-AGE: Final = timed("Age", "Time since the object was created.", age)
+AGE: Final = time_column("Age", "Time since the object was created.", format_age)
 CREATED_AT: Final = column(
     "Created At",
     "Moment when the object was created.",
@@ -151,7 +153,7 @@ CREATED_AT: Final = column(
     "date",
 )
 
-DEFAULT: Final = whole(NAME, CREATED_AT)
+DEFAULT: Final = make_printer(NAME, CREATED_AT)
 """The fallback printer for kinds that have no specific printer."""
 
-NAME_AND_AGE: Final = whole(NAME, AGE)
+NAME_AND_AGE: Final = make_printer(NAME, AGE)

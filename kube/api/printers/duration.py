@@ -26,7 +26,7 @@ its suffix.
 """
 
 
-def human(seconds: float) -> str:
+def human_duration(seconds: float) -> str:
     """Formats a duration with at most two units. Negative values above -2 seconds count as zero, to allow for
     clock skew.
     """

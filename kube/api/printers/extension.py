@@ -13,12 +13,12 @@ from kube.api.printers.columns import (
     Cell,
     Column,
     Printers,
-    between,
     column,
     format_labels,
-    whole,
+    make_printer,
+    printer_with_name_and_age,
 )
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 from kube.api.types import certificates_v1
 from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery import quantity
@@ -26,20 +26,20 @@ from kube.apimachinery.labels import format_label_selector
 from kube.apimachinery.meta.accessor import has_condition
 
 
-def _subjects(kind: str) -> Callable[[Any], str]:
+def _make_subjects_formatter(kind: str) -> Callable[[Any], str]:
     """Returns a function that lists a binding's subjects of this kind. Service accounts include their namespace."""
 
-    def value(obj: Any) -> str:
+    def format_cell(obj: Any) -> str:
         return ", ".join(
             f"{each.namespace}/{each.name}" if kind == "ServiceAccount" and each.namespace else each.name
             for each in obj.subjects
             if each.kind == kind
         )
 
-    return value
+    return format_cell
 
 
-def _param_ref(obj: Any) -> str:
+def _format_param_ref(obj: Any) -> str:
     reference = obj.spec.param_ref
     if reference is not None and reference.name:
         return f"{reference.namespace or '*'}/{reference.name}"
@@ -48,7 +48,7 @@ def _param_ref(obj: Any) -> str:
     return UNSET
 
 
-def _request_state(obj: certificates_v1.CertificateSigningRequest) -> str:
+def _csr_status(obj: certificates_v1.CertificateSigningRequest) -> str:
     types = {condition.type for condition in obj.status.conditions}
     state = "Denied" if "Denied" in types else "Approved" if "Approved" in types else "Pending"
     if "Failed" in types:
@@ -56,26 +56,26 @@ def _request_state(obj: certificates_v1.CertificateSigningRequest) -> str:
     return f"{state},Issued" if obj.status.certificate else state
 
 
-def _pod_request_state(obj: certificates_v1.PodCertificateRequest) -> str:
+def _pod_certificate_status(obj: certificates_v1.PodCertificateRequest) -> str:
     states = [each.type for each in obj.status.conditions if each.type in ("Issued", "Denied", "Failed")]
     return states[-1] if states else "Pending"
 
 
-def _queuing(attribute: str) -> Callable[[Any], Cell]:
-    def value(obj: Any) -> Cell:
+def _make_queuing_formatter(attribute: str) -> Callable[[Any], Cell]:
+    def format_cell(obj: Any) -> Cell:
         queuing = obj.spec.limited.limit_response.queuing if obj.spec.limited is not None else None
         found: int | None = getattr(queuing, attribute, None)
         return NONE if found is None else found
 
-    return value
+    return format_cell
 
 
-def _shares(obj: Any) -> Cell:
+def _format_concurrency_shares(obj: Any) -> Cell:
     shares: int | None = getattr(obj.spec.limited, "nominal_concurrency_shares", None)
     return NONE if shares is None else shares
 
 
-def _available(obj: APIService) -> str:
+def _format_availability(obj: APIService) -> str:
     for condition in obj.status.conditions:
         if condition.type == "Available":
             detailed = condition.status != "True" and condition.reason
@@ -88,7 +88,7 @@ def _served_versions(obj: Any) -> str:
     return ",".join(sorted(f"{each.name}(storage)" if each.storage else each.name for each in served))
 
 
-_BINDING: Final = whole(
+_BINDING: Final = make_printer(
     NAME,
     column(
         "Role",
@@ -96,11 +96,16 @@ _BINDING: Final = whole(
         lambda obj: f"{obj.role_ref.kind}/{obj.role_ref.name}",
     ),
     AGE,
-    column("Users", "Users that have the role.", _subjects("User"), wide=True),
-    column("Groups", "Groups that have the role.", _subjects("Group"), wide=True),
-    column("ServiceAccounts", "Service accounts that have the role.", _subjects("ServiceAccount"), wide=True),
+    column("Users", "Users that have the role.", _make_subjects_formatter("User"), wide=True),
+    column("Groups", "Groups that have the role.", _make_subjects_formatter("Group"), wide=True),
+    column(
+        "ServiceAccounts",
+        "Service accounts that have the role.",
+        _make_subjects_formatter("ServiceAccount"),
+        wide=True,
+    ),
 )
-_WEBHOOKS: Final = between(
+_WEBHOOKS: Final = printer_with_name_and_age(
     column("Webhooks", "Number of webhooks.", lambda obj: len(obj.webhooks), "integer")
 )
 _PARAM_KIND: Final = column(
@@ -108,28 +113,28 @@ _PARAM_KIND: Final = column(
     "The kind of the objects that parameterize the policy.",
     lambda obj: UNSET if (kind := obj.spec.param_kind) is None else f"{kind.api_version}/{kind.kind}",
 )
-_POLICY_BINDING: Final = between(
+_POLICY_BINDING: Final = printer_with_name_and_age(
     column("PolicyName", "The policy that is bound.", "spec.policy_name"),
-    column("ParamRef", "The object with the parameters.", _param_ref),
+    column("ParamRef", "The object with the parameters.", _format_param_ref),
 )
 _SIGNER: Final = ("SignerName", "Who is to sign.")
 
 
-def _usage(resource: str) -> Column:
+def _usage_column(resource: str) -> Column:
     """Returns a column with a resource's usage by a node, or by all containers of a pod."""
 
-    def value(obj: Any) -> str:
+    def format_cell(obj: Any) -> str:
         parts = [obj] if obj.kind == "NodeMetrics" else obj.containers
         amounts: list[quantity.Quantity] = [part.usage[resource] for part in parts]
         return reduce(quantity.add, amounts)
 
-    return column(resource, "", value, format_="quantity")
+    return column(resource, "", format_cell, format_="quantity")
 
 
-_METRICS: Final = whole(
+_METRICS: Final = make_printer(
     column("Name", "Name of the resource", "metadata.name", format_="name"),
-    _usage("cpu"),
-    _usage("memory"),
+    _usage_column("cpu"),
+    _usage_column("memory"),
     column("Window", "", "window", format_="duration"),
 )
 
@@ -140,17 +145,17 @@ PRINTERS: Final[Printers] = {
     ("rbac.authorization.k8s.io", "RoleBinding"): _BINDING,
     ("admissionregistration.k8s.io", "MutatingWebhookConfiguration"): _WEBHOOKS,
     ("admissionregistration.k8s.io", "ValidatingWebhookConfiguration"): _WEBHOOKS,
-    ("admissionregistration.k8s.io", "ValidatingAdmissionPolicy"): between(
+    ("admissionregistration.k8s.io", "ValidatingAdmissionPolicy"): printer_with_name_and_age(
         column("Validations", "Number of rules.", lambda obj: len(obj.spec.validations), "integer"),
         _PARAM_KIND,
     ),
-    ("admissionregistration.k8s.io", "MutatingAdmissionPolicy"): between(
+    ("admissionregistration.k8s.io", "MutatingAdmissionPolicy"): printer_with_name_and_age(
         column("Mutations", "Number of mutations.", lambda obj: len(obj.spec.mutations), "integer"),
         _PARAM_KIND,
     ),
     ("admissionregistration.k8s.io", "MutatingAdmissionPolicyBinding"): _POLICY_BINDING,
     ("admissionregistration.k8s.io", "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING,
-    ("certificates.k8s.io", "CertificateSigningRequest"): whole(
+    ("certificates.k8s.io", "CertificateSigningRequest"): make_printer(
         NAME,
         AGE,
         column(*_SIGNER, lambda obj: obj.spec.signer_name or NONE),
@@ -158,27 +163,27 @@ PRINTERS: Final[Printers] = {
         column(
             "RequestedDuration",
             "How long the certificate shall be valid.",
-            lambda obj: NONE if (seconds := obj.spec.expiration_seconds) is None else human(seconds),
+            lambda obj: NONE if (seconds := obj.spec.expiration_seconds) is None else human_duration(seconds),
         ),
-        column("Condition", "How far the request has come.", _request_state),
+        column("Condition", "How far the request has come.", _csr_status),
     ),
-    ("certificates.k8s.io", "ClusterTrustBundle"): whole(
+    ("certificates.k8s.io", "ClusterTrustBundle"): make_printer(
         NAME, column("SignerName", "The signer that is trusted.", lambda obj: obj.spec.signer_name or NONE)
     ),
-    ("certificates.k8s.io", "PodCertificateRequest"): whole(
+    ("certificates.k8s.io", "PodCertificateRequest"): make_printer(
         NAME,
         column("PodName", "The pod that the certificate is for.", "spec.pod_name"),
         column("ServiceAccountName", "The service account of the pod.", "spec.service_account_name"),
         column("NodeName", "The node of the pod.", "spec.node_name"),
         column(*_SIGNER, "spec.signer_name"),
-        column("State", "Pending, Issued, Denied or Failed.", _pod_request_state),
+        column("State", "Pending, Issued, Denied or Failed.", _pod_certificate_status),
         column(
             "UnverifiedUserAnnotations",
             "Values from the pod's author for the signer.",
             lambda obj: format_labels(obj.spec.unverified_user_annotations),
         ),
     ),
-    ("flowcontrol.apiserver.k8s.io", "FlowSchema"): whole(
+    ("flowcontrol.apiserver.k8s.io", "FlowSchema"): make_printer(
         NAME,
         column(
             "PriorityLevel", "The priority level of its requests.", "spec.priority_level_configuration.name"
@@ -197,14 +202,18 @@ PRINTERS: Final[Printers] = {
         ),
         order=lambda obj: (obj.spec.matching_precedence, obj.metadata.name),
     ),
-    ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): between(
+    ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): printer_with_name_and_age(
         column("Type", "Limited or Exempt.", "spec.type"),
-        column("NominalConcurrencyShares", "Its share of the server's seats.", _shares),
-        column("Queues", "Number of queues.", _queuing("queues")),
-        column("HandSize", "Queues that a flow may use.", _queuing("hand_size")),
-        column("QueueLengthLimit", "Requests that may wait in one queue.", _queuing("queue_length_limit")),
+        column("NominalConcurrencyShares", "Its share of the server's seats.", _format_concurrency_shares),
+        column("Queues", "Number of queues.", _make_queuing_formatter("queues")),
+        column("HandSize", "Queues that a flow may use.", _make_queuing_formatter("hand_size")),
+        column(
+            "QueueLengthLimit",
+            "Requests that may wait in one queue.",
+            _make_queuing_formatter("queue_length_limit"),
+        ),
     ),
-    ("apiextensions.k8s.io", "CustomResourceDefinition"): whole(
+    ("apiextensions.k8s.io", "CustomResourceDefinition"): make_printer(
         NAME,
         column("Scope", "Cluster or Namespaced.", "spec.scope"),
         column("Versions", "The versions that are served.", _served_versions),
@@ -225,12 +234,12 @@ PRINTERS: Final[Printers] = {
             wide=True,
         ),
     ),
-    ("apiregistration.k8s.io", "APIService"): between(
+    ("apiregistration.k8s.io", "APIService"): printer_with_name_and_age(
         column(
             "Service",
             "The service that answers for the group version, or Local.",
             lambda obj: f"{service.namespace}/{service.name}" if (service := obj.spec.service) else "Local",
         ),
-        column("Available", "Whether it answers.", _available),
+        column("Available", "Whether it answers.", _format_availability),
     ),
 }

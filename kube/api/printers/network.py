@@ -9,13 +9,13 @@ from kube.api.printers.columns import (
     NAME,
     NONE,
     Printers,
-    abridged,
-    between,
     column,
-    default_name,
     format_labels,
-    optional,
-    whole,
+    format_truncated_list,
+    make_printer,
+    name_column_marking_default,
+    optional_field,
+    printer_with_name_and_age,
 )
 from kube.api.types import networking_v1
 from kube.api.types.core_v1 import Endpoints, Service, ServicePort
@@ -24,22 +24,24 @@ from kube.apimachinery.labels import format_label_selector
 from kube.apimachinery.netip import join_host_port
 
 
-def _ingress_points(points: Iterable[tuple[str, str]]) -> str:
+def _format_load_balancer_ingress(points: Iterable[tuple[str, str]]) -> str:
     """Formats a load balancer's ingress points, using each one's IP address or else its hostname."""
     return ",".join(sorted({ip or hostname for ip, hostname in points if ip or hostname}))
 
 
-def _external_ip(obj: Service) -> str:
+def _format_external_ips(obj: Service) -> str:
     external = ",".join(obj.spec.external_ips)
     if obj.spec.type in ("ClusterIP", "NodePort"):
         return external or NONE
     if obj.spec.type == "LoadBalancer":
-        points = _ingress_points((point.ip, point.hostname) for point in obj.status.load_balancer.ingress)
+        points = _format_load_balancer_ingress(
+            (point.ip, point.hostname) for point in obj.status.load_balancer.ingress
+        )
         return ",".join(filter(None, (points, external))) or "<pending>"
     return obj.spec.external_name if obj.spec.type == "ExternalName" else "<unknown>"
 
 
-def _service_port(port: ServicePort) -> str:
+def _format_service_port(port: ServicePort) -> str:
     return (
         f"{port.port}:{port.node_port}/{port.protocol}"
         if port.node_port > 0
@@ -47,7 +49,7 @@ def _service_port(port: ServicePort) -> str:
     )
 
 
-def _endpoints(obj: Endpoints) -> str:
+def _format_endpoints(obj: Endpoints) -> str:
     if not obj.subsets:
         return NONE
     texts: list[str] = []
@@ -56,14 +58,14 @@ def _endpoints(obj: Endpoints) -> str:
             texts += [address.ip for address in subset.addresses]
         for port in subset.ports:
             texts += [join_host_port(address.ip, port.port) for address in subset.addresses]
-    return abridged(texts) if texts else ""
+    return format_truncated_list(texts) if texts else ""
 
 
-def _slice_port(port: EndpointPort) -> str:
+def _format_endpoint_port(port: EndpointPort) -> str:
     return str(port.port) if port.port is not None else "*" if port.name is None else port.name
 
 
-def _hosts(obj: networking_v1.Ingress, limit: int = 3) -> str:
+def _format_hosts(obj: networking_v1.Ingress, limit: int = 3) -> str:
     """Formats the hosts of an Ingress. As upstream, the "more" count includes rules without a host."""
     rules = obj.spec.rules
     hosts: list[str] = []
@@ -78,7 +80,7 @@ def _hosts(obj: networking_v1.Ingress, limit: int = 3) -> str:
     return f"{text} + {len(rules) - limit} more..." if more else text
 
 
-def _parameters(obj: networking_v1.IngressClass) -> str:
+def _format_class_parameters(obj: networking_v1.IngressClass) -> str:
     parameters = obj.spec.parameters
     if parameters is None:
         return NONE
@@ -86,7 +88,7 @@ def _parameters(obj: networking_v1.IngressClass) -> str:
     return f"{kind}/{parameters.name}"
 
 
-def _parent(obj: networking_v1.IPAddress) -> str:
+def _format_parent_ref(obj: networking_v1.IPAddress) -> str:
     parent = obj.spec.parent_ref
     if parent is None:
         return NONE
@@ -95,7 +97,7 @@ def _parent(obj: networking_v1.IPAddress) -> str:
 
 
 PRINTERS: Final[Printers] = {
-    ("", "Service"): whole(
+    ("", "Service"): make_printer(
         NAME,
         column("Type", "How the service is exposed.", "spec.type"),
         column(
@@ -103,11 +105,11 @@ PRINTERS: Final[Printers] = {
             "First virtual address inside the cluster.",
             lambda obj: next(iter(obj.spec.cluster_ips), NONE),
         ),
-        column("External-IP", "Addresses from outside.", _external_ip),
+        column("External-IP", "Addresses from outside.", _format_external_ips),
         column(
             "Port(s)",
             "Port, node port if any, and protocol.",
-            lambda obj: ",".join(map(_service_port, obj.spec.ports)) or NONE,
+            lambda obj: ",".join(map(_format_service_port, obj.spec.ports)) or NONE,
         ),
         AGE,
         column(
@@ -117,45 +119,55 @@ PRINTERS: Final[Printers] = {
             wide=True,
         ),
     ),
-    ("", "Endpoints"): between(column("Endpoints", "Ready addresses with their ports.", _endpoints)),
-    ("discovery.k8s.io", "EndpointSlice"): between(
+    ("", "Endpoints"): printer_with_name_and_age(
+        column("Endpoints", "Ready addresses with their ports.", _format_endpoints)
+    ),
+    ("discovery.k8s.io", "EndpointSlice"): printer_with_name_and_age(
         column("AddressType", "IPv4, IPv6 or FQDN.", "address_type"),
-        column("Ports", "The ports of every endpoint.", lambda obj: abridged(map(_slice_port, obj.ports))),
+        column(
+            "Ports",
+            "The ports of every endpoint.",
+            lambda obj: format_truncated_list(map(_format_endpoint_port, obj.ports)),
+        ),
         column(
             "Endpoints",
             "Addresses, ready or not.",
-            lambda obj: abridged(address for endpoint in obj.endpoints for address in endpoint.addresses),
+            lambda obj: format_truncated_list(
+                address for endpoint in obj.endpoints for address in endpoint.addresses
+            ),
         ),
     ),
-    ("networking.k8s.io", "Ingress"): between(
-        column("Class", "The IngressClass that implements it.", optional("spec.ingress_class_name", NONE)),
-        column("Hosts", "Host names that the rules match.", _hosts),
+    ("networking.k8s.io", "Ingress"): printer_with_name_and_age(
+        column(
+            "Class", "The IngressClass that implements it.", optional_field("spec.ingress_class_name", NONE)
+        ),
+        column("Hosts", "Host names that the rules match.", _format_hosts),
         column(
             "Address",
             "Addresses of the load balancer.",
-            lambda obj: _ingress_points(
+            lambda obj: _format_load_balancer_ingress(
                 (each.ip, each.hostname) for each in obj.status.load_balancer.ingress
             ),
         ),
         column("Ports", "Ports that are open.", lambda obj: "80, 443" if obj.spec.tls else "80"),
     ),
-    ("networking.k8s.io", "IngressClass"): whole(
-        default_name(*DEFAULT_INGRESS_CLASS),
+    ("networking.k8s.io", "IngressClass"): make_printer(
+        name_column_marking_default(*DEFAULT_INGRESS_CLASS),
         column("Controller", "Who implements ingresses of the class.", "spec.controller"),
-        column("Parameters", "The object with its further settings.", _parameters),
+        column("Parameters", "The object with its further settings.", _format_class_parameters),
         AGE,
     ),
-    ("networking.k8s.io", "NetworkPolicy"): between(
+    ("networking.k8s.io", "NetworkPolicy"): printer_with_name_and_age(
         column(
             "Pod-Selector",
             "The pods that it rules.",
             lambda obj: format_label_selector(obj.spec.pod_selector),
         )
     ),
-    ("networking.k8s.io", "ServiceCIDR"): between(
+    ("networking.k8s.io", "ServiceCIDR"): printer_with_name_and_age(
         column("CIDRs", "Ranges of service addresses.", lambda obj: ",".join(obj.spec.cidrs))
     ),
-    ("networking.k8s.io", "IPAddress"): whole(
-        NAME, column("ParentRef", "The object that has the address.", _parent)
+    ("networking.k8s.io", "IPAddress"): make_printer(
+        NAME, column("ParentRef", "The object that has the address.", _format_parent_ref)
     ),
 }

@@ -4,7 +4,16 @@ from typing import Final
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.helpers.resources import is_restartable_init_container
-from kube.api.printers.columns import AGE, NAME, NONE, Cells, Printer, age, definition, since
+from kube.api.printers.columns import (
+    AGE,
+    NAME,
+    NONE,
+    Cells,
+    Printer,
+    column_definition,
+    format_age,
+    format_time_since,
+)
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.meta.accessor import has_condition
 from kube.apimachinery.meta.v1 import TableRowCondition
@@ -22,7 +31,7 @@ _FINISHED: Final = {
 }
 
 
-class _Restarts:
+class _RestartCounter:
     """The number of restarts and the time of the last one."""
 
     def __init__(self) -> None:
@@ -35,17 +44,21 @@ class _Restarts:
         if ended is not None and ended.finished_at and (self.last is None or self.last < ended.finished_at):
             self.last = ended.finished_at
 
-    def text(self, now: float) -> str:
-        return f"{self.count} ({since(self.last, now)} ago)" if self.count and self.last else str(self.count)
+    def format(self, now: float) -> str:
+        return (
+            f"{self.count} ({format_time_since(self.last, now)} ago)"
+            if self.count and self.last
+            else str(self.count)
+        )
 
 
-def _how_it_ended(ended: v1.ContainerStateTerminated) -> str:
+def _termination_reason(ended: v1.ContainerStateTerminated) -> str:
     if ended.reason:
         return ended.reason
     return f"Signal:{ended.signal}" if ended.signal else f"ExitCode:{ended.exit_code}"
 
 
-class _Summary:
+class _PodSummary:
     """Computes the READY, STATUS and RESTARTS columns of a pod."""
 
     def __init__(self, pod: v1.Pod) -> None:
@@ -56,7 +69,7 @@ class _Summary:
             for condition in pod.status.conditions
         ):
             self.reason = SCHEDULING_GATED
-        self.restarts = _Restarts()
+        self.restarts = _RestartCounter()
         self.ready = 0
         sidecars = {
             container.name
@@ -64,14 +77,14 @@ class _Summary:
             if is_restartable_init_container(container)
         }
         self.total = len(pod.spec.containers) + len(sidecars)
-        sidecar_restarts = _Restarts()
-        initializing = self._initialize(sidecars, sidecar_restarts)
+        sidecar_restarts = _RestartCounter()
+        initializing = self._process_init_containers(sidecars, sidecar_restarts)
         if not initializing or has_condition(pod.status.conditions, "Initialized"):
             self.restarts = sidecar_restarts
-            self._run()
-        self._delete()
+            self._process_containers()
+        self._apply_deletion_status()
 
-    def _initialize(self, sidecars: set[str], sidecar_restarts: _Restarts) -> bool:
+    def _process_init_containers(self, sidecars: set[str], sidecar_restarts: _RestartCounter) -> bool:
         """Processes the init containers up to the first unfinished one. Returns whether the pod is still
         initializing.
         """
@@ -86,18 +99,18 @@ class _Summary:
             if sidecar and status.started:
                 self.ready += status.ready
                 continue
-            self.reason = f"Init:{self._init_reason(index, status.state)}"
+            self.reason = f"Init:{self._init_container_reason(index, status.state)}"
             return True
         return False
 
-    def _init_reason(self, index: int, state: v1.ContainerState) -> str:
+    def _init_container_reason(self, index: int, state: v1.ContainerState) -> str:
         if state.terminated is not None:
-            return _how_it_ended(state.terminated)
+            return _termination_reason(state.terminated)
         if state.waiting is not None and state.waiting.reason not in ("", "PodInitializing"):
             return state.waiting.reason
         return f"{index}/{len(self.pod.spec.init_containers)}"
 
-    def _run(self) -> None:
+    def _process_containers(self) -> None:
         running = False
         failure = ""
         for status in reversed(self.pod.status.container_statuses):
@@ -106,7 +119,7 @@ class _Summary:
             if state.waiting is not None and state.waiting.reason:
                 self.reason = state.waiting.reason
             elif state.terminated is not None:
-                self.reason = _how_it_ended(state.terminated)
+                self.reason = _termination_reason(state.terminated)
                 if state.terminated.exit_code:
                     failure = self.reason
             elif status.ready and state.running is not None:
@@ -118,7 +131,7 @@ class _Summary:
             else:
                 self.reason = failure or ("NotReady" if running else self.reason)
 
-    def _delete(self) -> None:
+    def _apply_deletion_status(self) -> None:
         if self.pod.metadata.deletion_timestamp is None:
             return
         if self.pod.status.reason == NODE_LOST:
@@ -127,7 +140,7 @@ class _Summary:
             self.reason = "Terminating"
 
 
-def _readiness_gates(pod: v1.Pod) -> str:
+def _format_readiness_gates(pod: v1.Pod) -> str:
     gates = pod.spec.readiness_gates
     if not gates:
         return NONE
@@ -135,23 +148,23 @@ def _readiness_gates(pod: v1.Pod) -> str:
     return f"{holding}/{len(gates)}"
 
 
-def _cells(pod: v1.Pod, now: float) -> Cells:
-    summary = _Summary(pod)
+def _pod_cells(pod: v1.Pod, now: float) -> Cells:
+    summary = _PodSummary(pod)
     ips = pod.status.pod_ips
     return (
         pod.metadata.name,
         f"{summary.ready}/{summary.total}",
         summary.reason,
-        summary.restarts.text(now),
-        age(pod, now),
+        summary.restarts.format(now),
+        format_age(pod, now),
         (ips[0].ip if ips else "") or NONE,
         pod.spec.node_name or NONE,
         pod.status.nominated_node_name or NONE,
-        _readiness_gates(pod),
+        _format_readiness_gates(pod),
     )
 
 
-def _conditions(pod: v1.Pod) -> tuple[TableRowCondition, ...]:
+def _row_conditions(pod: v1.Pod) -> tuple[TableRowCondition, ...]:
     finished = _FINISHED.get(pod.status.phase)
     return (finished,) if finished else ()
 
@@ -159,16 +172,18 @@ def _conditions(pod: v1.Pod) -> tuple[TableRowCondition, ...]:
 POD: Final = Printer(
     (
         NAME.definition,
-        definition("Ready", "How many of the pod's containers are ready."),
-        definition("Status", "The phase, or what keeps the pod from it."),
-        definition("Restarts", "How often containers of the pod were restarted, and when last."),
+        column_definition("Ready", "How many of the pod's containers are ready."),
+        column_definition("Status", "The phase, or what keeps the pod from it."),
+        column_definition("Restarts", "How often containers of the pod were restarted, and when last."),
         AGE.definition,
-        definition("IP", "The pod's first address.", wide=True),
-        definition("Node", "The node that the pod is bound to.", wide=True),
-        definition("Nominated Node", "The node that preemption is making room on.", wide=True),
-        definition("Readiness Gates", "How many of the additional conditions for readiness hold.", wide=True),
+        column_definition("IP", "The pod's first address.", wide=True),
+        column_definition("Node", "The node that the pod is bound to.", wide=True),
+        column_definition("Nominated Node", "The node that preemption is making room on.", wide=True),
+        column_definition(
+            "Readiness Gates", "How many of the additional conditions for readiness hold.", wide=True
+        ),
     ),
-    _cells,
-    _conditions,
+    _pod_cells,
+    _row_conditions,
 )
 """The pod printer. It computes all cells together, in one pass over the containers."""

@@ -19,7 +19,7 @@ _NAME_AND_AGE: Final = (
 
 
 @cache
-def printers() -> Printers:
+def load_printers() -> Printers:
     """Returns all printers by group and kind, importing their modules on first use."""
     every = {("", "Pod"): POD}
     for module in MODULES:
@@ -31,4 +31,4 @@ def printers() -> Printers:
 
 def printer_for(group: str, kind: str) -> Printer:
     """The printer of a kind, or the default printer."""
-    return printers().get((group, kind), DEFAULT)
+    return load_printers().get((group, kind), DEFAULT)

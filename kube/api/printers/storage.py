@@ -15,10 +15,10 @@ from kube.api.printers.columns import (
     UNSET,
     Printer,
     Printers,
-    between,
     column,
-    optional,
-    whole,
+    make_printer,
+    optional_field,
+    printer_with_name_and_age,
 )
 from kube.api.types.storagemigration_v1 import StorageVersionMigration
 
@@ -30,21 +30,21 @@ _ACCESS_MODES: Final = (
 )
 
 
-def _access_modes(modes: Collection[str]) -> str:
+def _format_access_modes(modes: Collection[str]) -> str:
     return ",".join(short for mode, short in _ACCESS_MODES if mode in modes)
 
 
-def _if_bound(value: Callable[[Any], str]) -> Callable[[Any], str]:
+def _blank_unless_bound(value: Callable[[Any], str]) -> Callable[[Any], str]:
     """Wraps a cell function so that it returns an empty string for an unbound PVC."""
     return lambda obj: value(obj) if obj.spec.volume_name else ""
 
 
-def _resource(obj: StorageVersionMigration) -> str:
+def _format_migrated_resource(obj: StorageVersionMigration) -> str:
     resource = obj.spec.resource
     return f"{resource.resource}.{resource.group}" if resource.group else resource.resource
 
 
-def _migration(obj: StorageVersionMigration) -> str:
+def _migration_status(obj: StorageVersionMigration) -> str:
     states = ("Running", "Succeeded", "Failed")
     found = [each.type for each in obj.status.conditions if each.status == "True" and each.type in states]
     return found[-1] if found else "Unknown"
@@ -61,7 +61,7 @@ _CLASSES: Final = (
     column(
         "VolumeAttributesClass",
         "Class of the attributes that can be changed.",
-        optional("spec.volume_attributes_class_name"),
+        optional_field("spec.volume_attributes_class_name"),
     ),
 )
 _STATUS: Final = column(
@@ -69,40 +69,42 @@ _STATUS: Final = column(
     "The phase.",
     lambda obj: "Terminating" if obj.metadata.deletion_timestamp else obj.status.phase,
 )
-_VOLUME_MODE: Final = column("VolumeMode", "Filesystem or Block.", optional("spec.volume_mode"), wide=True)
+_VOLUME_MODE: Final = column(
+    "VolumeMode", "Filesystem or Block.", optional_field("spec.volume_mode"), wide=True
+)
 
-_OF_CLASS: Final = (
+_STORAGE_CLASS_COLUMNS: Final = (
     column("Provisioner", "The program that makes volumes of the class.", "provisioner"),
     column(
         "ReclaimPolicy",
         "What happens to a volume when its claim is deleted.",
-        optional("reclaim_policy", "Delete"),
+        optional_field("reclaim_policy", "Delete"),
     ),
     column(
         "VolumeBindingMode",
         "Whether a volume is made at once or for the first pod.",
-        optional("volume_binding_mode", "Immediate"),
+        optional_field("volume_binding_mode", "Immediate"),
     ),
     column("AllowVolumeExpansion", "Whether claims may grow.", lambda obj: bool(obj.allow_volume_expansion)),
     AGE,
 )
 
 
-def _list_of_classes(classes: Iterable[Any]) -> Printer:
+def _storage_class_list_printer(classes: Iterable[Any]) -> Printer:
     """Returns a printer that marks only the effective default StorageClass, even if several have the annotation."""
     default = default_class((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
 
-    def name(obj: Any, _: float) -> str:
+    def format_name(obj: Any, _: float) -> str:
         return f"{default} (default)" if obj.metadata.name == default else str(obj.metadata.name)
 
-    return whole(replace(NAME, cell=name), *_OF_CLASS)
+    return make_printer(replace(NAME, cell=format_name), *_STORAGE_CLASS_COLUMNS)
 
 
 PRINTERS: Final[Printers] = {
-    ("", "PersistentVolume"): whole(
+    ("", "PersistentVolume"): make_printer(
         NAME,
         column(*_CAPACITY, lambda obj: obj.spec.capacity.get("storage", "0")),
-        column(*_MODES, lambda obj: _access_modes(obj.spec.access_modes)),
+        column(*_MODES, lambda obj: _format_access_modes(obj.spec.access_modes)),
         column(
             "Reclaim Policy",
             "What happens to the volume when its claim is deleted.",
@@ -119,30 +121,32 @@ PRINTERS: Final[Printers] = {
         AGE,
         _VOLUME_MODE,
     ),
-    ("", "PersistentVolumeClaim"): whole(
+    ("", "PersistentVolumeClaim"): make_printer(
         NAME,
         _STATUS,
         column("Volume", "The volume that is bound to it.", "spec.volume_name"),
-        column(*_CAPACITY, _if_bound(lambda obj: obj.status.capacity.get("storage", "0"))),
-        column(*_MODES, _if_bound(lambda obj: _access_modes(obj.status.access_modes))),
+        column(*_CAPACITY, _blank_unless_bound(lambda obj: obj.status.capacity.get("storage", "0"))),
+        column(*_MODES, _blank_unless_bound(lambda obj: _format_access_modes(obj.status.access_modes))),
         *_CLASSES,
         AGE,
         _VOLUME_MODE,
     ),
-    ("storage.k8s.io", "StorageClass"): replace(whole(NAME, *_OF_CLASS), of_list=_list_of_classes),
-    ("storage.k8s.io", "VolumeAttributesClass"): between(
+    ("storage.k8s.io", "StorageClass"): replace(
+        make_printer(NAME, *_STORAGE_CLASS_COLUMNS), of_list=_storage_class_list_printer
+    ),
+    ("storage.k8s.io", "VolumeAttributesClass"): printer_with_name_and_age(
         column("DriverName", "The CSI driver that is meant.", "driver_name")
     ),
-    ("storage.k8s.io", "VolumeAttachment"): between(
+    ("storage.k8s.io", "VolumeAttachment"): printer_with_name_and_age(
         column("Attacher", "The driver that attaches.", "spec.attacher", format_="name"),
-        column("PV", "The volume.", optional("spec.source.persistent_volume_name", "")),
+        column("PV", "The volume.", optional_field("spec.source.persistent_volume_name", "")),
         column("Node", "The node that it is attached to.", "spec.node_name"),
         column("Attached", "Whether it is attached.", "status.attached", "boolean"),
     ),
-    ("storage.k8s.io", "CSINode"): between(
+    ("storage.k8s.io", "CSINode"): printer_with_name_and_age(
         column("Drivers", "Number of CSI drivers on the node.", lambda obj: len(obj.spec.drivers), "integer")
     ),
-    ("storage.k8s.io", "CSIDriver"): between(
+    ("storage.k8s.io", "CSIDriver"): printer_with_name_and_age(
         column(
             "AttachRequired",
             "Whether volumes are attached before they are mounted.",
@@ -182,9 +186,9 @@ PRINTERS: Final[Printers] = {
             lambda obj: ",".join(obj.spec.volume_lifecycle_modes) or NONE,
         ),
     ),
-    ("storagemigration.k8s.io", "StorageVersionMigration"): whole(
+    ("storagemigration.k8s.io", "StorageVersionMigration"): make_printer(
         PLAIN_NAME,
-        column("Resource", "The resource whose objects are rewritten.", _resource),
-        column("Status", "Running, Succeeded or Failed.", _migration),
+        column("Resource", "The resource whose objects are rewritten.", _format_migrated_resource),
+        column("Status", "Running, Succeeded or Failed.", _migration_status),
     ),
 }

@@ -11,15 +11,15 @@ from kube.api.printers.columns import (
     PLAIN_NAME,
     Column,
     Printers,
-    between,
     column,
     format_labels,
-    optional,
-    since,
-    timed,
-    whole,
+    format_time_since,
+    make_printer,
+    optional_field,
+    printer_with_name_and_age,
+    time_column,
 )
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 from kube.api.types import apps_v1, autoscaling_v2
 from kube.api.types.batch_v1 import Job
 from kube.apimachinery.labels import SelectorError, format_label_selector, from_label_selector
@@ -28,30 +28,30 @@ from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import to_seconds
 
 
-def _containers(template: Callable[[Any], Any], *, wide: bool = True) -> tuple[Column, Column]:
+def _container_columns(template: Callable[[Any], Any], *, wide: bool = True) -> tuple[Column, Column]:
     """Returns the Containers and Images columns. ``template`` returns an object's pod template, or None."""
 
-    def listed(attribute: str) -> Callable[[Any], str]:
-        def value(obj: Any) -> str:
+    def make_formatter(attribute: str) -> Callable[[Any], str]:
+        def format_cell(obj: Any) -> str:
             found = template(obj)
             return (
                 "" if found is None else ",".join(getattr(each, attribute) for each in found.spec.containers)
             )
 
-        return value
+        return format_cell
 
     return (
-        column("Containers", "Names of the template's containers.", listed("name"), wide=wide),
-        column("Images", "Images of the template's containers.", listed("image"), wide=wide),
+        column("Containers", "Names of the template's containers.", make_formatter("name"), wide=wide),
+        column("Images", "Images of the template's containers.", make_formatter("image"), wide=wide),
     )
 
 
-def _selector(value: Callable[[Any], str]) -> Column:
+def _selector_column(value: Callable[[Any], str]) -> Column:
     return column("Selector", "Selects the pods that belong to the object.", value, wide=True)
 
 
-_CONTAINERS: Final = _containers(attrgetter("spec.template"))
-_TEMPLATE: Final = (*_CONTAINERS, _selector(lambda obj: format_label_selector(obj.spec.selector)))
+_CONTAINERS: Final = _container_columns(attrgetter("spec.template"))
+_TEMPLATE: Final = (*_CONTAINERS, _selector_column(lambda obj: format_label_selector(obj.spec.selector)))
 
 
 def _deployment_selector(obj: apps_v1.Deployment) -> str:
@@ -102,7 +102,7 @@ def _job_duration(obj: Job, now: float) -> str:
     if not obj.status.start_time:
         return ""
     end = to_seconds(obj.status.completion_time) if obj.status.completion_time else now
-    return human(end - to_seconds(obj.status.start_time))
+    return human_duration(end - to_seconds(obj.status.start_time))
 
 
 _METRIC_SOURCES: Final = {
@@ -115,15 +115,15 @@ _METRIC_SOURCES: Final = {
 """For each metric type: its attribute, whether it names a resource, and whether its target may be a total value."""
 
 
-def _quantity(value: Quantity | None) -> str:
+def _format_quantity(value: Quantity | None) -> str:
     return "<nil>" if value is None else value
 
 
-def _percent(value: int | None, otherwise: str) -> str:
+def _format_percent(value: int | None, otherwise: str) -> str:
     return otherwise if value is None else f"{value}%"
 
 
-def _metric(spec: autoscaling_v2.MetricSpec, status: autoscaling_v2.MetricStatus | None) -> str:
+def _format_metric(spec: autoscaling_v2.MetricSpec, status: autoscaling_v2.MetricStatus | None) -> str:
     if spec.type not in _METRIC_SOURCES:
         return "<unknown type>"
     attribute, is_resource, has_total = _METRIC_SOURCES[spec.type]
@@ -132,23 +132,26 @@ def _metric(spec: autoscaling_v2.MetricSpec, status: autoscaling_v2.MetricStatus
     target: autoscaling_v2.MetricTarget = source.target
     current: autoscaling_v2.MetricValueStatus | None = seen.current if seen is not None else None
     if is_resource and target.average_value is None:
-        used = _percent(current.average_utilization if current else None, "<unknown>")
-        return f"{source.name}: {used}/{_percent(target.average_utilization, '<auto>')}"
+        used = _format_percent(current.average_utilization if current else None, "<unknown>")
+        return f"{source.name}: {used}/{_format_percent(target.average_utilization, '<auto>')}"
     if has_total and target.average_value is None:
-        return f"{_quantity(current.value) if current else '<unknown>'}/{_quantity(target.value)}"
+        return (
+            f"{_format_quantity(current.value) if current else '<unknown>'}/{_format_quantity(target.value)}"
+        )
     if has_total:
         average = current.average_value if current else None
-        return f"{average or '<unknown>'}/{_quantity(target.average_value)} (avg)"
-    text = f"{_quantity(current.average_value) if current else '<unknown>'}/{_quantity(target.average_value)}"
+        return f"{average or '<unknown>'}/{_format_quantity(target.average_value)} (avg)"
+    text = f"{_format_quantity(current.average_value) if current else '<unknown>'}/{_format_quantity(target.average_value)}"
     return f"{source.name}: {text}" if is_resource else text
 
 
-def _metrics(obj: autoscaling_v2.HorizontalPodAutoscaler, limit: int = 2) -> str:
+def _format_metrics(obj: autoscaling_v2.HorizontalPodAutoscaler, limit: int = 2) -> str:
     specs, statuses = obj.spec.metrics, obj.status.current_metrics
     if not specs:
         return NONE
     texts = [
-        _metric(spec, statuses[index] if index < len(statuses) else None) for index, spec in enumerate(specs)
+        _format_metric(spec, statuses[index] if index < len(statuses) else None)
+        for index, spec in enumerate(specs)
     ]
     text = ", ".join(texts[:limit])
     return f"{text} + {len(texts) - limit} more..." if len(texts) > limit else text
@@ -166,20 +169,20 @@ _READY: Final = column(
 )
 
 PRINTERS: Final[Printers] = {
-    ("apps", "Deployment"): whole(
+    ("apps", "Deployment"): make_printer(
         NAME,
         _READY,
         column("Up-to-date", "Replicas of the current template.", "status.updated_replicas"),
         column("Available", "Replicas that have been ready for long enough.", "status.available_replicas"),
         AGE,
         *_CONTAINERS,
-        _selector(_deployment_selector),
+        _selector_column(_deployment_selector),
     ),
-    ("apps", "ReplicaSet"): whole(NAME, *_REPLICAS, AGE, *_TEMPLATE),
-    ("", "ReplicationController"): whole(
-        NAME, *_REPLICAS, AGE, *_CONTAINERS, _selector(lambda obj: format_labels(obj.spec.selector))
+    ("apps", "ReplicaSet"): make_printer(NAME, *_REPLICAS, AGE, *_TEMPLATE),
+    ("", "ReplicationController"): make_printer(
+        NAME, *_REPLICAS, AGE, *_CONTAINERS, _selector_column(lambda obj: format_labels(obj.spec.selector))
     ),
-    ("apps", "DaemonSet"): whole(
+    ("apps", "DaemonSet"): make_printer(
         NAME,
         column("Desired", "Nodes that should run the daemon.", "status.desired_number_scheduled", "integer"),
         column("Current", "Nodes that run it and should.", "status.current_number_scheduled", "integer"),
@@ -201,64 +204,70 @@ PRINTERS: Final[Printers] = {
         AGE,
         *_TEMPLATE,
     ),
-    ("apps", "StatefulSet"): whole(NAME, _READY, AGE, *_CONTAINERS),
-    ("apps", "ControllerRevision"): between(
+    ("apps", "StatefulSet"): make_printer(NAME, _READY, AGE, *_CONTAINERS),
+    ("apps", "ControllerRevision"): printer_with_name_and_age(
         column("Controller", "The owner of the revision.", _revision_controller),
         column("Revision", "Its number in the history.", "revision"),
     ),
-    ("batch", "Job"): whole(
+    ("batch", "Job"): make_printer(
         NAME,
         column("Status", "What the conditions add up to.", _job_state),
         column("Completions", "Pods that succeeded out of those asked for.", _job_completions),
-        timed("Duration", "How long the job has run, or ran.", _job_duration),
+        time_column("Duration", "How long the job has run, or ran.", _job_duration),
         AGE,
         *_TEMPLATE,
     ),
-    ("batch", "CronJob"): whole(
+    ("batch", "CronJob"): make_printer(
         NAME,
         column("Schedule", "When jobs are started, in cron's notation.", "spec.schedule"),
-        column("Timezone", "The zone that the schedule is read in.", optional("spec.time_zone", NONE)),
-        column("Suspend", "Whether no further jobs are started.", optional("spec.suspend"), "boolean"),
+        column("Timezone", "The zone that the schedule is read in.", optional_field("spec.time_zone", NONE)),
+        column("Suspend", "Whether no further jobs are started.", optional_field("spec.suspend"), "boolean"),
         column("Active", "Jobs that are running.", lambda obj: len(obj.status.active), "integer"),
-        timed(
+        time_column(
             "Last Schedule",
             "Time since a job was last due.",
-            lambda obj, now: since(last, now) if (last := obj.status.last_schedule_time) else NONE,
+            lambda obj, now: (
+                format_time_since(last, now) if (last := obj.status.last_schedule_time) else NONE
+            ),
         ),
         AGE,
-        *_containers(attrgetter("spec.job_template.spec.template")),
-        _selector(lambda obj: format_label_selector(obj.spec.job_template.spec.selector)),
+        *_container_columns(attrgetter("spec.job_template.spec.template")),
+        _selector_column(lambda obj: format_label_selector(obj.spec.job_template.spec.selector)),
     ),
-    ("", "PodTemplate"): whole(
+    ("", "PodTemplate"): make_printer(
         NAME,
-        *_containers(attrgetter("template"), wide=False),
+        *_container_columns(attrgetter("template"), wide=False),
         column(
             "Pod Labels",
             "Labels that pods of the template get.",
             lambda obj: format_labels(obj.template.metadata.labels),
         ),
     ),
-    ("policy", "PodDisruptionBudget"): between(
-        column("Min Available", "Pods that must stay available.", optional("spec.min_available", "N/A")),
-        column("Max Unavailable", "Pods that may be unavailable.", optional("spec.max_unavailable", "N/A")),
+    ("policy", "PodDisruptionBudget"): printer_with_name_and_age(
+        column(
+            "Min Available", "Pods that must stay available.", optional_field("spec.min_available", "N/A")
+        ),
+        column(
+            "Max Unavailable", "Pods that may be unavailable.", optional_field("spec.max_unavailable", "N/A")
+        ),
         column(
             "Allowed Disruptions", "Pods that may be evicted now.", "status.disruptions_allowed", "integer"
         ),
     ),
-    ("autoscaling", "Scale"): whole(
+    ("autoscaling", "Scale"): make_printer(
         PLAIN_NAME,
         column("Desired", "Replicas asked for.", "spec.replicas", "integer"),
         column("Available", "Replicas seen.", "status.replicas", "integer"),
         AGE,
     ),
-    ("autoscaling", "HorizontalPodAutoscaler"): between(
+    ("autoscaling", "HorizontalPodAutoscaler"): printer_with_name_and_age(
         column(
             "Reference",
             "The object that is scaled.",
             lambda obj: f"{obj.spec.scale_target_ref.kind}/{obj.spec.scale_target_ref.name}",
         ),
-        column("Targets", "The metrics that decide, each as current and target.", _metrics),
-        column("MinPods", "Lower limit of replicas.", optional("spec.min_replicas")),
+        column("Targets", "The metrics that decide, each as current and target.", _format_metrics),
+        column("MinPods", "Lower limit of replicas.", optional_field("spec.min_replicas")),
         column("MaxPods", "Upper limit of replicas.", "spec.max_replicas"),
         column("Replicas", "Replicas as last seen.", "status.current_replicas"),
     ),

@@ -7,22 +7,22 @@ the field table. Custom resources can't be encoded as protobuf.
 
 from kube.api.protobuf.decoder import to_json as protobuf_to_json
 from kube.api.protobuf.encoder import (
-    around_items,
-    envelope,
+    encode_list_item,
+    encode_message,
+    encode_watch_event,
     json_to_protobuf,
-    list_item,
-    message,
-    watch_event,
+    list_prefix_and_suffix,
+    wrap_in_envelope,
 )
-from kube.api.protobuf.messages import has_message
+from kube.api.protobuf.messages import supports_protobuf
 
 __all__ = [
-    "around_items",
-    "envelope",
-    "has_message",
+    "encode_list_item",
+    "encode_message",
+    "encode_watch_event",
     "json_to_protobuf",
-    "list_item",
-    "message",
+    "list_prefix_and_suffix",
     "protobuf_to_json",
-    "watch_event",
+    "supports_protobuf",
+    "wrap_in_envelope",
 ]

@@ -12,18 +12,18 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.protobuf.messages import MAGIC, message_type
-from kube.api.schema import Field, GoType, message_of
-from kube.apimachinery.json.body_limits import MAX_VALUES, too_many_values
+from kube.api.schema import Field, GoType, protobuf_fields
+from kube.apimachinery.json.body_limits import MAX_VALUES, too_many_values_error
 from kube.apimachinery.serializer import DecodeError
 from kube.apimachinery.time import format_duration, from_seconds, micro_from_seconds
-from kube.base.wire.protowire import Value, WireError, fields, signed, varint_at
+from kube.base.wire.protowire import Value, WireError, decode_varint, iter_fields, to_signed
 
 _MAX_DEPTH: Final = 100
 _MAX_HELD: Final = 32 << 20
 """The limit on the combined size of a message and its enclosing messages, each of which is held as a copy."""
 
 
-class _Walk:
+class _DecodeState:
     """The limits tracked while decoding one object: nesting depth, bytes held, and remaining number of fields."""
 
     __slots__ = ("depth", "held", "room")
@@ -33,16 +33,16 @@ class _Walk:
         self.room = room
 
 
-_Reader = Callable[[Value, _Walk], Any]
+_Reader = Callable[[Value, _DecodeState], Any]
 """A function that converts a protobuf value to JSON."""
-_Store = Callable[[dict[str, Any], Value, _Walk], None]
+_FieldSetter = Callable[[dict[str, Any], Value, _DecodeState], None]
 """A function that decodes a field's value and stores it in the JSON object."""
 
 
 def to_json(data: bytes, max_fields: int = MAX_VALUES) -> bytes:
     """Converts a protobuf object to JSON, including its kind and apiVersion. Raises DecodeError or ApiError (413)."""
     try:
-        return msgspec.json.encode(_object(data, _Walk(max_fields)))
+        return msgspec.json.encode(_decode_object(data, _DecodeState(max_fields)))
     except WireError as error:
         raise DecodeError(str(error)) from None
     except RecursionError:
@@ -51,52 +51,52 @@ def to_json(data: bytes, max_fields: int = MAX_VALUES) -> bytes:
         raise DecodeError(f"proto: {error}") from None
 
 
-def _object(data: bytes, walk: _Walk) -> dict[str, Any]:
+def _decode_object(data: bytes, walk: _DecodeState) -> dict[str, Any]:
     if not data.startswith(MAGIC):
         raise DecodeError(
             "provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]"
         )
     api_version = kind = ""
     raw = b""
-    for number, value in fields(data[len(MAGIC) :]):
+    for number, value in iter_fields(data[len(MAGIC) :]):
         if number == 1:
-            names = dict(fields(_bytes(value)))
-            api_version = _bytes(names.get(1, b"")).decode()
-            kind = _bytes(names.get(2, b"")).decode()
+            names = dict(iter_fields(_expect_bytes(value)))
+            api_version = _expect_bytes(names.get(1, b"")).decode()
+            kind = _expect_bytes(names.get(2, b"")).decode()
         elif number == 2:
-            raw = _bytes(value)
+            raw = _expect_bytes(value)
     package, name = message_type(api_version, kind)
-    if not message_of(package, name):
+    if not protobuf_fields(package, name):
         raise DecodeError(f'no kind "{kind}" is registered for version "{api_version}"')
-    return {"kind": kind, "apiVersion": api_version, **_struct(raw, package, name, walk)}
+    return {"kind": kind, "apiVersion": api_version, **_decode_message(raw, package, name, walk)}
 
 
-def _bytes(value: Value) -> bytes:
+def _expect_bytes(value: Value) -> bytes:
     if isinstance(value, int):
         raise DecodeError("proto: wrong wireType")
     return value
 
 
-def _number(value: Value) -> int:
+def _expect_int(value: Value) -> int:
     """Returns a varint as a signed integer. Raises DecodeError for another wire type."""
     if isinstance(value, bytes):
         raise DecodeError("proto: wrong wireType")
-    return signed(value)
+    return to_signed(value)
 
 
-def _struct(data: bytes, package: str, name: str, walk: _Walk) -> dict[str, Any]:
+def _decode_message(data: bytes, package: str, name: str, walk: _DecodeState) -> dict[str, Any]:
     """Decodes a message into a JSON object, inlining the fields of embedded structs."""
     size = len(data)
     if walk.depth > _MAX_DEPTH or walk.held > _MAX_HELD:
         raise DecodeError("exceeded max depth")
     walk.depth += 1
     walk.held += size
-    known = _stores(package, name)
+    known = _field_setters(package, name)
     found: dict[str, Any] = {}
-    for number, value in fields(data):
+    for number, value in iter_fields(data):
         walk.room -= 1
         if walk.room < 0:
-            raise too_many_values()
+            raise too_many_values_error()
         store = known.get(number)
         if store is not None:
             store(found, value, walk)
@@ -106,36 +106,36 @@ def _struct(data: bytes, package: str, name: str, walk: _Walk) -> dict[str, Any]
 
 
 @cache
-def _stores(package: str, name: str) -> dict[int, _Store]:
-    return {field.proto: _store(field) for field in message_of(package, name) if field.proto}
+def _field_setters(package: str, name: str) -> dict[int, _FieldSetter]:
+    return {field.proto: _make_field_setter(field) for field in protobuf_fields(package, name) if field.proto}
 
 
-def _store(field: Field) -> _Store:
+def _make_field_setter(field: Field) -> _FieldSetter:
     key, kind = field.json, field.type
     wrappers = tuple(wrapper for wrapper in kind.wrappers if wrapper != "*")
-    read = _reader(kind)
+    read = _decoder_for_type(kind)
 
-    def inlined(found: dict[str, Any], value: Value, walk: _Walk) -> None:
+    def set_inlined_fields(found: dict[str, Any], value: Value, walk: _DecodeState) -> None:
         found.update(read(value, walk))
 
-    def entry(found: dict[str, Any], value: Value, walk: _Walk) -> None:
-        pair = dict(fields(_bytes(value)))
+    def set_map_entry(found: dict[str, Any], value: Value, walk: _DecodeState) -> None:
+        pair = dict(iter_fields(_expect_bytes(value)))
         item = pair.get(2, b"")
-        name = _bytes(pair.get(1, b"")).decode()
+        name = _expect_bytes(pair.get(1, b"")).decode()
         found.setdefault(key, {})[name] = (
-            read_all(item, walk) if wrappers[1:] == ("[]",) else read(item, walk)
+            read_wrapped_list(item, walk) if wrappers[1:] == ("[]",) else read(item, walk)
         )
 
-    def read_all(value: Value, walk: _Walk) -> list[Any]:
-        return [read(item, walk) for number, item in fields(_bytes(value)) if number == 1]
+    def read_wrapped_list(value: Value, walk: _DecodeState) -> list[Any]:
+        return [read(item, walk) for number, item in iter_fields(_expect_bytes(value)) if number == 1]
 
-    def listed(found: dict[str, Any], value: Value, walk: _Walk) -> None:
-        found[key] = read_all(value, walk)
+    def set_wrapped_list(found: dict[str, Any], value: Value, walk: _DecodeState) -> None:
+        found[key] = read_wrapped_list(value, walk)
 
-    def element(found: dict[str, Any], value: Value, walk: _Walk) -> None:
+    def append_element(found: dict[str, Any], value: Value, walk: _DecodeState) -> None:
         found.setdefault(key, []).append(read(value, walk))
 
-    def numbers(found: dict[str, Any], value: Value, walk: _Walk) -> None:
+    def append_numbers(found: dict[str, Any], value: Value, walk: _DecodeState) -> None:
         """Appends a single number or a packed list of numbers to a repeated field."""
         packed = found.setdefault(key, [])
         if isinstance(value, int):
@@ -145,127 +145,127 @@ def _store(field: Field) -> _Store:
         while at < len(value):
             walk.room -= 1
             if walk.room < 0:
-                raise too_many_values()
-            number, at = varint_at(value, at)
+                raise too_many_values_error()
+            number, at = decode_varint(value, at)
             packed.append(read(number, walk))
 
-    def single(found: dict[str, Any], value: Value, walk: _Walk) -> None:
+    def set_value(found: dict[str, Any], value: Value, walk: _DecodeState) -> None:
         found[key] = read(value, walk)
 
     if not key:
-        return inlined
+        return set_inlined_fields
     if kind.name == "byte":  # []byte is one value
         wrappers = wrappers[:-1]
     if wrappers[:1] == ("map",):
-        return entry
+        return set_map_entry
     if field.is_message:
-        return listed
+        return set_wrapped_list
     if wrappers != ("[]",):
-        return single
-    return numbers if kind.name in _NUMBERS else element
+        return set_value
+    return append_numbers if kind.name in _NUMBERS else append_element
 
 
-def _reader(kind: GoType) -> _Reader:
+def _decoder_for_type(kind: GoType) -> _Reader:
     if not kind.is_struct:
         return _SCALARS[kind.name]
     package, name = kind.package, kind.name
     special = _SPECIAL.get((package, name))
     if special is not None:
-        return lambda value, walk: special(_bytes(value), walk)
-    return lambda value, walk: _struct(_bytes(value), package, name, walk)
+        return lambda value, walk: special(_expect_bytes(value), walk)
+    return lambda value, walk: _decode_message(_expect_bytes(value), package, name, walk)
 
 
-def _time(value: Value, _: _Walk) -> str | None:
-    seconds = dict(fields(_bytes(value)))
-    return from_seconds(_number(seconds.get(1, 0))) if seconds else None
+def _decode_time(value: Value, _: _DecodeState) -> str | None:
+    seconds = dict(iter_fields(_expect_bytes(value)))
+    return from_seconds(_expect_int(seconds.get(1, 0))) if seconds else None
 
 
-def _micro_time(value: Value, _: _Walk) -> str | None:
-    parts = dict(fields(_bytes(value)))
+def _decode_micro_time(value: Value, _: _DecodeState) -> str | None:
+    parts = dict(iter_fields(_expect_bytes(value)))
     if not parts:
         return None
-    return micro_from_seconds(_number(parts.get(1, 0)) + _number(parts.get(2, 0)) / 1e9)
+    return micro_from_seconds(_expect_int(parts.get(1, 0)) + _expect_int(parts.get(2, 0)) / 1e9)
 
 
-def _duration(value: Value, _: _Walk) -> str:
-    return format_duration(_number(dict(fields(_bytes(value))).get(1, 0)))
+def _decode_duration(value: Value, _: _DecodeState) -> str:
+    return format_duration(_expect_int(dict(iter_fields(_expect_bytes(value))).get(1, 0)))
 
 
-def _quantity(value: Value, _: _Walk) -> str:
-    return _bytes(dict(fields(_bytes(value))).get(1, b"0")).decode() or "0"
+def _decode_quantity(value: Value, _: _DecodeState) -> str:
+    return _expect_bytes(dict(iter_fields(_expect_bytes(value))).get(1, b"0")).decode() or "0"
 
 
-def _int_or_string(value: Value, _: _Walk) -> int | str:
-    parts = dict(fields(_bytes(value)))
+def _decode_int_or_string(value: Value, _: _DecodeState) -> int | str:
+    parts = dict(iter_fields(_expect_bytes(value)))
     if parts.get(1, 0) == 0:
-        return _number(parts.get(2, 0))
-    return _bytes(parts.get(3, b"")).decode()
+        return _expect_int(parts.get(2, 0))
+    return _expect_bytes(parts.get(3, b"")).decode()
 
 
-def _raw(value: Value, walk: _Walk) -> Any:
+def _decode_raw_extension(value: Value, walk: _DecodeState) -> Any:
     """Decodes a raw extension, which holds either JSON or a nested protobuf object."""
-    raw = _bytes(dict(fields(_bytes(value))).get(1, b""))
+    raw = _expect_bytes(dict(iter_fields(_expect_bytes(value))).get(1, b""))
     if not raw:
         return None
     if raw.startswith(MAGIC):
-        return _object(raw, walk)
+        return _decode_object(raw, walk)
     return msgspec.Raw(msgspec.json.format(raw, indent=-1))  # validates the syntax without decoding
 
 
-def _float(value: Value, _: _Walk) -> float:
-    (number,) = unpack("<d", _bytes(value))
+def _decode_double(value: Value, _: _DecodeState) -> float:
+    (number,) = unpack("<d", _expect_bytes(value))
     return float(number)
 
 
 _NUMBERS: Final = frozenset({"int", "int32", "int64", "bool"})
 
 _SCALARS: Final[dict[str, _Reader]] = {
-    "string": lambda value, _: _bytes(value).decode(),
-    "bool": lambda value, _: bool(_number(value)),
-    "int": lambda value, _: _number(value),
-    "int32": lambda value, _: _number(value),
-    "int64": lambda value, _: _number(value),
-    "float64": _float,
-    "byte": lambda value, _: b64encode(_bytes(value)).decode(),
-    "Quantity": _quantity,
-    "Time": _time,
-    "MicroTime": _micro_time,
-    "Duration": _duration,
-    "IntOrString": _int_or_string,
-    "Raw": _raw,
+    "string": lambda value, _: _expect_bytes(value).decode(),
+    "bool": lambda value, _: bool(_expect_int(value)),
+    "int": lambda value, _: _expect_int(value),
+    "int32": lambda value, _: _expect_int(value),
+    "int64": lambda value, _: _expect_int(value),
+    "float64": _decode_double,
+    "byte": lambda value, _: b64encode(_expect_bytes(value)).decode(),
+    "Quantity": _decode_quantity,
+    "Time": _decode_time,
+    "MicroTime": _decode_micro_time,
+    "Duration": _decode_duration,
+    "IntOrString": _decode_int_or_string,
+    "Raw": _decode_raw_extension,
 }
 
 _PROPS: Final = ("apiextensions/v1", "JSONSchemaProps")
 
 
-def _schema(value: Value, walk: _Walk) -> dict[str, Any]:
-    return _struct(_bytes(value), *_PROPS, walk)
+def _decode_schema(value: Value, walk: _DecodeState) -> dict[str, Any]:
+    return _decode_message(_expect_bytes(value), *_PROPS, walk)
 
 
-def _first_schema(parts: list[tuple[int, Value]], walk: _Walk) -> Any:
-    return next((_schema(part, walk) for number, part in parts if number == 1), None)
+def _decode_single_schema(parts: list[tuple[int, Value]], walk: _DecodeState) -> Any:
+    return next((_decode_schema(part, walk) for number, part in parts if number == 1), None)
 
 
-def _schema_or_array(value: bytes, walk: _Walk) -> Any:
-    parts = list(fields(value))
-    several = [_schema(part, walk) for number, part in parts if number == 2]
-    return several or _first_schema(parts, walk)
+def _decode_schema_or_array(value: bytes, walk: _DecodeState) -> Any:
+    parts = list(iter_fields(value))
+    several = [_decode_schema(part, walk) for number, part in parts if number == 2]
+    return several or _decode_single_schema(parts, walk)
 
 
-def _schema_or_bool(value: bytes, walk: _Walk) -> Any:
-    parts = dict(fields(value))
-    return _schema(parts[2], walk) if 2 in parts else bool(_number(parts.get(1, 0)))
+def _decode_schema_or_bool(value: bytes, walk: _DecodeState) -> Any:
+    parts = dict(iter_fields(value))
+    return _decode_schema(parts[2], walk) if 2 in parts else bool(_expect_int(parts.get(1, 0)))
 
 
-def _schema_or_strings(value: bytes, walk: _Walk) -> Any:
-    parts = list(fields(value))
-    names = [_bytes(part).decode() for number, part in parts if number == 2]
-    return names or _first_schema(parts, walk)
+def _decode_schema_or_strings(value: bytes, walk: _DecodeState) -> Any:
+    parts = list(iter_fields(value))
+    names = [_expect_bytes(part).decode() for number, part in parts if number == 2]
+    return names or _decode_single_schema(parts, walk)
 
 
-_SPECIAL: Final[dict[tuple[str, str], Callable[[bytes, _Walk], Any]]] = {
-    ("apiextensions/v1", "JSONSchemaPropsOrArray"): _schema_or_array,
-    ("apiextensions/v1", "JSONSchemaPropsOrBool"): _schema_or_bool,
-    ("apiextensions/v1", "JSONSchemaPropsOrStringArray"): _schema_or_strings,
+_SPECIAL: Final[dict[tuple[str, str], Callable[[bytes, _DecodeState], Any]]] = {
+    ("apiextensions/v1", "JSONSchemaPropsOrArray"): _decode_schema_or_array,
+    ("apiextensions/v1", "JSONSchemaPropsOrBool"): _decode_schema_or_bool,
+    ("apiextensions/v1", "JSONSchemaPropsOrStringArray"): _decode_schema_or_strings,
 }
 """Decoders for the types whose JSON form differs from their protobuf message."""

@@ -7,64 +7,64 @@ from struct import pack
 from typing import Any, Final
 
 from kube.api.protobuf.generator import ENCODERS, LATIN_1
-from kube.api.protobuf.messages import MAGIC, struct_of
+from kube.api.protobuf.messages import MAGIC, struct_class_for_kind
 from kube.apimachinery.json.text import parse
 from kube.apimachinery.serializer import decode
 from kube.base.cache import memoize
-from kube.base.wire.protowire import BYTES, bytes_field, field_tag, string_field, varint
+from kube.base.wire.protowire import BYTES, bytes_field, encode_varint, field_tag, string_field
 
 _NO_CONTENT: Final = b"\x1a\x00\x22\x00"
 """The end of a `runtime.Unknown`: its empty contentEncoding and contentType."""
 
 
-def message(obj: Any) -> bytes:
+def encode_message(obj: Any) -> bytes:
     """Encodes an object's message without the envelope, as it appears inside a list."""
     return ENCODERS[obj.__class__](obj).encode(LATIN_1)
 
 
-def envelope(api_version: str, kind: str, raw: bytes) -> bytes:
+def wrap_in_envelope(api_version: str, kind: str, raw: bytes) -> bytes:
     """Wraps an encoded message in the magic bytes and a `runtime.Unknown`."""
-    return b"".join((_envelope_start(api_version, kind), varint(len(raw)), raw, _NO_CONTENT))
+    return b"".join((_envelope_prefix(api_version, kind), encode_varint(len(raw)), raw, _NO_CONTENT))
 
 
 def json_to_protobuf(data: bytes) -> bytes:
     """Converts a JSON object with kind and apiVersion to protobuf, including the envelope. Raises DecodeError."""
-    return envelope(*_from_json(data))
+    return wrap_in_envelope(*_json_to_message(data))
 
 
-def list_item(raw: bytes) -> bytes:
+def encode_list_item(raw: bytes) -> bytes:
     """Wraps an encoded message as a list item. In every list type, items are field 2."""
-    return b"\x12%b%b" % (varint(len(raw)), raw)
+    return b"\x12%b%b" % (encode_varint(len(raw)), raw)
 
 
-def around_items(head: bytes, size: int) -> tuple[bytes, bytes]:
+def list_prefix_and_suffix(head: bytes, size: int) -> tuple[bytes, bytes]:
     """Returns the bytes that precede and follow a list's items. ``head`` is the JSON of the empty list, and
     ``size`` the total size of the items.
     """
-    api_version, kind, raw = _from_json(head)
-    return b"".join((_envelope_start(api_version, kind), varint(len(raw) + size), raw)), _NO_CONTENT
+    api_version, kind, raw = _json_to_message(head)
+    return b"".join((_envelope_prefix(api_version, kind), encode_varint(len(raw) + size), raw)), _NO_CONTENT
 
 
-def watch_event(type_: str, obj: bytes) -> bytes:
+def encode_watch_event(type_: str, obj: bytes) -> bytes:
     """Encodes a watch frame: a four-byte length followed by the event. ``obj`` must already be in its envelope."""
-    start, inner = _event_start(type_), varint(len(obj))
+    start, inner = _watch_event_prefix(type_), encode_varint(len(obj))
     size = 1 + len(inner) + len(obj)
-    outer = varint(size)
+    outer = encode_varint(size)
     return b"".join((pack(">I", len(start) + len(outer) + size), start, outer, b"\x0a", inner, obj))
 
 
 @memoize(1024)
-def _envelope_start(api_version: str, kind: str) -> bytes:
+def _envelope_prefix(api_version: str, kind: str) -> bytes:
     names = string_field(1, api_version) + string_field(2, kind)
     return MAGIC + bytes_field(1, names) + field_tag(2, BYTES)
 
 
 @memoize(8)
-def _event_start(type_: str) -> bytes:
+def _watch_event_prefix(type_: str) -> bytes:
     return string_field(1, type_) + field_tag(2, BYTES)
 
 
-def _from_json(data: bytes) -> tuple[str, str, bytes]:
+def _json_to_message(data: bytes) -> tuple[str, str, bytes]:
     tree = parse(data)
     api_version, kind = tree["apiVersion"], tree["kind"]
-    return api_version, kind, message(decode(struct_of(api_version, kind), data))
+    return api_version, kind, encode_message(decode(struct_class_for_kind(api_version, kind), data))

@@ -19,10 +19,10 @@ from struct import pack
 from typing import Any, Final
 
 from kube.api.protobuf.messages import package_of
-from kube.api.schema import Field, GoType, message_of
+from kube.api.schema import Field, GoType, protobuf_fields
 from kube.apimachinery.time import ZERO_TIME, duration_nanoseconds
-from kube.base.cache import memoize, once_for_equals
-from kube.base.wire.protowire import BYTES, FIXED64, VARINT, field_tag, varint
+from kube.base.cache import memoize, memoize_recent_calls
+from kube.base.wire.protowire import BYTES, FIXED64, VARINT, encode_varint, field_tag
 
 LATIN_1: Final = "latin-1"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -36,107 +36,119 @@ Encoder = Callable[[Any], str]
 """A function that encodes a value as a message, without a length prefix."""
 
 
-class _Varints(dict[int, str]):
+class _VarintCache(dict[int, str]):
     def __missing__(self, number: int) -> str:
-        text = varint(number).decode(LATIN_1)
+        text = encode_varint(number).decode(LATIN_1)
         if 0 <= number < _CACHED_VARINTS:
             self[number] = text
         return text
 
 
-class _Encoders(dict[type[Any], Encoder]):
+class _EncoderCache(dict[type[Any], Encoder]):
     """Maps types to their encoders, generating each on first use, because types are recursive and most are
     never needed.
     """
 
     def __missing__(self, cls: type[Any]) -> Encoder:
         attributes = dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
-        lines = [*_message("out", package_of(cls), cls.__name__, attributes), "return out"]
-        source = "\n".join(("def encode(obj):", *_indented(lines)))
-        scope: dict[str, Any] = {"V": _V, "E": self, "utf_8": _utf_8, "double": _double, **_SPECIAL}
+        lines = [*_generate_message_code("out", package_of(cls), cls.__name__, attributes), "return out"]
+        source = "\n".join(("def encode(obj):", *_indent_lines(lines)))
+        scope: dict[str, Any] = {
+            "V": _V,
+            "E": self,
+            "utf_8": _encode_utf8_as_latin1,
+            "double": _encode_double,
+            **_SPECIAL,
+        }
         exec(compile(source, f"<protobuf {cls.__name__}>", "exec"), scope)  # noqa: S102  # generated from the field table only
         encoder: Encoder = scope["encode"]
         if cls.__name__ in _IN_EVERY_POD:
-            encoder = once_for_equals(encoder)
+            encoder = memoize_recent_calls(encoder)
         self[cls] = encoder
         return encoder
 
 
-def _message(target: str, package: str, name: str, attributes: Mapping[str, str]) -> Iterator[str]:
+def _generate_message_code(
+    target: str, package: str, name: str, attributes: Mapping[str, str]
+) -> Iterator[str]:
     """Yields the source lines that encode the message into the variable ``target``. ``attributes`` maps JSON
     names to attributes.
     """
     yield f'{target} = ""'
-    for field in sorted(message_of(package, name), key=lambda field: field.proto):
+    for field in sorted(protobuf_fields(package, name), key=lambda field: field.proto):
         if not field.proto:
             continue
         if field.json:
             is_optional = field.type.wrappers[:1] == ("*",) and field.type.name != "Raw"
             value = f"value := obj.{attributes[field.json]}"
             yield f"if ({value}) is not None:" if is_optional else f"if {value}:"
-            yield from _indented(_field(target, field))
+            yield from _indent_lines(_generate_field_code(target, field))
         else:  # an embedded struct is flattened in Python but nested in protobuf
             inner = f"{target}_"
-            yield from _message(inner, field.type.package, field.type.name, attributes)
-            yield f"if {inner}: {_append_sized(target, field.proto, inner)}"
+            yield from _generate_message_code(inner, field.type.package, field.type.name, attributes)
+            yield f"if {inner}: {_generate_length_prefixed_code(target, field.proto, inner)}"
 
 
-def _field(target: str, field: Field) -> list[str]:
+def _generate_field_code(target: str, field: Field) -> list[str]:
     kind = field.type
     wrappers = [wrapper for wrapper in kind.wrappers if wrapper != "*"]
     if kind.name == "byte":  # []byte is one value
         wrappers.pop()
     if field.is_message and wrappers == ["[]"]:
-        return _list_as_message(target, field.proto, kind)
+        return _generate_wrapped_list_code(target, field.proto, kind)
     if wrappers == ["[]"]:
-        return _each(target, field.proto, kind)
+        return _generate_repeated_code(target, field.proto, kind)
     if not wrappers:
-        return _value(target, field.proto, kind)
-    entry = _list_as_message if wrappers[1:] else _value
+        return _generate_value_code(target, field.proto, kind)
+    entry = _generate_wrapped_list_code if wrappers[1:] else _generate_value_code
     body = [
         "if not key.isascii(): key = utf_8(key)",
-        f'entry = f"{_tag(1, BYTES)}{{V[len(key)]}}{{key}}"',
+        f'entry = f"{_tag_literal(1, BYTES)}{{V[len(key)]}}{{key}}"',
         *entry("entry", 2, kind),
-        _append_sized(target, field.proto, "entry"),
+        _generate_length_prefixed_code(target, field.proto, "entry"),
     ]
-    return ["for key, value in sorted(value.items()):", *_indented(body)]
+    return ["for key, value in sorted(value.items()):", *_indent_lines(body)]
 
 
-def _indented(lines: list[str]) -> list[str]:
+def _indent_lines(lines: list[str]) -> list[str]:
     return [f"    {line}" for line in lines]
 
 
-def _each(target: str, number: int, kind: GoType) -> list[str]:
-    return ["for value in value:", *_indented(_value(target, number, kind))]
+def _generate_repeated_code(target: str, number: int, kind: GoType) -> list[str]:
+    return ["for value in value:", *_indent_lines(_generate_value_code(target, number, kind))]
 
 
-def _list_as_message(target: str, number: int, kind: GoType) -> list[str]:
+def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[str]:
     """Returns the source lines that encode a list as a wrapper message with a repeated field 1. This applies
     to named list types and lists inside maps.
     """
-    return ['items = ""', *_each("items", 1, kind), _append_sized(target, number, "items")]
+    return [
+        'items = ""',
+        *_generate_repeated_code("items", 1, kind),
+        _generate_length_prefixed_code(target, number, "items"),
+    ]
 
 
-def _value(target: str, number: int, kind: GoType) -> list[str]:
+def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
     """Returns the source lines that append the variable ``value`` to ``target``."""
     wire_type = BYTES if kind.is_struct else _WIRE_TYPES.get(kind.name, BYTES)
     if wire_type != BYTES:
         content = "V[value]" if wire_type == VARINT else "double(value)"
-        return [f'{target} += f"{_tag(number, wire_type)}{{{content}}}"']
+        return [f'{target} += f"{_tag_literal(number, wire_type)}{{{content}}}"']
     if kind.name == "string":
         conversion = "if not value.isascii(): value = utf_8(value)"
     elif kind.name in _SPECIAL:
         conversion = f"value = {kind.name}(value)"
     else:
         conversion = "value = E[value.__class__](value)"
-    return [conversion, _append_sized(target, number, "value")]
+    return [conversion, _generate_length_prefixed_code(target, number, "value")]
 
 
-def _append_sized(target: str, number: int, variable: str) -> str:
-    return f'{target} += f"{_tag(number, BYTES)}{{V[len({variable})]}}{{{variable}}}"'
+def _generate_length_prefixed_code(target: str, number: int, variable: str) -> str:
+    return f'{target} += f"{_tag_literal(number, BYTES)}{{V[len({variable})]}}{{{variable}}}"'
 
 
-def _tag(number: int, wire_type: int) -> str:
+def _tag_literal(number: int, wire_type: int) -> str:
     """Returns a field tag as f-string source. Brace bytes are doubled, because even a hex-escaped brace would
     be interpreted.
     """
@@ -148,63 +160,69 @@ def _tag(number: int, wire_type: int) -> str:
 # ---- encoders for types with a custom protobuf form
 
 
-def _utf_8(text: str) -> str:
+def _encode_utf8_as_latin1(text: str) -> str:
     return text.encode().decode(LATIN_1)
 
 
-def _sized(number: int, text: str) -> str:
+def _encode_length_prefixed(number: int, text: str) -> str:
     return f"{_V[number << 3 | BYTES]}{_V[len(text)]}{text}"
 
 
-def _double(value: float) -> str:
+def _encode_double(value: float) -> str:
     return pack("<d", value).decode(LATIN_1)
 
 
 @memoize(1024)
-def _time(text: str | None) -> str:
+def _encode_time(text: str | None) -> str:
     if text is None or text == ZERO_TIME:
         return ""
     moment = datetime.fromisoformat(text)
     return f"\x08{_V[(moment - _EPOCH) // _SECOND]}\x10{_V[moment.microsecond * 1000]}"
 
 
-def _int_or_string(value: int | str) -> str:
+def _encode_int_or_string(value: int | str) -> str:
     return (
         f"\x08\x00\x10{_V[value]}\x1a\x00"
         if isinstance(value, int)
-        else f"\x08\x01\x10\x00{_sized(3, _utf_8(value))}"
+        else f"\x08\x01\x10\x00{_encode_length_prefixed(3, _encode_utf8_as_latin1(value))}"
     )
 
 
-def _schema(number: int, value: Any) -> str:
-    return _sized(number, ENCODERS[value.__class__](value))
+def _encode_schema(number: int, value: Any) -> str:
+    return _encode_length_prefixed(number, ENCODERS[value.__class__](value))
 
 
-def _schema_or_array(value: Any) -> str:
-    return "".join(_schema(2, item) for item in value) if isinstance(value, tuple) else _schema(1, value)
-
-
-def _schema_or_bool(value: Any) -> str:
-    return f"\x08{_V[value]}" if isinstance(value, bool) else f"\x08\x01{_schema(2, value)}"
-
-
-def _schema_or_strings(value: Any) -> str:
+def _encode_schema_or_array(value: Any) -> str:
     return (
-        "".join(_sized(2, _utf_8(item)) for item in value) if isinstance(value, tuple) else _schema(1, value)
+        "".join(_encode_schema(2, item) for item in value)
+        if isinstance(value, tuple)
+        else _encode_schema(1, value)
     )
 
 
-_V: Final = _Varints()
+def _encode_schema_or_bool(value: Any) -> str:
+    return f"\x08{_V[value]}" if isinstance(value, bool) else f"\x08\x01{_encode_schema(2, value)}"
+
+
+def _encode_schema_or_strings(value: Any) -> str:
+    return (
+        "".join(_encode_length_prefixed(2, _encode_utf8_as_latin1(item)) for item in value)
+        if isinstance(value, tuple)
+        else _encode_schema(1, value)
+    )
+
+
+_V: Final = _VarintCache()
 _SPECIAL: Final[Mapping[str, Encoder]] = {
     "byte": lambda value: value.decode(LATIN_1),
     "Quantity": lambda value: f"\x0a{_V[len(value)]}{value}",
-    "Time": _time,
-    "MicroTime": _time,
+    "Time": _encode_time,
+    "MicroTime": _encode_time,
     "Duration": lambda value: f"\x08{_V[duration_nanoseconds(value)]}",
-    "IntOrString": _int_or_string,
-    "Raw": lambda value: _sized(1, str(value, LATIN_1)),
-    "JSONSchemaPropsOrArray": _schema_or_array,
-    "JSONSchemaPropsOrBool": _schema_or_bool,
-    "JSONSchemaPropsOrStringArray": _schema_or_strings,
+    "IntOrString": _encode_int_or_string,
+    "Raw": lambda value: _encode_length_prefixed(1, str(value, LATIN_1)),
+    "JSONSchemaPropsOrArray": _encode_schema_or_array,
+    "JSONSchemaPropsOrBool": _encode_schema_or_bool,
+    "JSONSchemaPropsOrStringArray": _encode_schema_or_strings,
 }
-ENCODERS: Final = _Encoders()
+ENCODERS: Final = _EncoderCache()

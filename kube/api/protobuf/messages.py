@@ -4,15 +4,15 @@ from importlib import import_module
 from typing import Any, Final
 
 from kube.api.resources import FOLDERS
-from kube.api.schema import message_of
+from kube.api.schema import protobuf_fields
 from kube.base.cache import memoize
 
 MAGIC: Final = b"k8s\x00"
 """The magic bytes at the start of every protobuf-encoded object."""
 
 _META: Final = "kube.apimachinery.meta.v1"
-_OF_EVERY_GROUP: Final = frozenset({"DeleteOptions", "WatchEvent"})
-_OF_THE_MACHINERY: Final = frozenset({"Status", "APIVersions", "APIGroupList", "APIGroup", "APIResourceList"})
+_KINDS_IN_EVERY_GROUP: Final = frozenset({"DeleteOptions", "WatchEvent"})
+_META_KINDS: Final = frozenset({"Status", "APIVersions", "APIGroupList", "APIGroup", "APIResourceList"})
 """Kinds with apiVersion v1 whose types are not in the core group's package."""
 
 
@@ -20,12 +20,12 @@ def message_type(api_version: str, kind: str) -> tuple[str, str]:
     """Returns the package and name of a kind's Go type in the field table."""
     group, slash, version = api_version.partition("/")
     group, version = (group, version) if slash else ("", group)
-    if kind in _OF_EVERY_GROUP or (not group and kind in _OF_THE_MACHINERY) or group == "meta.k8s.io":
+    if kind in _KINDS_IN_EVERY_GROUP or (not group and kind in _META_KINDS) or group == "meta.k8s.io":
         return ("meta/v1", kind)
     return (f"{FOLDERS.get(group, group)}/{version}", kind)
 
 
-def struct_of(api_version: str, kind: str) -> type[Any]:
+def struct_class_for_kind(api_version: str, kind: str) -> type[Any]:
     """Returns the Struct class for a kind that supports protobuf."""
     package, name = message_type(api_version, kind)
     module = _META if package == "meta/v1" else f"kube.api.types.{package.replace('/', '_')}"
@@ -40,6 +40,6 @@ def package_of(cls: type[Any]) -> str:
 
 
 @memoize(1024)
-def has_message(api_version: str, kind: str) -> bool:
+def supports_protobuf(api_version: str, kind: str) -> bool:
     """Returns whether the kind can be encoded as protobuf. Custom resources can't."""
-    return bool(message_of(*message_type(api_version, kind)))
+    return bool(protobuf_fields(*message_type(api_version, kind)))

@@ -9,7 +9,11 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
-from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX, OF_EXTENDED_RESOURCE, REQUESTS_PREFIX
+from kube.api.helpers.resource_names import (
+    DEVICE_CLASS_PREFIX,
+    EXTENDED_RESOURCE_CLAIM_ANNOTATION,
+    REQUESTS_PREFIX,
+)
 from kube.api.helpers.resources import Amounts, add_amounts, max_amounts
 from kube.apimachinery.meta.accessor import controller_of, is_controlled_by
 
@@ -18,12 +22,12 @@ if TYPE_CHECKING:
     from kube.api.types.resource_v1 import DeviceClass, ResourceClaim
 
 DEVICES: Final = ".deviceclass.resource.k8s.io/devices"
-_ALL: Final = 32
+_MAX_DEVICES_PER_CLAIM: Final = 32
 """The maximum number of devices per ResourceClaim, which is charged for allocationMode All."""
 _ONE: Final = 10**9
 
 
-class Extended(Struct, frozen=True):
+class ExtendedResourceInfo(Struct, frozen=True):
     """The information about extended resources that is needed to compute a ResourceClaim's quota usage."""
 
     resources: Mapping[str, str] = {}
@@ -31,15 +35,15 @@ class Extended(Struct, frozen=True):
     charged: Amounts = {}
     """The usage already charged to the pod that the ResourceClaim was created for."""
 
-    def names(self) -> set[str]:
+    def quota_names(self) -> set[str]:
         """Returns the quota resource names (``requests.*``) under which devices count as extended resources."""
-        return {name for pair in self.resources.items() for name in _names(*pair)}
+        return {name for pair in self.resources.items() for name in _quota_names(*pair)}
 
 
-UNKNOWN: Final = Extended()
+UNKNOWN: Final = ExtendedResourceInfo()
 
 
-def _names(device_class: str, resource: str) -> tuple[str, ...]:
+def _quota_names(device_class: str, resource: str) -> tuple[str, ...]:
     own = f"{REQUESTS_PREFIX}{DEVICE_CLASS_PREFIX}{device_class}"
     return (own, REQUESTS_PREFIX + resource) if resource else (own,)
 
@@ -48,35 +52,35 @@ def extended_resources(classes: Iterable["DeviceClass"]) -> dict[str, str]:
     return {each.metadata.name: each.spec.extended_resource_name or "" for each in classes}
 
 
-def device_usage(claim: "ResourceClaim", extended: Extended) -> Amounts:
+def device_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -> Amounts:
     """Returns the maximum number of devices that the ResourceClaim can be allocated, by quota resource name."""
     used: Amounts = {}
     for request in claim.spec.devices.requests:
         wanted = request.first_available or ((request.exactly,) if request.exactly is not None else ())
         most: Amounts = {}
         for each in wanted:
-            count = _ALL if each.allocation_mode == "All" else each.count
+            count = _MAX_DEVICES_PER_CLAIM if each.allocation_mode == "All" else each.count
             max_amounts(most, {f"{each.device_class_name}{DEVICES}": count * _ONE})
         add_amounts(used, most)
     more: Amounts = {}
     for device_class, resource in extended.resources.items():
         if devices := used.get(device_class + DEVICES):
-            add_amounts(more, dict.fromkeys(_names(device_class, resource), devices))
+            add_amounts(more, dict.fromkeys(_quota_names(device_class, resource), devices))
     for name, value in more.items():
         if (left := value - extended.charged.get(name, 0)) > 0:
             used[name] = left
     return used
 
 
-def maker_of(claim: "ResourceClaim") -> str:
+def extended_claim_pod_name(claim: "ResourceClaim") -> str:
     """Returns the name of the pod whose extended resources this ResourceClaim was created for, or an empty string."""
-    if claim.metadata.annotations.get(OF_EXTENDED_RESOURCE) != "true":
+    if claim.metadata.annotations.get(EXTENDED_RESOURCE_CLAIM_ANNOTATION) != "true":
         return ""
     owner = controller_of(claim.metadata)
     return owner.name if owner is not None and (owner.api_version, owner.kind) == ("v1", "Pod") else ""
 
 
-def is_made_for(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]) -> bool:
+def is_extended_claim_for_pod(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]) -> bool:
     """Returns whether this is the pod's ResourceClaim for extended resources: the one named in the pod's
     status or, until that is set, the oldest.
     """
@@ -86,9 +90,11 @@ def is_made_for(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceCl
     if status is not None:
         return status.resource_claim_name == claim.metadata.name
     return not any(
-        is_controlled_by(each, pod) and _age(each) < _age(claim) for each in others if maker_of(each)
+        is_controlled_by(each, pod) and _creation_order_key(each) < _creation_order_key(claim)
+        for each in others
+        if extended_claim_pod_name(each)
     )
 
 
-def _age(claim: "ResourceClaim") -> tuple[str, str]:
+def _creation_order_key(claim: "ResourceClaim") -> tuple[str, str]:
     return claim.metadata.creation_timestamp or "", claim.metadata.name

@@ -9,7 +9,7 @@ from kube.api.helpers.qos import BEST_EFFORT, pod_qos
 from kube.api.types import core_v1 as v1
 
 
-def in_scope(quota: v1.ResourceQuota, obj: Any) -> bool:
+def matches_scopes(quota: v1.ResourceQuota, obj: Any) -> bool:
     """Returns whether an object matches all of a quota's scopes. Scopes only apply to pods and PVCs."""
     selectors = [
         v1.ScopedResourceSelectorRequirement(scope_name=scope, operator="Exists")
@@ -17,13 +17,13 @@ def in_scope(quota: v1.ResourceQuota, obj: Any) -> bool:
     ]
     if quota.spec.scope_selector is not None:
         selectors += quota.spec.scope_selector.match_expressions
-    return all(_matches(each, obj) for each in selectors)
+    return all(_matches_scope_selector(each, obj) for each in selectors)
 
 
-def _matches(selector: v1.ScopedResourceSelectorRequirement, obj: Any) -> bool:
+def _matches_scope_selector(selector: v1.ScopedResourceSelectorRequirement, obj: Any) -> bool:
     scope = selector.scope_name
     if isinstance(obj, v1.PersistentVolumeClaim) and scope == "VolumeAttributesClass":
-        return any(_matches_class(selector, name) for name in _attributes_classes(obj) or ("",))
+        return any(_matches_class(selector, name) for name in _volume_attributes_classes(obj) or ("",))
     if not isinstance(obj, v1.Pod):
         return False
     if scope in ("Terminating", "NotTerminating"):
@@ -32,7 +32,7 @@ def _matches(selector: v1.ScopedResourceSelectorRequirement, obj: Any) -> bool:
         return (pod_qos(obj) == BEST_EFFORT) == (scope == "BestEffort")
     if scope == "PriorityClass":
         return _matches_class(selector, obj.spec.priority_class_name)
-    return scope == "CrossNamespacePodAffinity" and _crosses_namespaces(obj)
+    return scope == "CrossNamespacePodAffinity" and _has_cross_namespace_affinity(obj)
 
 
 def is_terminating(pod: v1.Pod) -> bool:
@@ -48,7 +48,7 @@ def _matches_class(selector: v1.ScopedResourceSelectorRequirement, name: str) ->
     return (bool(name) and name in selector.values) == (operator == "In")
 
 
-def _attributes_classes(claim: v1.PersistentVolumeClaim) -> list[str]:
+def _volume_attributes_classes(claim: v1.PersistentVolumeClaim) -> list[str]:
     """Returns the PVC's requested, current and target VolumeAttributesClass names."""
     status = claim.status
     changing = status.modify_volume_status
@@ -60,7 +60,7 @@ def _attributes_classes(claim: v1.PersistentVolumeClaim) -> list[str]:
     return [name for name in names if name]
 
 
-def _crosses_namespaces(pod: v1.Pod) -> bool:
+def _has_cross_namespace_affinity(pod: v1.Pod) -> bool:
     affinity = pod.spec.affinity
     terms: list[v1.PodAffinityTerm] = []
     for each in () if affinity is None else (affinity.pod_affinity, affinity.pod_anti_affinity):

@@ -12,13 +12,13 @@ from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX, is_extended, is
 from kube.api.helpers.resources import (
     Amounts,
     add_amounts,
-    amounts,
     is_pod_level_resources_set,
     pod_limits,
     pod_requests,
+    to_amounts,
 )
-from kube.api.helpers.volumes import class_of_claim
-from kube.api.quota.devices import DEVICES, UNKNOWN, Extended, device_usage
+from kube.api.helpers.volumes import pvc_storage_class
+from kube.api.quota.devices import DEVICES, UNKNOWN, ExtendedResourceInfo, device_usage
 from kube.api.resources import Resource
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.quantity import Format, Quantity, from_nano, quantity_format
@@ -49,18 +49,20 @@ _COUNTED_BY_NAME: Final = frozenset(
 _CLASS_SUFFIX: Final = ".storageclass.storage.k8s.io/"
 
 
-def count_name(resource: Resource) -> str:
+def object_count_quota_name(resource: Resource) -> str:
     """Returns the object count quota name for a resource, such as ``count/deployments.apps``."""
     return f"count/{resource.group_resource}"
 
 
-def is_claim_for_devices(resource: Resource) -> bool:
+def is_resource_claim(resource: Resource) -> bool:
     return (resource.plural, resource.group) == ("resourceclaims", "resource.k8s.io")
 
 
-def usage(resource: Resource, obj: Any, now: float, extended: Extended = UNKNOWN) -> Amounts:
+def object_usage(
+    resource: Resource, obj: Any, now: float, extended: ExtendedResourceInfo = UNKNOWN
+) -> Amounts:
     """Returns an object's quota usage at the time ``now``, by quota resource name."""
-    used: Amounts = {count_name(resource): ONE}
+    used: Amounts = {object_count_quota_name(resource): ONE}
     if not resource.group and resource.plural in _COUNTED_BY_NAME:
         used[resource.plural] = ONE
     if isinstance(obj, v1.Pod):
@@ -68,27 +70,27 @@ def usage(resource: Resource, obj: Any, now: float, extended: Extended = UNKNOWN
     elif isinstance(obj, v1.Service):
         add_amounts(used, _service_usage(obj))
     elif isinstance(obj, v1.PersistentVolumeClaim):
-        add_amounts(used, _claim_usage(obj))
-    elif is_claim_for_devices(resource):
+        add_amounts(used, _pvc_usage(obj))
+    elif is_resource_claim(resource):
         add_amounts(used, device_usage(obj, extended))
     return used
 
 
 def pod_usage(pod: v1.Pod, now: float) -> Amounts:
     """Returns a pod's quota usage. Terminal pods and pods past their deletion grace period use nothing."""
-    overdue = overdue_at(pod)
+    overdue = quota_release_time(pod)
     if is_phase_terminal(pod.status.phase) or (overdue is not None and now > overdue):
         return {}
-    return {"pods": ONE, **_compute(pod_requests(pod, use_status=True), pod_limits(pod))}
+    return {"pods": ONE, **_key_by_quota_name(pod_requests(pod, use_status=True), pod_limits(pod))}
 
 
-def overdue_at(pod: v1.Pod) -> float | None:
+def quota_release_time(pod: v1.Pod) -> float | None:
     """Returns the time after which a terminating pod, such as one on a lost node, stops counting against quota."""
     deleted, grace = pod.metadata.deletion_timestamp, pod.metadata.deletion_grace_period_seconds
     return None if deleted is None or grace is None else to_seconds(deleted) + grace
 
 
-def stated(obj: Any) -> Mapping[str, Quantity]:
+def declared_quantities(obj: Any) -> Mapping[str, Quantity]:
     """Returns the quantities in an object's spec by quota resource name, so that usage can be printed with
     the same kind of suffix.
     """
@@ -99,13 +101,13 @@ def stated(obj: Any) -> Mapping[str, Quantity]:
             held.insert(0, obj.spec.resources)
         requests = {name: size for each in reversed(held) for name, size in each.requests.items()}
         limits = {name: size for each in reversed(held) for name, size in each.limits.items()}
-        return _compute(requests, limits)
+        return _key_by_quota_name(requests, limits)
     if isinstance(obj, v1.PersistentVolumeClaim) and (size := obj.spec.resources.requests.get("storage")):
-        return dict.fromkeys(_storage_names(obj), size)
+        return dict.fromkeys(_storage_quota_names(obj), size)
     return {}
 
 
-def _compute(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
+def _key_by_quota_name(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
     used: dict[str, V] = {}
     for name in _COMPUTE:
         if name in requests:
@@ -135,26 +137,26 @@ def _service_usage(service: v1.Service) -> Amounts:
     return used
 
 
-def _claim_usage(claim: v1.PersistentVolumeClaim) -> Amounts:
+def _pvc_usage(claim: v1.PersistentVolumeClaim) -> Amounts:
     """Returns a PVC's quota usage. During a resize, the larger of the requested and allocated sizes counts."""
     sizes = [
         -(-size // ONE) * ONE
         for held in (claim.spec.resources.requests, claim.status.allocated_resources)
-        if (size := amounts(held).get("storage")) is not None
+        if (size := to_amounts(held).get("storage")) is not None
     ]
-    used: Amounts = dict.fromkeys(_storage_names(claim), max(sizes)) if sizes else {}
-    if storage_class := class_of_claim(claim):
+    used: Amounts = dict.fromkeys(_storage_quota_names(claim), max(sizes)) if sizes else {}
+    if storage_class := pvc_storage_class(claim):
         used[f"{storage_class}{_CLASS_SUFFIX}persistentvolumeclaims"] = ONE
     return used
 
 
-def _storage_names(claim: v1.PersistentVolumeClaim) -> tuple[str, ...]:
-    storage_class = class_of_claim(claim)
+def _storage_quota_names(claim: v1.PersistentVolumeClaim) -> tuple[str, ...]:
+    storage_class = pvc_storage_class(claim)
     own = (f"{storage_class}{_CLASS_SUFFIX}requests.storage",) if storage_class else ()
     return ("requests.storage", *own)
 
 
-def printable(values: Amounts, like: Mapping[str, Quantity]) -> dict[str, Quantity]:
+def format_amounts(values: Amounts, like: Mapping[str, Quantity]) -> dict[str, Quantity]:
     """Converts amounts to quantities, using the suffix style of the matching entry in ``like``, or else
     decimal suffixes.
     """
@@ -164,7 +166,9 @@ def printable(values: Amounts, like: Mapping[str, Quantity]) -> dict[str, Quanti
     }
 
 
-def concerned(resource: Resource, names: Collection[str], extended: Extended = UNKNOWN) -> list[str]:
+def matching_quota_names(
+    resource: Resource, names: Collection[str], extended: ExtendedResourceInfo = UNKNOWN
+) -> list[str]:
     """Returns the quota resource names in ``names`` that apply to objects of this resource, sorted."""
     name_of = "" if resource.group else resource.plural
     if name_of == "pods":
@@ -180,13 +184,13 @@ def concerned(resource: Resource, names: Collection[str], extended: Extended = U
                 and _CLASS_SUFFIX not in name
             )
         )
-    own = {count_name(resource)}
+    own = {object_count_quota_name(resource)}
     if name_of in _COUNTED_BY_NAME:
         own.add(name_of)
     if name_of == "services":
         own |= {"services.nodeports", "services.loadbalancers"}
-    if is_claim_for_devices(resource):
-        own |= {name for name in names if name.endswith(DEVICES)} | extended.names()
+    if is_resource_claim(resource):
+        own |= {name for name in names if name.endswith(DEVICES)} | extended.quota_names()
     if name_of == "persistentvolumeclaims":
         own |= {"requests.storage", *(name for name in names if _CLASS_SUFFIX in name)}
     return sorted(name for name in own if name in names)
@@ -195,7 +199,7 @@ def concerned(resource: Resource, names: Collection[str], extended: Extended = U
 # Requests and limits that a quota makes mandatory
 
 
-def missing(pod: v1.Pod, restricted: Iterable[str]) -> str:
+def check_required_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
     """Returns an error naming the containers that lack a request or limit required by the quota, or an empty
     string. Pod-level resources satisfy the requirement.
     """
@@ -204,7 +208,7 @@ def missing(pod: v1.Pod, restricted: Iterable[str]) -> str:
     required = _MUST_BE_SET.intersection(restricted)
     lacking: dict[str, list[str]] = {}
     for container in (*pod.spec.containers, *pod.spec.init_containers):
-        for name in required - _stated(container):
+        for name in required - _declared_quota_names(container):
             lacking.setdefault(name, []).append(container.name)
     if not lacking:
         return ""
@@ -212,6 +216,6 @@ def missing(pod: v1.Pod, restricted: Iterable[str]) -> str:
     return f"must specify {'; '.join(parts)}"
 
 
-def _stated(container: v1.Container) -> frozenset[str]:
+def _declared_quota_names(container: v1.Container) -> frozenset[str]:
     resources = container.resources
-    return frozenset(_compute(amounts(resources.requests), amounts(resources.limits)))
+    return frozenset(_key_by_quota_name(to_amounts(resources.requests), to_amounts(resources.limits)))

@@ -20,7 +20,7 @@ GANG_GATES: Final = ("GenericWorkload", "GangScheduling")
 GANG_VERSION: Final = "scheduling.k8s.io/v1beta1"
 
 
-class Change(Struct, frozen=True):
+class FeatureSpec(Struct, frozen=True):
     name: str
     history: tuple[str, ...]
     effect: str
@@ -33,25 +33,25 @@ class Change(Struct, frozen=True):
     """The resources and subresources that depend on this feature, named as in ``--runtime-config``."""
     plugins: tuple[str, ...] = ()
 
-    def state(self, version: str) -> str:
+    def state_in_version(self, version: str) -> str:
         return self.history[KUBERNETES_VERSIONS.index(version)]
 
-    def default(self, version: str) -> bool:
+    def is_enabled_by_default(self, version: str) -> bool:
         """Returns whether the feature is enabled by default in a version. A removed gate keeps its last value."""
         known = self.history[: KUBERNETES_VERSIONS.index(version) + 1]
         return [each for each in known if each != "gone"][-1].startswith("on")
 
 
-def _read() -> Iterator[Change]:
+def _read_release_table() -> Iterator[FeatureSpec]:
     for line in Path(__file__).with_name("releases.tsv").read_text(encoding="utf-8").splitlines()[1:]:
         name, *cells = line.split("\t")
         effect, *lists = cells[len(KUBERNETES_VERSIONS) :]
-        yield Change(
+        yield FeatureSpec(
             name, tuple(cells[: len(KUBERNETES_VERSIONS)]), effect, *(tuple(each.split()) for each in lists)
         )
 
 
-CHANGES: Final = {change.name: change for change in _read()}
+CHANGES: Final = {change.name: change for change in _read_release_table()}
 
 
 class Features(frozenset[str]):
@@ -71,19 +71,19 @@ class Features(frozenset[str]):
     def git_version(self) -> str:
         return f"v{self.version}.0"
 
-    def lacking(self) -> list[Change]:
+    def disabled_features(self) -> list[FeatureSpec]:
         return [change for name, change in CHANGES.items() if name not in self]
 
 
 @cache
-def _defaults(version: str) -> Features:
-    return Features(name for name, change in CHANGES.items() if change.default(version))
+def _default_features(version: str) -> Features:
+    return Features(name for name, change in CHANGES.items() if change.is_enabled_by_default(version))
 
 
-LATEST: Final = _defaults(KUBERNETES_VERSIONS[-1])
+LATEST: Final = _default_features(KUBERNETES_VERSIONS[-1])
 
 
-def features_of(
+def resolve_features(
     version: str | None,
     gates: Mapping[str, bool] | None = None,
     runtime_config: Mapping[str, bool] | None = None,
@@ -91,7 +91,7 @@ def features_of(
     """Returns the features for a version such as ``1.34``, or the latest if None. Raises ValueError for an
     unsupported gate setting.
     """
-    defaults, chosen = _defaults(version or LATEST.version), dict(gates or {})
+    defaults, chosen = _default_features(version or LATEST.version), dict(gates or {})
     for name, is_on in chosen.items():
         _check_gate(name, defaults.version, is_on=is_on)
     gangs = {chosen[name] for name in GANG_GATES if name in chosen}
@@ -111,7 +111,7 @@ def features_of(
         chosen |= dict.fromkeys(GANG_GATES, True)
     found = Features(name for name in CHANGES if chosen.get(name, name in defaults)) if chosen else defaults
     for name, is_on in (runtime_config or {}).items():
-        if is_on and any(name in change.resources for change in found.lacking()):
+        if is_on and any(name in change.resources for change in found.disabled_features()):
             raise ValueError(f"Kubernetes {found.version} does not serve {name} with these feature gates")
     return defaults if found == defaults else found
 
@@ -123,11 +123,11 @@ def _check_gate(name: str, version: str, *, is_on: bool) -> None:
 
         hint = "".join(f": did you mean {near}?" for near in get_close_matches(name, CHANGES, 1))
         raise ValueError(f"there is no gate {name} here{hint}")
-    state = gate.state(version)
+    state = gate.state_in_version(version)
     if state in ("-", "gone"):
-        having = [each for each in KUBERNETES_VERSIONS if gate.state(each) not in ("-", "gone")]
+        having = [each for each in KUBERNETES_VERSIONS if gate.state_in_version(each) not in ("-", "gone")]
         raise ValueError(f"Kubernetes {version} has no gate {name}: it exists in {', '.join(having)}")
-    if state.endswith("!") and is_on != gate.default(version):
+    if state.endswith("!") and is_on != gate.is_enabled_by_default(version):
         raise ValueError(
             f"cannot set feature gate {name} to {str(is_on).lower()}, feature is locked to {str(not is_on).lower()}"
         )
@@ -142,7 +142,10 @@ def _check_gate(name: str, version: str, *, is_on: bool) -> None:
 def unknown_fields(version: str) -> frozenset[str]:
     """Returns the API fields that were introduced after this version."""
     return frozenset(
-        name for change in CHANGES.values() if change.state(version) == "-" for name in change.fields
+        name
+        for change in CHANGES.values()
+        if change.state_in_version(version) == "-"
+        for name in change.fields
     )
 
 
@@ -155,7 +158,7 @@ were added.
 """
 
 
-def unknown_functions(features: Features) -> tuple[str, ...]:
+def unavailable_cel_functions(features: Features) -> tuple[str, ...]:
     return tuple(
         name for release, names in _CEL_FUNCTIONS.items() if release not in features for name in names
     )

@@ -19,7 +19,7 @@ _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
 _RECURSIVE: Final = "JSONSchemaProps"
 
 
-class _Step(Struct, frozen=True):
+class _FieldNode(Struct, frozen=True):
     """A node in a tree of field paths. A leaf is a field to look for; other nodes lead to leaves through ``inner``."""
 
     name: str
@@ -27,12 +27,12 @@ class _Step(Struct, frozen=True):
     default: Any
     container: str
     """``[]``, ``map``, or "" for a single struct."""
-    inner: tuple["_Step", ...]
+    inner: tuple["_FieldNode", ...]
 
 
-def _steps(
-    package: str, name: str, wanted: Collection[str], known: dict[str, tuple[_Step, ...]]
-) -> tuple[_Step, ...]:
+def _build_field_tree(
+    package: str, name: str, wanted: Collection[str], known: dict[str, tuple[_FieldNode, ...]]
+) -> tuple[_FieldNode, ...]:
     key = f"{package}.{name}"
     if key not in known:
         known[key] = ()
@@ -40,7 +40,7 @@ def _steps(
         for field in () if package == "meta/v1" or name == _RECURSIVE else schema.fields_of(package, name):
             full, kind = f"{key}.{field.json}", field.type
             inner = (
-                _steps(kind.package, kind.name, wanted, known)
+                _build_field_tree(kind.package, kind.name, wanted, known)
                 if kind.is_struct and full not in wanted
                 else ()
             )
@@ -48,12 +48,12 @@ def _steps(
                 cls = getattr(import_module(f"kube.api.types.{package.replace('/', '_')}"), name)
                 attribute = cls.__struct_fields__[cls.__struct_encode_fields__.index(field.json)]
                 container = "".join(kind.wrappers).replace("*", "")
-                found.append(_Step(full, attribute, getattr(cls(), attribute), container, inner))
+                found.append(_FieldNode(full, attribute, getattr(cls(), attribute), container, inner))
         known[key] = tuple(found)
     return known[key]
 
 
-def _tests(steps: tuple[_Step, ...], depth: int) -> Iterator[str]:
+def _generate_check_code(steps: tuple[_FieldNode, ...], depth: int) -> Iterator[str]:
     indent, value = " " * (depth + 1), f"v{depth + 1}"
     for step in steps:
         read = f"v{depth}.{step.attribute}"
@@ -66,15 +66,15 @@ def _tests(steps: tuple[_Step, ...], depth: int) -> Iterator[str]:
             yield f"{indent}for {value} in {read}{'.values()' if step.container == 'map' else ''}:"
         else:
             yield f"{indent}if ({value} := {read}) is not None:"
-        yield from _tests(step.inner, depth + 1)
+        yield from _generate_check_code(step.inner, depth + 1)
 
 
-def _leaves(steps: tuple[_Step, ...]) -> Iterator[_Step]:
+def _iter_leaves(steps: tuple[_FieldNode, ...]) -> Iterator[_FieldNode]:
     for step in steps:
-        yield from _leaves(step.inner) if step.inner else (step,)
+        yield from _iter_leaves(step.inner) if step.inner else (step,)
 
 
-def _found(obj: Any, steps: tuple[_Step, ...], path: str) -> Iterator[tuple[str, str]]:
+def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iterator[tuple[str, str]]:
     """Yields the qualified name and the path of each leaf field that is set in ``obj``."""
     for step in steps:
         value, at = getattr(obj, step.attribute), f"{path}.{step.name.rpartition('.')[2]}"
@@ -84,19 +84,19 @@ def _found(obj: Any, steps: tuple[_Step, ...], path: str) -> Iterator[tuple[str,
             yield step.name, at[1:]
         elif step.container == "[]":
             for index, each in enumerate(value):
-                yield from _found(each, step.inner, f"{at}[{index}]")
+                yield from _find_set_fields(each, step.inner, f"{at}[{index}]")
         elif step.container:
             for key, each in value.items():
-                yield from _found(each, step.inner, f"{at}.{key}")
+                yield from _find_set_fields(each, step.inner, f"{at}.{key}")
         else:
-            yield from _found(value, step.inner, at)
+            yield from _find_set_fields(value, step.inner, at)
 
 
-def _without(obj: Any, steps: tuple[_Step, ...], names: Collection[str]) -> Any:
+def _drop_fields(obj: Any, steps: tuple[_FieldNode, ...], names: Collection[str]) -> Any:
     if _IMAGE in names and hasattr(obj, "ephemeral_containers"):
         obj = _without_image_volumes(obj)
     if _RESTART_POLICY in names and hasattr(obj, "ephemeral_containers"):
-        obj, names = _with_only_sidecars_restarting(obj), {*names} - {_RESTART_POLICY}
+        obj, names = _drop_container_restart_policies(obj), {*names} - {_RESTART_POLICY}
     changes = {}
     for step in steps:
         value = getattr(obj, step.attribute)
@@ -105,11 +105,11 @@ def _without(obj: Any, steps: tuple[_Step, ...], names: Collection[str]) -> Any:
         if not step.inner:
             new = step.default if step.name in names else value
         elif step.container == "[]":
-            new = tuple(_without(each, step.inner, names) for each in value)
+            new = tuple(_drop_fields(each, step.inner, names) for each in value)
         elif step.container:
-            new = {key: _without(each, step.inner, names) for key, each in value.items()}
+            new = {key: _drop_fields(each, step.inner, names) for key, each in value.items()}
         else:
-            new = _without(value, step.inner, names)
+            new = _drop_fields(value, step.inner, names)
         if new != value:
             is_emptied = step.attribute == "lifecycle" and new == new.__class__()
             changes[step.attribute] = None if is_emptied else new
@@ -131,7 +131,7 @@ def _without_image_volumes(spec: Any) -> Any:
     return replace(spec, volumes=tuple(each for each in spec.volumes if each.image is None), **containers)
 
 
-def _with_only_sidecars_restarting(spec: Any) -> Any:
+def _drop_container_restart_policies(spec: Any) -> Any:
     return replace(
         spec,
         containers=tuple(replace(each, restart_policy=None) for each in spec.containers),
@@ -142,44 +142,46 @@ def _with_only_sidecars_restarting(spec: Any) -> Any:
     )
 
 
-class Fields:
+class FieldMatcher:
     """Finds or drops a given set of fields wherever they occur in objects of one kind."""
 
     def __init__(self, kind: type, wanted: Collection[str]) -> None:
         package = "/".join(kind.__module__.rpartition(".")[2].rsplit("_", 1))
-        self._steps = _steps(package, kind.__name__, wanted, {})
+        self._steps = _build_field_tree(package, kind.__name__, wanted, {})
         # This check runs on every write and rarely matches, so it is compiled into a single function.
-        scope: dict[str, Any] = {"defaults": {step.name: step.default for step in _leaves(self._steps)}}
-        exec("\n".join(("def occur_in(v0):", *_tests(self._steps, 0), " return False")), scope)  # noqa: S102  # generated from the field table
+        scope: dict[str, Any] = {"defaults": {step.name: step.default for step in _iter_leaves(self._steps)}}
+        exec("\n".join(("def occur_in(v0):", *_generate_check_code(self._steps, 0), " return False")), scope)  # noqa: S102  # generated from the field table
         self.occur_in: Callable[[Any], bool] = scope["occur_in"]
 
-    def paths(self, obj: Any) -> list[str]:
-        return [path for _, path in _found(obj, self._steps, "")]
+    def find_paths(self, obj: Any) -> list[str]:
+        return [path for _, path in _find_set_fields(obj, self._steps, "")]
 
-    def dropped(self, obj: Any, old: Any = None) -> Any:
+    def drop_from(self, obj: Any, old: Any = None) -> Any:
         """Returns ``obj`` without these fields, except for any that ``old`` already uses."""
-        kept = () if old is None else {name for name, _ in _found(old, self._steps, "")}
-        return _without(obj, self._steps, {name for name, _ in _found(obj, self._steps, "")}.difference(kept))
+        kept = () if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
+        return _drop_fields(
+            obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)
+        )
 
 
 @memoize(512)
-def disabled(kind: type, features: Features) -> Fields:
-    names = {name for change in features.lacking() for name in change.fields}
+def disabled_field_matcher(kind: type, features: Features) -> FieldMatcher:
+    names = {name for change in features.disabled_features() for name in change.fields}
     if "1.34" in features and "ContainerRestartRules" not in features:  # 1.33 rejects the field instead
         names.add(_RESTART_POLICY)
-    return Fields(kind, names)
+    return FieldMatcher(kind, names)
 
 
 @cache
-def unknown(kind: type, version: str) -> Fields:
+def unknown_field_matcher(kind: type, version: str) -> FieldMatcher:
     """Returns a matcher for the fields that don't exist in this Kubernetes version."""
-    return Fields(kind, unknown_fields(version))
+    return FieldMatcher(kind, unknown_fields(version))
 
 
-def decoded_by(version: str, decoded: Decoded[Any]) -> Decoded[Any]:
+def drop_fields_unknown_to_version(version: str, decoded: Decoded[Any]) -> Decoded[Any]:
     """Drops the fields that this Kubernetes version lacks from a decoded built-in object, and reports them as
     unknown.
     """
-    fields = unknown(decoded.object.__class__, version)
-    problems = (f"unknown field {quote(path)}" for path in fields.paths(decoded.object))
-    return Decoded(fields.dropped(decoded.object), (*decoded.problems, *problems))
+    fields = unknown_field_matcher(decoded.object.__class__, version)
+    problems = (f"unknown field {quote(path)}" for path in fields.find_paths(decoded.object))
+    return Decoded(fields.drop_from(decoded.object), (*decoded.problems, *problems))

@@ -23,7 +23,7 @@ _ERRORS: Final = (
     ("1.36", r"^(provisioner|reclaimPolicy): Invalid value: .*: field is immutable$", r"\1: Forbidden: updates to \1 are forbidden."),
     ("1.36", r"^parameters: Invalid value: .*: field is immutable$", "parameters: Forbidden: updates to parameters are forbidden."),
     ("1.36", r"^spec\.initContainers\[\d+\](: .*) for init or sidecar ", r"spec\1 for sidecar "),
-    ("1.36", r"^handler: Required value$", f'handler: Invalid value: "": {names.dns1123_label("")[0]}'.replace("\\", r"\\")),
+    ("1.36", r"^handler: Required value$", f'handler: Invalid value: "": {names.check_dns1123_label("")[0]}'.replace("\\", r"\\")),
     ("1.35", r"a valid label key must", "a qualified name must"),
     ("1.35", r"((?:name|prefix) part must be no more than \d+) bytes", r"\1 characters"),
     ("1.35", r"(abels: .*must be no more than 63) bytes", r"\1 characters"),
@@ -67,7 +67,7 @@ _VALUE: Final = re.compile(
 )
 
 
-def known_warnings(warnings: list[str], features: Features) -> list[str]:
+def warnings_for_version(warnings: list[str], features: Features) -> list[str]:
     later = [part for release, part in _WARNINGS if release not in features]
     kept = [text for text in warnings if not any(part in text for part in later)]
     if "1.36" in features:
@@ -78,7 +78,7 @@ def known_warnings(warnings: list[str], features: Features) -> list[str]:
     ]
 
 
-def reworded(error: ApiError, features: Features, *, is_custom: bool) -> ApiError:
+def reword_error_for_version(error: ApiError, features: Features, *, is_custom: bool) -> ApiError:
     """Rewrites a validation error in the wording of the server's version. Other errors, including webhook
     errors, are unchanged.
     """
@@ -90,19 +90,19 @@ def reworded(error: ApiError, features: Features, *, is_custom: bool) -> ApiErro
         or error.message.startswith("admission webhook")
     ):
         return error
-    said = _joined(details.causes)
+    said = _join_causes(details.causes)
     if not error.message.endswith(said):
         return error
-    causes = tuple(_older(cause, features, is_custom=is_custom) for cause in details.causes)
-    message = error.message.removesuffix(said) + _joined(causes)
+    causes = tuple(_reword_cause(cause, features, is_custom=is_custom) for cause in details.causes)
+    message = error.message.removesuffix(said) + _join_causes(causes)
     return ApiError(error.code, error.reason, message, replace(details, causes=causes))
 
 
-def _joined(causes: tuple[StatusCause, ...]) -> str:
+def _join_causes(causes: tuple[StatusCause, ...]) -> str:
     return aggregate(f"{cause.field}: {cause.message}" for cause in causes)
 
 
-def _older(cause: StatusCause, features: Features, *, is_custom: bool) -> StatusCause:
+def _reword_cause(cause: StatusCause, features: Features, *, is_custom: bool) -> StatusCause:
     text = given = f"{cause.field}: {cause.message}"
     for release, pattern, before in _ERRORS:
         # The messages of a custom resource's own rules come from its CRD.
@@ -119,36 +119,36 @@ def _older(cause: StatusCause, features: Features, *, is_custom: bool) -> Status
     if "1.34" not in features and (label := _VALUE.match(cause.message)):
         try:
             value, end = json.JSONDecoder().raw_decode(cause.message, label.end())
-            shown = _go_syntax(value, is_untyped=is_custom and not cause.field.startswith("metadata"))
+            shown = _format_go_value(value, is_untyped=is_custom and not cause.field.startswith("metadata"))
         except (ValueError, RecursionError):  # a struct or a truncated value
             return cause
         return replace(cause, message=f"{label[0]}{shown}{cause.message[end:]}")
     return cause
 
 
-def _go_syntax(value: Any, *, is_untyped: bool) -> str:
+def _format_go_value(value: Any, *, is_untyped: bool) -> str:
     """Formats a value with Go's ``%#v`` syntax, as releases before 1.34 did. Raises ValueError for structs,
     whose output would contain pointers.
     """
     if value is None:
         return '"null"'
     if is_untyped:
-        return _untyped(value)
+        return _format_untyped_go_value(value)
     if isinstance(value, list) and all(isinstance(each, str) for each in value):
-        return _untyped(value).replace("[]interface {}", "[]string", 1)
+        return _format_untyped_go_value(value).replace("[]interface {}", "[]string", 1)
     if isinstance(value, dict) and all(
         isinstance(each, str) and not key[:1].isupper() for key, each in value.items()
     ):
-        return _untyped(value).replace("interface {}", "string", 1)
+        return _format_untyped_go_value(value).replace("interface {}", "string", 1)
     raise ValueError(value)
 
 
-def _untyped(value: Any) -> str:
+def _format_untyped_go_value(value: Any) -> str:
     if isinstance(value, dict):
-        entries = ", ".join(f"{quote(key)}:{_untyped(value[key])}" for key in sorted(value))
+        entries = ", ".join(f"{quote(key)}:{_format_untyped_go_value(value[key])}" for key in sorted(value))
         return f"map[string]interface {{}}{{{entries}}}"
     if isinstance(value, list):
-        return f"[]interface {{}}{{{', '.join(map(_untyped, value))}}}"
+        return f"[]interface {{}}{{{', '.join(map(_format_untyped_go_value, value))}}}"
     return (
         quote(value)
         if isinstance(value, str)

@@ -7,7 +7,7 @@ selectors.
 """
 
 from kube.api.resources.builtin import BUILTIN, FOLDERS, GROUPS, OPTIONAL_VERSIONS, POD_GROUPS, Group
-from kube.api.resources.objects import Objects
+from kube.api.resources.objects import ObjectHandler
 from kube.api.resources.record import Resource, Subresource
 from kube.api.resources.selectable import SelectableField
 from kube.api.resources.table import GroupInfo, ResourceTable, builtin_table
@@ -20,7 +20,7 @@ __all__ = [
     "POD_GROUPS",
     "Group",
     "GroupInfo",
-    "Objects",
+    "ObjectHandler",
     "Resource",
     "ResourceTable",
     "SelectableField",

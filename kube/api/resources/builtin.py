@@ -81,11 +81,11 @@ FOLDERS: Final = {group.name: group.folder for group in GROUPS}
 """Maps each API group to the name prefix of its type modules."""
 
 
-def _module(group: str, version: str) -> str:
+def _types_module_name(group: str, version: str) -> str:
     return f"kube.api.types.{FOLDERS[group]}_{version}"
 
 
-class _Sub(Struct, frozen=True, kw_only=True):
+class _SubresourceTemplate(Struct, frozen=True, kw_only=True):
     """A subresource template that is not yet attached to a resource. An empty ``kind`` means the parent's kind."""
 
     name: str
@@ -98,33 +98,37 @@ class _Sub(Struct, frozen=True, kw_only=True):
     also_accepts: tuple[tuple[str, str], ...] = ()
 
 
-class _Labels(Struct, frozen=True):
+class _FieldLabels(Struct, frozen=True):
     """The field selector labels that a kind supports, and the error message for unsupported labels."""
 
     fields: tuple[SelectableField, ...]
     error: str
 
 
-def _labels(*labels: str, error: str = "field label not supported: {label}", **paths: str) -> _Labels:
+def _field_labels(
+    *labels: str, error: str = "field label not supported: {label}", **paths: str
+) -> _FieldLabels:
     fields = [SelectableField(label) for label in labels]
     fields += [SelectableField(label, tuple(where.split())) for label, where in paths.items()]
-    return _Labels(tuple(fields), error)
+    return _FieldLabels(tuple(fields), error)
 
 
-STATUS: Final = _Sub(name="status")
-SCALE: Final = _Sub(name="scale", kind="Scale", home=("autoscaling", "v1"))
+STATUS: Final = _SubresourceTemplate(name="status")
+SCALE: Final = _SubresourceTemplate(name="scale", kind="Scale", home=("autoscaling", "v1"))
 PROXY_VERBS: Final = ("create", "delete", "get", "patch", "update")
 
 
-def _proxy(kind: str) -> _Sub:
-    return _Sub(name="proxy", kind=kind, verbs=PROXY_VERBS, methods=ALL_METHODS, takes_path=True)
+def _proxy_subresource(kind: str) -> _SubresourceTemplate:
+    return _SubresourceTemplate(
+        name="proxy", kind=kind, verbs=PROXY_VERBS, methods=ALL_METHODS, takes_path=True
+    )
 
 
-def _stream(name: str, kind: str) -> _Sub:
-    return _Sub(name=name, kind=kind, verbs=("create", "get"), methods=STREAM)
+def _streaming_subresource(name: str, kind: str) -> _SubresourceTemplate:
+    return _SubresourceTemplate(name=name, kind=kind, verbs=("create", "get"), methods=STREAM)
 
 
-def _subresource(group: str, version: str, kind: str, sub: _Sub) -> Subresource:
+def _build_subresource(group: str, version: str, kind: str, sub: _SubresourceTemplate) -> Subresource:
     home_group, home_version = sub.home or (group, version)
     return Subresource(
         name=sub.name,
@@ -136,11 +140,11 @@ def _subresource(group: str, version: str, kind: str, sub: _Sub) -> Subresource:
         takes_path=sub.takes_path,
         options=sub.options,
         also_accepts=sub.also_accepts,
-        module=_module(home_group, home_version),
+        module=_types_module_name(home_group, home_version),
     )
 
 
-class _GroupVersion:
+class _ResourceFactory:
     """A factory for the resources of one group version."""
 
     def __init__(self, group: str, version: str) -> None:
@@ -152,15 +156,15 @@ class _GroupVersion:
         kind: str,
         plural: str,
         short: str = "",
-        *subresources: _Sub,
+        *subresources: _SubresourceTemplate,
         namespaced: bool = True,
         verbs: tuple[str, ...] = ALL_VERBS,
-        labels: _Labels | None = None,
+        labels: _FieldLabels | None = None,
         storage: tuple[str, str] | None = None,
         prefix: str = "",
         **more: Any,
     ) -> Resource:
-        module = _module(self.group, self.version)
+        module = _types_module_name(self.group, self.version)
         storage_group, storage_version = storage or (self.group, self.version)
         return Resource(
             group=self.group,
@@ -172,7 +176,9 @@ class _GroupVersion:
             namespaced=namespaced,
             verbs=verbs,
             short_names=tuple(short.split()),
-            subresources=tuple(_subresource(self.group, self.version, kind, sub) for sub in subresources),
+            subresources=tuple(
+                _build_subresource(self.group, self.version, kind, sub) for sub in subresources
+            ),
             selectable_fields=labels.fields if labels else (),
             field_error=labels.error if labels else "",
             storage_group=storage_group,
@@ -184,7 +190,7 @@ class _GroupVersion:
 
 
 _INVOLVED = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
-_POD_LABELS = _labels(
+_POD_LABELS = _field_labels(
     "spec.nodeName",
     "spec.restartPolicy",
     "spec.schedulerName",
@@ -194,26 +200,26 @@ _POD_LABELS = _labels(
     "status.podIP",
     "status.nominatedNodeName",
 )
-_EVENT_LABELS = _labels(
+_EVENT_LABELS = _field_labels(
     *(f"involvedObject.{name}" for name in _INVOLVED),
     "reason",
     "reportingComponent",
     "type",
     source="source.component reportingComponent",
 )
-_NEW_EVENT_LABELS = _labels(
+_NEW_EVENT_LABELS = _field_labels(
     "reason",
     "type",
     reportingController="reportingComponent reportingController",
     **{f"regarding.{name}": f"involvedObject.{name} regarding.{name}" for name in _INVOLVED},
 )
-_JOB_LABELS = _labels(
+_JOB_LABELS = _field_labels(
     error='field label "{label}" not supported for Job',
     **{"status.successful": "status.succeeded"},
 )
-_SIGNER_LABELS = _labels("spec.signerName")
-_POD_CERTIFICATE_LABELS = _labels("spec.signerName", "spec.podName", "spec.nodeName")
-_SLICE_LABELS = _labels(
+_SIGNER_LABELS = _field_labels("spec.signerName")
+_POD_CERTIFICATE_LABELS = _field_labels("spec.signerName", "spec.podName", "spec.nodeName")
+_SLICE_LABELS = _field_labels(
     "spec.nodeName",
     "spec.driver",
     "spec.pool.name",
@@ -221,32 +227,34 @@ _SLICE_LABELS = _labels(
 )
 _ALL = ("all",)
 _API_EXTENSIONS = ("api-extensions",)
-_EVICTION = _Sub(
+_EVICTION = _SubresourceTemplate(
     name="eviction",
     kind="Eviction",
     home=("policy", "v1"),
     verbs=CREATE,
     also_accepts=(("policy", "v1beta1"),),
 )
-_TOKEN = _Sub(name="token", kind="TokenRequest", home=("authentication.k8s.io", "v1"), verbs=CREATE)
+_TOKEN = _SubresourceTemplate(
+    name="token", kind="TokenRequest", home=("authentication.k8s.io", "v1"), verbs=CREATE
+)
 _POD_SUBRESOURCES = (
-    _stream("attach", "PodAttachOptions"),
-    _Sub(name="binding", kind="Binding", verbs=CREATE),
-    _Sub(name="ephemeralcontainers"),
+    _streaming_subresource("attach", "PodAttachOptions"),
+    _SubresourceTemplate(name="binding", kind="Binding", verbs=CREATE),
+    _SubresourceTemplate(name="ephemeralcontainers"),
     _EVICTION,
-    _stream("exec", "PodExecOptions"),
-    _Sub(name="log", verbs=("get",), options="PodLogOptions"),
-    _stream("portforward", "PodPortForwardOptions"),
-    _proxy("PodProxyOptions"),
-    _Sub(name="resize"),
+    _streaming_subresource("exec", "PodExecOptions"),
+    _SubresourceTemplate(name="log", verbs=("get",), options="PodLogOptions"),
+    _streaming_subresource("portforward", "PodPortForwardOptions"),
+    _proxy_subresource("PodProxyOptions"),
+    _SubresourceTemplate(name="resize"),
     STATUS,
 )
-_FINALIZE = _Sub(name="finalize", verbs=("update",))
+_FINALIZE = _SubresourceTemplate(name="finalize", verbs=("update",))
 _NAMESPACE_VERBS = tuple(verb for verb in ALL_VERBS if verb != "deletecollection")
 
 
-def _core() -> tuple[Resource, ...]:
-    row = _GroupVersion("", "v1")
+def _core_resources() -> tuple[Resource, ...]:
+    row = _ResourceFactory("", "v1")
     return (
         row("Binding", "bindings", verbs=CREATE, stored=False),
         row(
@@ -265,11 +273,11 @@ def _core() -> tuple[Resource, ...]:
         row("LimitRange", "limitranges", "limits", created_by_update=True),
         row(
             "Namespace", "namespaces", "ns", _FINALIZE, STATUS,
-            namespaced=False, verbs=_NAMESPACE_VERBS, labels=_labels("status.phase"),
+            namespaced=False, verbs=_NAMESPACE_VERBS, labels=_field_labels("status.phase"),
         ),
         row(
-            "Node", "nodes", "no", _proxy("NodeProxyOptions"), STATUS,
-            namespaced=False, labels=_labels("spec.unschedulable"), prefix="minions",
+            "Node", "nodes", "no", _proxy_subresource("NodeProxyOptions"), STATUS,
+            namespaced=False, labels=_field_labels("spec.unschedulable"), prefix="minions",
         ),
         row("PersistentVolumeClaim", "persistentvolumeclaims", "pvc", STATUS, returns_deleted=True),
         row("PersistentVolume", "persistentvolumes", "pv", STATUS, namespaced=False, returns_deleted=True),
@@ -281,22 +289,22 @@ def _core() -> tuple[Resource, ...]:
         row("PodTemplate", "podtemplates", generation=True, returns_deleted=True),
         row(
             "ReplicationController", "replicationcontrollers", "rc", SCALE, STATUS,
-            categories=_ALL, labels=_labels("status.replicas"), generation=True, prefix="controllers",
+            categories=_ALL, labels=_field_labels("status.replicas"), generation=True, prefix="controllers",
             garbage_collection="OrphanDependents",
         ),
         row("ResourceQuota", "resourcequotas", "quota", STATUS, returns_deleted=True),
-        row("Secret", "secrets", labels=_labels("type")),
+        row("Secret", "secrets", labels=_field_labels("type")),
         row("ServiceAccount", "serviceaccounts", "sa", _TOKEN, returns_deleted=True),
         row(
-            "Service", "services", "svc", _proxy("ServiceProxyOptions"), STATUS,
-            categories=_ALL, labels=_labels("spec.clusterIP", "spec.type"), returns_deleted=True,
+            "Service", "services", "svc", _proxy_subresource("ServiceProxyOptions"), STATUS,
+            categories=_ALL, labels=_field_labels("spec.clusterIP", "spec.type"), returns_deleted=True,
             created_by_update=True, prefix="services/specs",
         ),
     )  # fmt: skip
 
 
-def _apps() -> tuple[Resource, ...]:
-    row = _GroupVersion("apps", "v1")
+def _apps_resources() -> tuple[Resource, ...]:
+    row = _ResourceFactory("apps", "v1")
     return (
         row("ControllerRevision", "controllerrevisions"),
         row("DaemonSet", "daemonsets", "ds", STATUS, categories=_ALL, generation=True),
@@ -306,8 +314,8 @@ def _apps() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _batch() -> tuple[Resource, ...]:
-    row = _GroupVersion("batch", "v1")
+def _batch_resources() -> tuple[Resource, ...]:
+    row = _ResourceFactory("batch", "v1")
     return (
         row("CronJob", "cronjobs", "cj", STATUS, categories=_ALL, generation=True),
         row(
@@ -317,9 +325,9 @@ def _batch() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _reviews() -> tuple[Resource, ...]:
-    authentication = _GroupVersion("authentication.k8s.io", "v1")
-    authorization = _GroupVersion("authorization.k8s.io", "v1")
+def _review_resources() -> tuple[Resource, ...]:
+    authentication = _ResourceFactory("authentication.k8s.io", "v1")
+    authorization = _ResourceFactory("authorization.k8s.io", "v1")
     return (
         *(
             authentication(kind, plural, namespaced=False, verbs=CREATE, stored=False)
@@ -333,9 +341,9 @@ def _reviews() -> tuple[Resource, ...]:
     )
 
 
-def _autoscaling() -> tuple[Resource, ...]:
+def _autoscaling_resources() -> tuple[Resource, ...]:
     return tuple(
-        _GroupVersion("autoscaling", version)(
+        _ResourceFactory("autoscaling", version)(
             "HorizontalPodAutoscaler",
             "horizontalpodautoscalers",
             "hpa",
@@ -348,11 +356,11 @@ def _autoscaling() -> tuple[Resource, ...]:
     )
 
 
-def _extensions() -> tuple[Resource, ...]:
-    admission = _GroupVersion("admissionregistration.k8s.io", "v1")
-    definition = _GroupVersion("apiextensions.k8s.io", "v1")
-    service = _GroupVersion("apiregistration.k8s.io", "v1")
-    kinds: tuple[tuple[str, str, tuple[_Sub, ...]], ...] = (
+def _api_extension_resources() -> tuple[Resource, ...]:
+    admission = _ResourceFactory("admissionregistration.k8s.io", "v1")
+    definition = _ResourceFactory("apiextensions.k8s.io", "v1")
+    service = _ResourceFactory("apiregistration.k8s.io", "v1")
+    kinds: tuple[tuple[str, str, tuple[_SubresourceTemplate, ...]], ...] = (
         ("MutatingAdmissionPolicy", "mutatingadmissionpolicies", ()),
         ("MutatingAdmissionPolicyBinding", "mutatingadmissionpolicybindings", ()),
         ("MutatingWebhookConfiguration", "mutatingwebhookconfigurations", ()),
@@ -380,11 +388,11 @@ def _extensions() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _certificates() -> tuple[Resource, ...]:
-    row = _GroupVersion("certificates.k8s.io", "v1")
+def _certificate_resources() -> tuple[Resource, ...]:
+    row = _ResourceFactory("certificates.k8s.io", "v1")
     return (
         row(
-            "CertificateSigningRequest", "certificatesigningrequests", "csr", _Sub(name="approval"), STATUS,
+            "CertificateSigningRequest", "certificatesigningrequests", "csr", _SubresourceTemplate(name="approval"), STATUS,
             namespaced=False, labels=_SIGNER_LABELS,
         ),
         row(
@@ -395,9 +403,9 @@ def _certificates() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _networking() -> tuple[Resource, ...]:
-    row = _GroupVersion("networking.k8s.io", "v1")
-    slices = _GroupVersion("discovery.k8s.io", "v1")
+def _networking_resources() -> tuple[Resource, ...]:
+    row = _ResourceFactory("networking.k8s.io", "v1")
+    slices = _ResourceFactory("discovery.k8s.io", "v1")
     return (
         slices("EndpointSlice", "endpointslices", generation=True),
         row("IngressClass", "ingressclasses", namespaced=False, generation=True),
@@ -408,10 +416,10 @@ def _networking() -> tuple[Resource, ...]:
     )
 
 
-def _policy() -> tuple[Resource, ...]:
-    flow = _GroupVersion("flowcontrol.apiserver.k8s.io", "v1")
-    policy = _GroupVersion("policy", "v1")
-    rbac = _GroupVersion("rbac.authorization.k8s.io", "v1")
+def _policy_resources() -> tuple[Resource, ...]:
+    flow = _ResourceFactory("flowcontrol.apiserver.k8s.io", "v1")
+    policy = _ResourceFactory("policy", "v1")
+    rbac = _ResourceFactory("rbac.authorization.k8s.io", "v1")
     return (
         flow("FlowSchema", "flowschemas", "", STATUS, namespaced=False, generation=True),
         flow(
@@ -426,16 +434,16 @@ def _policy() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _nodes() -> tuple[Resource, ...]:
+def _node_and_scheduling_resources() -> tuple[Resource, ...]:
     """Returns the resources for leases, runtime classes, devices and scheduling."""
-    device = _GroupVersion("resource.k8s.io", "v1")
-    scheduling = _GroupVersion("scheduling.k8s.io", "v1")
-    gang = _GroupVersion("scheduling.k8s.io", "v1beta1")
+    device = _ResourceFactory("resource.k8s.io", "v1")
+    scheduling = _ResourceFactory("scheduling.k8s.io", "v1")
+    gang = _ResourceFactory("scheduling.k8s.io", "v1beta1")
     return (
-        _GroupVersion("coordination.k8s.io", "v1")(
+        _ResourceFactory("coordination.k8s.io", "v1")(
             "Lease", "leases", created_by_update=True, needs_version=True
         ),
-        _GroupVersion("node.k8s.io", "v1")(
+        _ResourceFactory("node.k8s.io", "v1")(
             "RuntimeClass", "runtimeclasses", namespaced=False, created_by_update=True, needs_version=True
         ),
         device("DeviceClass", "deviceclasses", namespaced=False, generation=True, returns_deleted=True),
@@ -452,9 +460,9 @@ def _nodes() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _storage() -> tuple[Resource, ...]:
-    row = _GroupVersion("storage.k8s.io", "v1")
-    migration = _GroupVersion("storagemigration.k8s.io", "v1")
+def _storage_resources() -> tuple[Resource, ...]:
+    row = _ResourceFactory("storage.k8s.io", "v1")
+    migration = _ResourceFactory("storagemigration.k8s.io", "v1")
     return (
         row("CSIDriver", "csidrivers", namespaced=False, needs_version=True, returns_deleted=True),
         row("CSINode", "csinodes", "", STATUS, namespaced=False, needs_version=True, returns_deleted=True),
@@ -475,19 +483,19 @@ def _storage() -> tuple[Resource, ...]:
 
 
 BUILTIN: Final[tuple[Resource, ...]] = (
-    *_core(),
-    *_apps(),
-    _GroupVersion("events.k8s.io", "v1")(
+    *_core_resources(),
+    *_apps_resources(),
+    _ResourceFactory("events.k8s.io", "v1")(
         "Event", "events", "ev", labels=_NEW_EVENT_LABELS, storage=("", "v1"), prefix="events"
     ),
-    *_batch(),
-    *_reviews(),
-    *_autoscaling(),
-    *_extensions(),
-    *_certificates(),
-    *_networking(),
-    *_policy(),
-    *_nodes(),
-    *_storage(),
+    *_batch_resources(),
+    *_review_resources(),
+    *_autoscaling_resources(),
+    *_api_extension_resources(),
+    *_certificate_resources(),
+    *_networking_resources(),
+    *_policy_resources(),
+    *_node_and_scheduling_resources(),
+    *_storage_resources(),
 )
 """Every built-in resource, including those of versions that are off by default."""

@@ -57,13 +57,18 @@ NODE_METRICS: Final = replace(
 )
 
 
-def _in_v1(row: Resource) -> Resource:
+def _to_v1_resource(row: Resource) -> Resource:
     reference = f"kube.api.types.metrics_v1:{row.kind}"
     return replace(row, version="v1", storage_version="v1", type_reference=reference)
 
 
-POD_METRICS_V1: Final = _in_v1(POD_METRICS)
-NODE_METRICS_V1: Final = _in_v1(NODE_METRICS)
+POD_METRICS_V1: Final = _to_v1_resource(POD_METRICS)
+RESOURCE_METRICS: Final = (
+    _to_v1_resource(NODE_METRICS),
+    NODE_METRICS,
+    POD_METRICS_V1,
+    POD_METRICS,
+)
 
 
 class MetricValues(Resource, frozen=True, kw_only=True):
@@ -77,7 +82,7 @@ class MetricValues(Resource, frozen=True, kw_only=True):
         return f"/apis/{self.group}/{self.version}/namespaces/{namespace}/{self.place}"
 
 
-def _metric_values(group: str, version: str, type_reference: str) -> MetricValues:
+def _make_metrics_resource(group: str, version: str, type_reference: str) -> MetricValues:
     kind = type_reference.partition(":")[2]
     return MetricValues(
         group=group,
@@ -97,11 +102,13 @@ def _metric_values(group: str, version: str, type_reference: str) -> MetricValue
 
 
 CUSTOM_METRICS: Final = tuple(
-    _metric_values("custom.metrics.k8s.io", version, "kube.api.types.custom_metrics_v1beta2:MetricValue")
+    _make_metrics_resource(
+        "custom.metrics.k8s.io", version, "kube.api.types.custom_metrics_v1beta2:MetricValue"
+    )
     for version in ("v1beta2", "v1beta1")
 )
 """The versions of the custom metrics API, newest first. They differ only in fields that no component reads."""
-EXTERNAL_METRICS: Final = _metric_values(
+EXTERNAL_METRICS: Final = _make_metrics_resource(
     "external.metrics.k8s.io", "v1beta1", "kube.api.types.external_metrics_v1beta1:ExternalMetricValue"
 )
 

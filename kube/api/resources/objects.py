@@ -8,8 +8,8 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from kube.api.changes import replaced_values
-from kube.api.defaults import default, defaulter
+from kube.api.changes import find_replaced_values
+from kube.api.defaults import apply_defaults, get_defaulter
 from kube.api.merge_schema import merge_schema
 from kube.api.patch_schema import patch_schema, type_key
 from kube.apimachinery.gofmt import quote
@@ -20,14 +20,14 @@ from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.managedfields.updater import MissingVersionError
 from kube.apimachinery.patch.strategic import PatchSchema
 from kube.apimachinery.serializer import IGNORE, Decoded, DecodeError, decode, decode_strict, encode
-from kube.base.cost import in_order
+from kube.base.cost import sort_in_chunks
 from kube.base.on_demand import cached_property
 
 StructType = type[Struct]
 
-_LONG: Final = 64 * 1024
+_LARGE_BODY_BYTES: Final = 64 * 1024
 """Request bodies longer than this many bytes are checked for large maps."""
-_MANY: Final = 5_000
+_LARGE_MAP_KEYS: Final = 5_000
 """A map with more than this many keys counts as large."""
 
 
@@ -40,7 +40,7 @@ _POD_KINDS: Final = frozenset(
 )
 
 
-class Objects:
+class ObjectHandler:
     """The operations on objects of one built-in kind: decoding, defaulting, conversion and comparison.
 
     The API server handles kinds only through these methods, because custom resources have no typed Struct.
@@ -65,18 +65,18 @@ class Objects:
         """The maximum number of nested JSON objects in one object of this kind."""
         return MAX_OBJECTS_OF_PODS if self.zero.kind in _POD_KINDS else MAX_OBJECTS
 
-    def includes(self, obj: Any) -> bool:
+    def is_instance(self, obj: Any) -> bool:
         """Returns whether ``obj`` is of this kind and version."""
         return isinstance(obj, self.type)
 
-    def misfit(self, obj: Any) -> str:
+    def describe_type_mismatch(self, obj: Any) -> str:
         """Returns why an object read from the store does not match this kind and version, or an empty string."""
         own = self.zero
-        if obj.kind == own.kind and self._can_read(obj.api_version):
+        if obj.kind == own.kind and self._can_read_version(obj.api_version):
             return ""
         return f"kind {quote(obj.kind)} of {quote(obj.api_version)} where {own.kind} of {own.api_version} belongs"
 
-    def _can_read(self, api_version: str) -> bool:
+    def _can_read_version(self, api_version: str) -> bool:
         return bool(api_version == self.zero.api_version)
 
     def convert(self, obj: Any) -> Any:
@@ -90,7 +90,7 @@ class Objects:
         try:
             return decode(self.type, data)
         except DecodeError as error:
-            raise _in_terms_of_go(error) from None
+            raise _with_go_type_names(error) from None
 
     def decode_strict(
         self, data: bytes, mode: str = IGNORE, *, encoded: bool = False, converts: bool = False
@@ -103,16 +103,20 @@ class Objects:
         try:
             decoded = decode_strict(self.type, data, mode, encoded=encoded, converts=converts)
         except DecodeError as error:
-            raise _in_terms_of_go(error) from None
-        return decoded if len(data) <= _LONG else replace(decoded, object=_with_sorted_maps(decoded.object))
+            raise _with_go_type_names(error) from None
+        return (
+            decoded
+            if len(data) <= _LARGE_BODY_BYTES
+            else replace(decoded, object=_with_sorted_maps(decoded.object))
+        )
 
     @cached_property
     def has_defaults(self) -> bool:
-        return type(self).default is not Objects.default or defaulter(self.type) is not None
+        return type(self).default is not ObjectHandler.default or get_defaulter(self.type) is not None
 
     def default(self, obj: Any) -> Any:
         """Returns ``obj`` with defaults applied, or the same object if nothing was missing."""
-        return default(obj)
+        return apply_defaults(obj)
 
     def default_merged(self, obj: Any) -> Any:
         """Applies defaults to the result of server-side apply or mutating admission, keeping nulls that would
@@ -130,48 +134,48 @@ class Objects:
         """The schema that server-side apply uses to merge fields and track their ownership."""
         return merge_schema(*type_key(self.type))
 
-    def with_fields_of(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
+    def copy_fields_from(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
         """Returns ``obj`` with the named top-level fields copied from ``source``. ``names`` are JSON names."""
-        return with_fields_of(obj, source, names)
+        return copy_fields_from(obj, source, names)
 
-    def tree(self, obj: Any) -> JsonTree:
+    def to_json_tree(self, obj: Any) -> JsonTree:
         return parse(encode(obj))
 
-    def in_unserved_version(self, api_version: str) -> "Objects":
-        """Returns the ``Objects`` for an unserved version that managedFields still refers to. Raises
+    def for_unserved_version(self, api_version: str) -> "ObjectHandler":
+        """Returns the ``ObjectHandler`` for an unserved version that managedFields still refers to. Raises
         MissingVersionError or RemovedVersionError.
         """
         raise MissingVersionError(api_version)
 
-    def converted(self, tree: JsonTree, source: "Objects") -> JsonTree:
+    def convert_tree(self, tree: JsonTree, source: "ObjectHandler") -> JsonTree:
         """Converts a JSON tree from the version of ``source`` to this version, without applying defaults."""
-        return self.tree(self.convert(source.decode(encode(tree))))
+        return self.to_json_tree(self.convert(source.decode(encode(tree))))
 
     @cached_property
     def replaced_values(self) -> Callable[[Any, Any], FieldSet | None]:
         """A function that returns the fields changed between two objects, or None if any field was added or removed."""
-        return partial(replaced_values, self.merge_schema)
+        return partial(find_replaced_values, self.merge_schema)
 
-    def changes(self, old: Any, new: Any) -> bytes:
+    def encode_changes(self, old: Any, new: Any) -> bytes:
         """Encodes the old and new values of the fields that differ as JSON. Identical changes give identical bytes."""
         pairs = zip(old.__struct_fields__, astuple(old), astuple(new), strict=True)
         return encode(
             {name: (left, right) for name, left, right in pairs if left is not right and left != right}
         )
 
-    def differing(self, old: Any, new: Any) -> tuple[bytes, bytes]:
+    def encode_differing_fields(self, old: Any, new: Any) -> tuple[bytes, bytes]:
         """Encodes both objects as JSON, omitting the fields that are equal."""
         left, right = without_equal_fields(old, new)
         return encode(left), encode(right)
 
 
-def _in_terms_of_go(error: DecodeError) -> DecodeError:
+def _with_go_type_names(error: DecodeError) -> DecodeError:
     """Rewrites a decode error to use Go's type names, such as ``v1.RestartPolicy`` instead of ``string``."""
     if error.mismatch is None:
         return error
-    from kube.api.go_types import message  # noqa: PLC0415  # only for this message
+    from kube.api.go_types import format_type_mismatch  # noqa: PLC0415  # only for this message
 
-    return DecodeError(message(error.mismatch), error.mismatch)
+    return DecodeError(format_type_mismatch(error.mismatch), error.mismatch)
 
 
 def _with_sorted_maps(obj: Any) -> Any:
@@ -180,14 +184,14 @@ def _with_sorted_maps(obj: Any) -> Any:
     Every encode sorts map keys, which takes three times as long if they are unsorted.
     """
     maps = {
-        name: {key: value[key] for key in in_order(tuple(value))}
+        name: {key: value[key] for key in sort_in_chunks(tuple(value))}
         for name, value in zip(obj.__struct_fields__, astuple(obj), strict=True)
-        if isinstance(value, dict) and len(value) > _MANY
+        if isinstance(value, dict) and len(value) > _LARGE_MAP_KEYS
     }
     return replace(obj, **maps) if maps else obj
 
 
-def with_fields_of(struct: Any, source: Any, names: Iterable[str]) -> Any:
+def copy_fields_from(struct: Any, source: Any, names: Iterable[str]) -> Any:
     """Returns a copy of ``struct`` with the named fields taken from ``source``. ``names`` are JSON names;
     unknown ones are ignored.
     """
@@ -211,7 +215,7 @@ def without_equal_fields(old: Struct, new: Struct) -> tuple[Struct, Struct]:
 
 
 @cache
-def objects_of(reference: str) -> Objects:
-    """Returns the ``Objects`` for a ``module:Name`` Struct reference, importing the module."""
+def get_object_handler(reference: str) -> ObjectHandler:
+    """Returns the ``ObjectHandler`` for a ``module:Name`` Struct reference, importing the module."""
     module, _, name = reference.partition(":")
-    return Objects(getattr(import_module(module), name))
+    return ObjectHandler(getattr(import_module(module), name))

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from msgspec import Struct, json
 
-from kube.api.resources.objects import Objects, StructType, objects_of
+from kube.api.resources.objects import ObjectHandler, StructType, get_object_handler
 from kube.api.resources.selectable import SelectableField
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ Method = Literal["GET", "PUT", "POST", "PATCH", "DELETE", "HEAD", "OPTIONS"]
 GarbageCollection = Literal["DeleteDependents", "OrphanDependents", "Unsupported"]
 
 
-def hash_of_kind(group: str, version: str, kind: str) -> str:
+def hash_storage_version(group: str, version: str, kind: str) -> str:
     """Returns the storageVersionHash, which clients compare to detect a change of storage version."""
     return b64encode(sha256(f"{group}/{version}/{kind}".encode()).digest()[:8]).decode()
 
@@ -54,13 +54,13 @@ class Subresource(Struct, frozen=True, kw_only=True):
         return bool(self.methods)
 
     @property
-    def objects(self) -> Objects:
+    def objects(self) -> ObjectHandler:
         """The decoding and defaulting operations for this subresource's request bodies."""
-        return objects_of(f"{self.module}:{self.kind}")
+        return get_object_handler(f"{self.module}:{self.kind}")
 
     @property
     def type(self) -> StructType:
-        return objects_of(f"{self.module}:{self.kind}").type
+        return get_object_handler(f"{self.module}:{self.kind}").type
 
 
 class Resource(Struct, frozen=True, kw_only=True):
@@ -145,10 +145,10 @@ class Resource(Struct, frozen=True, kw_only=True):
     @property
     def storage_version_hash(self) -> str:
         """The storageVersionHash for discovery, or an empty string if the resource is not stored."""
-        return hash_of_kind(*self.storage_gvk) if self.stored else ""
+        return hash_storage_version(*self.storage_gvk) if self.stored else ""
 
     @property
-    def announced_verbs(self) -> tuple[str, ...]:
+    def discovery_verbs(self) -> tuple[str, ...]:
         """The verbs listed in discovery. The server may accept a few more."""
         return self.verbs
 
@@ -158,17 +158,17 @@ class Resource(Struct, frozen=True, kw_only=True):
         return not self.type_reference
 
     @property
-    def objects(self) -> Objects:
+    def objects(self) -> ObjectHandler:
         """The operations for decoding, defaulting and patching objects of this kind. The first use imports
         their Struct.
 
         Custom resources override this.
         """
-        return objects_of(self.type_reference)
+        return get_object_handler(self.type_reference)
 
     @property
     def type(self) -> StructType:
-        return objects_of(self.type_reference).type
+        return get_object_handler(self.type_reference).type
 
     @property
     def printer(self) -> "Printer":
@@ -212,7 +212,7 @@ class Resource(Struct, frozen=True, kw_only=True):
             return True
         return label == "metadata.namespace" and (self.namespaced or not self.field_error)
 
-    def unknown_field_label(self, label: str) -> str:
+    def field_label_error(self, label: str) -> str:
         """Returns the error message for a label that :meth:`accepts_field_label` rejects."""
         if self.field_error:
             return self.field_error.format(label=label)

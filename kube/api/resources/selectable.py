@@ -21,29 +21,29 @@ class SelectableField(Struct, frozen=True):
 
 
 @memoize(4096)
-def _attributes(cls: type[Struct]) -> Mapping[str, str]:
+def _attributes_by_json_name(cls: type[Struct]) -> Mapping[str, str]:
     return dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
 
 
 @cache
-def _steps(path: str) -> tuple[str, ...]:
+def _split_path(path: str) -> tuple[str, ...]:
     return tuple(path.split("."))
 
 
 def value_at(obj: Any, path: str) -> Any:
     """Returns the value at a dotted path of JSON names, or None if any segment is missing or null."""
-    for step in _steps(path):
+    for step in _split_path(path):
         if isinstance(obj, Mapping):
             obj = obj.get(step)
         elif isinstance(obj, Struct):
-            attribute = _attributes(type(obj)).get(step)
+            attribute = _attributes_by_json_name(type(obj)).get(step)
             obj = getattr(obj, attribute) if attribute else None
         else:
             return None
     return obj
 
 
-def field_text(value: Any) -> str:
+def format_field_value(value: Any) -> str:
     """Formats a value for field selectors, such as ``true`` or ``3``. None becomes an empty string."""
     if value is None:
         return ""
@@ -55,7 +55,7 @@ def field_text(value: Any) -> str:
 def field_value(field: SelectableField, obj: Any) -> str:
     text = ""
     for path in field.sources:
-        text = field_text(value_at(obj, path))
+        text = format_field_value(value_at(obj, path))
         if text:
             break
     return text

@@ -68,7 +68,7 @@ class ResourceTable:
                 del self._rows[row.gvr]
             elif parts != row.subresources:
                 self._rows[row.gvr] = replace(row, subresources=parts)
-        self._changed()
+        self._invalidate_caches()
 
     def __iter__(self) -> Iterator[Resource]:
         return iter(tuple(self._rows.values()))
@@ -99,7 +99,7 @@ class ResourceTable:
         """Returns the resources whose plural, singular, short name or kind matches ``word``, ignoring case."""
         if self._words is None:
             words: dict[str, dict[tuple[str, str, str], Resource]] = {}
-            for row in self._ordered():
+            for row in self._sorted_resources():
                 for name in (row.plural, row.singular, row.kind.lower(), *row.short_names):
                     words.setdefault(name, {})[row.gvr] = row
             self._words = {name: tuple(rows.values()) for name, rows in words.items()}
@@ -122,13 +122,13 @@ class ResourceTable:
             infos = [
                 GroupInfo(group, self._sorted_versions(group, found)) for group, found in versions.items()
             ]
-            self._groups = tuple(sorted(infos, key=self._group_order))
+            self._groups = tuple(sorted(infos, key=self._group_sort_key))
         return self._groups
 
     def group_versions(self) -> tuple[tuple[str, str], ...]:
         return tuple((group.name, version) for group in self.groups() for version in group.versions)
 
-    def storage_of(self, resource: Resource) -> Resource | None:
+    def storage_resource_for(self, resource: Resource) -> Resource | None:
         """Returns the storage version of ``resource``, which may be ``resource`` itself, or None if it is not
         stored.
         """
@@ -136,11 +136,11 @@ class ResourceTable:
             return None
         return self._kinds.get(resource.storage_gvk, resource)
 
-    def storages(self) -> tuple[Resource, ...]:
+    def storage_resources(self) -> tuple[Resource, ...]:
         """Returns the storage version of every stored resource. Each has its own watch cache."""
         found: dict[str, Resource] = {}
         for row in self._rows.values():
-            if (home := self.storage_of(row)) is not None:
+            if (home := self.storage_resource_for(row)) is not None:
                 found.setdefault(home.prefix(), home)
         return tuple(found.values())
 
@@ -166,19 +166,21 @@ class ResourceTable:
         self._kinds.pop(row.gvk, None)
         if (group, version) not in self._announced and not any(each[:2] == gvr[:2] for each in self._rows):
             self._priorities.pop((group, version), None)
-        self._changed()
+        self._invalidate_caches()
 
-    def announce(self, group: str, version: str, *, group_priority: int, version_priority: int) -> None:
+    def register_group_version(
+        self, group: str, version: str, *, group_priority: int, version_priority: int
+    ) -> None:
         """Lists a group version in discovery, even if its resources are not known yet."""
         self._priorities[group, version] = group_priority, version_priority
         self._announced.add((group, version))
-        self._changed()
+        self._invalidate_caches()
 
-    def withdraw(self, group: str, version: str) -> None:
-        """Reverts ``announce`` for a group version."""
+    def unregister_group_version(self, group: str, version: str) -> None:
+        """Reverts ``register_group_version`` for a group version."""
         self._announced.discard((group, version))
         self._priorities.pop((group, version), None)
-        self._changed()
+        self._invalidate_caches()
 
     def _put(self, resource: Resource) -> None:
         replaced = self._rows.get(resource.gvr)
@@ -186,9 +188,9 @@ class ResourceTable:
             self._kinds.pop(replaced.gvk, None)
         self._rows[resource.gvr] = resource
         self._kinds[resource.gvk] = resource
-        self._changed()
+        self._invalidate_caches()
 
-    def _changed(self) -> None:
+    def _invalidate_caches(self) -> None:
         self.revision += 1
         self._words = None
         self._groups = None
@@ -203,11 +205,11 @@ class ResourceTable:
             )
         )
 
-    def _group_order(self, group: GroupInfo) -> tuple[bool, int, str]:
+    def _group_sort_key(self, group: GroupInfo) -> tuple[bool, int, str]:
         priority = max(self._priority(group.name, version)[0] for version in group.versions)
         return (group.name != "", -priority, group.name)
 
-    def _ordered(self) -> list[Resource]:
+    def _sorted_resources(self) -> list[Resource]:
         order = {group_version: at for at, group_version in enumerate(self.group_versions())}
         return sorted(self._rows.values(), key=lambda row: (order[row.group_version], row.plural))
 
@@ -221,14 +223,14 @@ def builtin_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceT
     return _table_for(tuple((runtime_config or {}).items())).copy()
 
 
-def complete_table(features: Features) -> ResourceTable:
+def stored_resources_table(features: Features) -> ResourceTable:
     """Returns a table of all resources that an API server with these features stores, including unserved ones."""
     return builtin_table({GANG_VERSION: True} if "GenericWorkload" in features else None)
 
 
-def serving(features: Features, runtime_config: Mapping[str, bool]) -> Callable[[str], bool]:
+def make_served_predicate(features: Features, runtime_config: Mapping[str, bool]) -> Callable[[str], bool]:
     """Returns the predicate for ``ResourceTable.hide``. The most specific entry in ``runtime_config`` wins."""
-    absent = {name for change in features.lacking() for name in change.resources}
+    absent = {name for change in features.disabled_features() for name in change.resources}
 
     def is_served(path: str) -> bool:
         parts = path.split("/")
@@ -240,7 +242,7 @@ def serving(features: Features, runtime_config: Mapping[str, bool]) -> Callable[
     return is_served
 
 
-def switchable_names() -> set[str]:
+def runtime_config_keys() -> set[str]:
     """Returns the valid keys for ``--runtime-config``."""
     versions = {row: f"{row.group or 'api'}/{row.version}" for row in BUILTIN}
     resources = (f"{version}/{row.plural}" for row, version in versions.items())
@@ -252,8 +254,8 @@ def _table_for(runtime_config: tuple[tuple[str, bool], ...]) -> ResourceTable:
     config = dict(runtime_config)
     off = {(group.name, version) for group in GROUPS for version in group.off_by_default}
 
-    def served(row: Resource) -> bool:
+    def is_served(row: Resource) -> bool:
         fallback = config.get("api/all", row.group_version not in off)
         return config.get(row.api_version, fallback)
 
-    return ResourceTable((row for row in BUILTIN if served(row)), PRIORITIES)
+    return ResourceTable((row for row in BUILTIN if is_served(row)), PRIORITIES)

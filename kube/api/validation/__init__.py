@@ -15,16 +15,16 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 from kube.api.validation.rules import Rules
-from kube.api.validation_base.field import errors_of
+from kube.api.validation_base.field import collect_errors
 
 if TYPE_CHECKING:
     from kube.apimachinery.field import FieldError
 
-__all__ = ["Rules", "errors_of", "rules", "validate", "validate_update"]
+__all__ = ["Rules", "collect_errors", "get_rules", "validate", "validate_update"]
 
 
 @cache
-def rules(cls: type) -> Rules | None:
+def get_rules(cls: type) -> Rules | None:
     """Returns the validation rules for a type, or None if it has no rules."""
     module = f"{__name__}.{cls.__module__.rpartition('.')[2]}"
     if find_spec(module) is None:
@@ -36,8 +36,8 @@ def rules(cls: type) -> Rules | None:
 def validate(obj: Any) -> list[FieldError]:
     """Validates an object that is being created, and returns the errors."""
     cls: type = type(obj)
-    found = rules(cls)
-    return [] if found is None else errors_of(found.create, obj)
+    found = get_rules(cls)
+    return [] if found is None else collect_errors(found.create, obj)
 
 
 def validate_update(new: Any, old: Any, subresource: str = "") -> list[FieldError]:
@@ -47,8 +47,8 @@ def validate_update(new: Any, old: Any, subresource: str = "") -> list[FieldErro
     where upstream has such rules. Other subresources have no rules.
     """
     cls: type = type(new)
-    found = rules(cls)
+    found = get_rules(cls)
     if found is None:
         return []
     check = found.subresources.get(subresource) if subresource else found.update
-    return [] if check is None else errors_of(check, new, old)
+    return [] if check is None else collect_errors(check, new, old)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kube.api.releases.features import unknown_functions
+from kube.api.releases.features import unavailable_cel_functions
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -14,27 +14,29 @@ if TYPE_CHECKING:
     from kube.cel.types import Type
 
 
-class Expressions:
+class ExpressionValidator:
     """Validates the CEL expressions of one object. `composed` lets them use the policy's variables."""
 
     def __init__(self, *, params: bool, composed: bool = False) -> None:
         self._params = params
         self._composed = composed
-        self._made: Compiler | None = None
+        self._cached_compiler: Compiler | None = None
 
-    def _compiler(self, field: Field) -> Compiler:
+    def _get_compiler(self, field: Field) -> Compiler:
         # Imported here because the CEL compiler takes 50 ms, and most webhooks have no expressions.
         from kube.api.admission.expressions import Compiler  # noqa: PLC0415
 
-        if self._made is None:
-            self._made = Compiler(
-                params=self._params, composed=self._composed, without=unknown_functions(field.features)
+        if self._cached_compiler is None:
+            self._cached_compiler = Compiler(
+                params=self._params,
+                composed=self._composed,
+                without=unavailable_cel_functions(field.features),
             )
-        return self._made
+        return self._cached_compiler
 
-    def define(self, name: str, source: str, field: Field) -> None:
+    def define_variable(self, name: str, source: str, field: Field) -> None:
         """Validates a variable's expression and makes the variable available to later expressions."""
-        _report(self._compiler(field).define(name, source), source, field)
+        _report_compile_error(self._get_compiler(field).define_variable(name, source), source, field)
 
     def check(
         self, source: str, returns: Sequence[Type], field: Field, *, authorizer: bool = True, shown: str = ""
@@ -42,13 +44,15 @@ class Expressions:
         """Checks that an expression compiles to one of the types in `returns`. `shown` replaces its source in
         error messages.
         """
-        _report(self._compiler(field).compile(source, returns, authorizer=authorizer), shown or source, field)
+        _report_compile_error(
+            self._get_compiler(field).compile(source, returns, authorizer=authorizer), shown or source, field
+        )
 
     def check_patch(self, source: str, kind: str, field: Field) -> None:
         """Validates a mutation's patch expression. `kind` is the mutation's patchType."""
-        _report(self._compiler(field).compile_patch(source, kind), source, field)
+        _report_compile_error(self._get_compiler(field).compile_patch(source, kind), source, field)
 
 
-def _report(expression: Expression, source: str, field: Field) -> None:
+def _report_compile_error(expression: Expression, source: str, field: Field) -> None:
     if expression.fault:
         field.invalid(source, expression.fault)

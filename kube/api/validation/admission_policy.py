@@ -11,7 +11,7 @@ from typing import Final
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.validation import admission_rules
-from kube.api.validation.admission_expressions import Expressions
+from kube.api.validation.admission_expressions import ExpressionValidator
 from kube.api.validation.conditions import validate_conditions
 from kube.api.validation.selectors import validate_label_selector
 from kube.api.validation_base.field import Field
@@ -56,24 +56,24 @@ def validate_policy_status_update(
     status, at = new.status, field.child("status")
     if status.type_checking is not None:
         warnings = status.type_checking.expression_warnings
-        for warning_at, warning in at.child("typeChecking", "expressionWarnings").each(warnings):
+        for warning_at, warning in at.child("typeChecking", "expressionWarnings").iter_items(warnings):
             warning_at.require(warning, "warning", "field_ref")
     validate_conditions(status.conditions, at.child("conditions"))
 
 
-def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> Expressions:
+def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> ExpressionValidator:
     """Validates the fields common to validating and mutating policies. Returns the validator for the policy's
     remaining expressions.
     """
     params, is_mutating = spec.param_kind is not None, isinstance(spec, admission.MutatingAdmissionPolicySpec)
-    field.supported(spec, failure_policy=admission_rules.FAILURE_POLICIES)
+    field.check_enum_members(spec, failure_policy=admission_rules.FAILURE_POLICIES)
     if spec.param_kind is not None:
         _validate_param_kind(spec.param_kind, field.child("paramKind"))
     at = field.child("matchConstraints")
     if spec.match_constraints is None:
         at.required()
     else:
-        _validate_match(spec.match_constraints, at)
+        _validate_match_resources(spec.match_constraints, at)
         at.require(spec.match_constraints, "resource_rules")
         if is_mutating:
             validate_mutable_operations(spec.match_constraints, at)
@@ -81,8 +81,8 @@ def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> Expressi
         admission_rules.validate_match_conditions(
             spec.match_conditions, field.child("matchConditions"), params=params
         )
-    expressions = Expressions(params=params, composed=is_mutating or bool(spec.variables))
-    for at, variable in field.child("variables").each(spec.variables):
+    expressions = ExpressionValidator(params=params, composed=is_mutating or bool(spec.variables))
+    for at, variable in field.child("variables").iter_items(spec.variables):
         _validate_variable(variable, expressions, at)
     return expressions
 
@@ -91,7 +91,9 @@ def validate_mutable_operations(match: admission.MatchResources, field: Field) -
     """Checks that a mutating policy only matches operations that it can mutate, which excludes DELETE."""
     for rule in match.resource_rules:
         for operation in rule.operations:
-            field.child("resourceRules", "operations").choice(operation, ("*", "CONNECT", "CREATE", "UPDATE"))
+            field.child("resourceRules", "operations").check_enum(
+                operation, ("*", "CONNECT", "CREATE", "UPDATE")
+            )
 
 
 def _validate_spec(policy: admission.ValidatingAdmissionPolicy, old: Spec | None, field: Field) -> None:
@@ -100,7 +102,7 @@ def _validate_spec(policy: admission.ValidatingAdmissionPolicy, old: Spec | None
     if not spec.validations and not spec.audit_annotations:
         field.child("validations").required(_AT_LEAST_ONE)
         field.child("auditAnnotations").required(_AT_LEAST_ONE)
-    for at, validation in field.child("validations").each(spec.validations):
+    for at, validation in field.child("validations").iter_items(spec.validations):
         _validate_validation(validation, expressions, at)
     _validate_annotations(policy, expressions, field.child("auditAnnotations"))
 
@@ -114,27 +116,27 @@ def _validate_param_kind(kind: admission.ParamKind, field: Field) -> None:
         at.invalid(text, f"unexpected GroupVersion string: {text}")
     else:
         if group:
-            at.check_joined(group, names.dns1123_subdomain)
+            at.check_joined(group, names.check_dns1123_subdomain)
         if version:
-            at.check_joined(version, names.dns1035_label)
+            at.check_joined(version, names.check_dns1035_label)
         else:
             at.invalid(text, "version must be specified")
     field.require(kind, "kind")
     admission_rules.validate_kind(kind.kind, field.child("kind"))
 
 
-def _validate_match(match: admission.MatchResources, field: Field) -> None:
-    field.supported(match, match_policy=admission_rules.MATCH_POLICIES)
-    for at, selector in field.members(match, "namespace_selector", "object_selector"):
+def _validate_match_resources(match: admission.MatchResources, field: Field) -> None:
+    field.check_enum_members(match, match_policy=admission_rules.MATCH_POLICIES)
+    for at, selector in field.iter_members(match, "namespace_selector", "object_selector"):
         if selector is None:
             at.required()
         else:
             validate_label_selector(selector, at)
-    for rules_field, rules in field.members(match, "resource_rules", "exclude_resource_rules"):
+    for rules_field, rules in field.iter_members(match, "resource_rules", "exclude_resource_rules"):
         rules_field.validate_each(rules, admission_rules.validate_named_rule)
 
 
-def _validate_variable(variable: admission.Variable, expressions: Expressions, field: Field) -> None:
+def _validate_variable(variable: admission.Variable, expressions: ExpressionValidator, field: Field) -> None:
     if not variable.name.strip():
         field.child("name").required("name is not specified")
     elif not _IDENTIFIER.fullmatch(variable.name) or variable.name in WORDS:
@@ -142,10 +144,12 @@ def _validate_variable(variable: admission.Variable, expressions: Expressions, f
     if not variable.expression.strip():
         field.child("expression").required("expression is not specified")
     else:
-        expressions.define(variable.name, variable.expression, field.child("expression"))
+        expressions.define_variable(variable.name, variable.expression, field.child("expression"))
 
 
-def _validate_validation(validation: admission.Validation, expressions: Expressions, field: Field) -> None:
+def _validate_validation(
+    validation: admission.Validation, expressions: ExpressionValidator, field: Field
+) -> None:
     if not validation.expression.strip():
         field.child("expression").required("expression is not specified")
     else:
@@ -160,39 +164,39 @@ def _validate_validation(validation: admission.Validation, expressions: Expressi
         at.invalid(message, "must be non-empty if specified")
     elif set("\n\r").intersection(message.strip()):
         at.invalid(message, "must not contain line breaks")
-    field.supported(validation, reason=_REASONS)
+    field.check_enum_members(validation, reason=_REASONS)
 
 
 def _validate_annotations(
-    policy: admission.ValidatingAdmissionPolicy, expressions: Expressions, field: Field
+    policy: admission.ValidatingAdmissionPolicy, expressions: ExpressionValidator, field: Field
 ) -> None:
     annotations, name = policy.spec.audit_annotations, policy.metadata.name
     if len(annotations) > MAX_AUDIT_ANNOTATIONS:
         field.invalid(annotations, f"must not have more than {MAX_AUDIT_ANNOTATIONS} auditAnnotations")
     seen: set[str] = set()
-    for annotation_field, annotation in field.each(annotations):
+    for annotation_field, annotation in field.iter_items(annotations):
         at = annotation_field.child("key")
         if name:
-            at.check(f"{name}/{annotation.key}", names.label_key)
+            at.check(f"{name}/{annotation.key}", names.check_label_key)
         else:
             at.invalid(annotation.key, "requires metadata.name be non-empty")
         expression, place = annotation.value_expression.strip(), annotation_field.child("valueExpression")
         if not expression:
             place.required("valueExpression is not specified")
-        elif names.longer_than(expression, MAX_VALUE_EXPRESSION):
+        elif names.exceeds_bytes(expression, MAX_VALUE_EXPRESSION):
             place.required(f"must not exceed {MAX_VALUE_EXPRESSION} bytes in length")
         else:
             expressions.check(expression, (STRING, NULL), place, shown=annotation.value_expression)
-        at.unique(annotation.key, seen)
+        at.check_unique(annotation.key, seen)
 
 
 def validate_binding(binding: admission.ValidatingAdmissionPolicyBinding, field: Field) -> None:
     validate_object_meta(binding.metadata, False, names.name_is_dns_subdomain, field, any_finalizer=True)
-    validate_reference(binding.spec, field.child("spec"))
+    validate_binding_spec(binding.spec, field.child("spec"))
     _validate_actions(binding.spec.validation_actions, field.child("spec", "validationActions"))
 
 
-def validate_reference(
+def validate_binding_spec(
     spec: admission.ValidatingAdmissionPolicyBindingSpec | admission.MutatingAdmissionPolicyBindingSpec,
     field: Field,
 ) -> None:
@@ -201,13 +205,13 @@ def validate_reference(
     if spec.param_ref is not None:
         _validate_param_ref(spec.param_ref, field.child("paramRef"))
     if spec.match_resources is not None:
-        _validate_match(spec.match_resources, field.child("matchResources"))
+        _validate_match_resources(spec.match_resources, field.child("matchResources"))
 
 
 def _validate_param_ref(ref: admission.ParamRef, field: Field) -> None:
     name, selector = ref.name, ref.selector
     if name:
-        field.child("name").check(name, names.path_segment_name)
+        field.child("name").check(name, names.check_path_segment_name)
     if name and selector is not None:
         field.child("name").forbidden(_EXCLUSIVE)
     validate_label_selector(selector, field.child("selector"))
@@ -215,7 +219,9 @@ def _validate_param_ref(ref: admission.ParamRef, field: Field) -> None:
         field.child("selector").forbidden(_EXCLUSIVE)
     if not name and selector is None:
         field.required("one of name or selector must be specified")
-    field.child("parameterNotFoundAction").one_of(ref.parameter_not_found_action or "", _NOT_FOUND_ACTIONS)
+    field.child("parameterNotFoundAction").require_one_of(
+        ref.parameter_not_found_action or "", _NOT_FOUND_ACTIONS
+    )
 
 
 def _validate_actions(actions: Sequence[str], field: Field) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kube.api.types import admissionregistration_v1, apiextensions_v1
-from kube.api.validation.admission_expressions import Expressions
+from kube.api.validation.admission_expressions import ExpressionValidator
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 from kube.apimachinery.url import UrlError
@@ -32,16 +32,16 @@ def validate_rule(
 ) -> None:
     at = field.child("operations")
     _validate_wildcard(rule.operations, "operations", at)
-    for operation_field, operation in at.each(rule.operations):
-        operation_field.choice(operation, _OPERATIONS)
+    for operation_field, operation in at.iter_items(rule.operations):
+        operation_field.check_enum(operation, _OPERATIONS)
     _validate_wildcard(rule.api_groups, "API groups", field.child("apiGroups"))
     at = field.child("apiVersions")
     _validate_wildcard(rule.api_versions, "API versions", at)
-    for version_field, version in at.each(rule.api_versions):
+    for version_field, version in at.iter_items(rule.api_versions):
         if not version:
             version_field.required()
     _validate_resources(rule.resources, field.child("resources"))
-    field.supported(rule, scope=_SCOPES)
+    field.check_enum_members(rule, scope=_SCOPES)
 
 
 def _validate_wildcard(values: Sequence[str], others: str, field: Field) -> None:
@@ -60,7 +60,7 @@ def _validate_resources(resources: Sequence[str], field: Field) -> None:
     whole: set[str] = set()
     everywhere: set[str] = set()
     plain = False
-    for at, text in field.each(resources):
+    for at, text in field.iter_items(resources):
         if not text:
             at.required()
             continue
@@ -85,7 +85,7 @@ def _validate_resources(resources: Sequence[str], field: Field) -> None:
 def validate_named_rule(rule: admissionregistration_v1.NamedRuleWithOperations, field: Field) -> None:
     for i, name in enumerate(rule.resource_names):
         at = field.child("resourceNames").index(i)
-        at.check(name, names.path_segment_name)
+        at.check(name, names.check_path_segment_name)
         if name in rule.resource_names[:i]:
             at.duplicate(name)
     validate_rule(rule, field)
@@ -97,10 +97,10 @@ def validate_match_conditions(
     """Checks that match conditions have unique names and valid expressions. With `params`, they may read the
     policy's parameters.
     """
-    expressions = Expressions(params=params)
-    field.max_items(conditions, MAX_MATCH_CONDITIONS)
+    expressions = ExpressionValidator(params=params)
+    field.check_max_items(conditions, MAX_MATCH_CONDITIONS)
     seen: set[str] = set()
-    for condition_field, condition in field.each(conditions):
+    for condition_field, condition in field.iter_items(conditions):
         at = condition_field.child("name")
         source, source_field = condition.expression.strip(), condition_field.child("expression")
         if source:
@@ -110,11 +110,11 @@ def validate_match_conditions(
         if not condition.name:
             at.required()
             continue
-        at.check(condition.name, names.label_key)
-        at.unique(condition.name, seen)
+        at.check(condition.name, names.check_label_key)
+        at.check_unique(condition.name, seen)
 
 
-def can_write_review(versions: Sequence[str]) -> bool:
+def has_supported_review_version(versions: Sequence[str]) -> bool:
     return any(version in REVIEW_VERSIONS for version in versions)
 
 
@@ -123,15 +123,15 @@ def validate_review_versions(versions: Sequence[str], field: Field, *, needs_kno
         if version in versions[:i]:
             field.index(i).invalid(version, "duplicate version")
         else:
-            field.index(i).check(version, names.dns1035_label)
-    if needs_known and not can_write_review(versions):
+            field.index(i).check(version, names.check_dns1035_label)
+    if needs_known and not has_supported_review_version(versions):
         field.invalid(versions, f"must include at least one of {', '.join(REVIEW_VERSIONS)}")
 
 
 def validate_kind(kind: str, field: Field) -> None:
     if kind:
         prefix = "may have mixed case, but should otherwise match: "
-        field.check_joined(kind, lambda text: names.dns1035_label(text.lower()), prefix)
+        field.check_joined(kind, lambda text: names.check_dns1035_label(text.lower()), prefix)
 
 
 def validate_client_config(
@@ -171,7 +171,7 @@ def _validate_service(
     if not service.name:
         field.child("namespace").required()
     port = 443 if service.port is None else service.port
-    field.child("port").check_joined(port, names.port_number, "port is not valid: ")
+    field.child("port").check_joined(port, names.check_port_number, "port is not valid: ")
     if service.path and service.path != "/":
         _validate_url_path(service.path, field.child("path"))
 
@@ -186,5 +186,5 @@ def _validate_url_path(text: str, field: Field) -> None:
         if not segment:
             field.invalid(text, f"segment[{i}] may not be empty")
             continue
-        for complaint in names.dns1123_subdomain(segment):
+        for complaint in names.check_dns1123_subdomain(segment):
             field.invalid(text, f"segment[{i}]: {complaint}")

@@ -7,14 +7,15 @@ from typing import Final
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.validation import admission_policy, mutating_policy, webhooks
-from kube.api.validation.rules import Rules, as_created
+from kube.api.validation.rules import Rules, validate_update_as_create
 
 RULES: Final[Mapping[type, Rules]] = {
     admission.MutatingAdmissionPolicy: Rules(
         mutating_policy.validate_policy, mutating_policy.validate_policy_update
     ),
     admission.MutatingAdmissionPolicyBinding: Rules(
-        mutating_policy.validate_binding, as_created(mutating_policy.validate_binding, any_finalizer=True)
+        mutating_policy.validate_binding,
+        validate_update_as_create(mutating_policy.validate_binding, any_finalizer=True),
     ),
     admission.MutatingWebhookConfiguration: Rules(
         webhooks.validate_configuration, webhooks.validate_configuration_update
@@ -25,7 +26,8 @@ RULES: Final[Mapping[type, Rules]] = {
         {"status": admission_policy.validate_policy_status_update},
     ),
     admission.ValidatingAdmissionPolicyBinding: Rules(
-        admission_policy.validate_binding, as_created(admission_policy.validate_binding, any_finalizer=True)
+        admission_policy.validate_binding,
+        validate_update_as_create(admission_policy.validate_binding, any_finalizer=True),
     ),
     admission.ValidatingWebhookConfiguration: Rules(
         webhooks.validate_configuration, webhooks.validate_configuration_update

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kube.api.apiextensions.approval import APPROVED, approval
+from kube.api.apiextensions.approval import APPROVED, get_approval_status
 from kube.api.apiextensions.conditions import conversion_ca_bundle
-from kube.api.apiextensions.version_rules import validate_shared, validate_versions
+from kube.api.apiextensions.version_rules import validate_shared_attributes, validate_versions
 from kube.api.types import apiextensions_v1
 from kube.api.validation.admission_rules import (
     validate_client_config,
@@ -18,7 +18,7 @@ from kube.api.validation.admission_rules import (
     validate_review_versions,
 )
 from kube.api.validation.rules import Rules
-from kube.api.validation_base.ca_bundle import ca_bundle_complaint
+from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -30,21 +30,21 @@ _STRATEGIES: Final = ("None", "Webhook")
 _NOT_WEBHOOK: Final = "should not be set when strategy is not set to Webhook"
 
 
-def validate_definition(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
+def validate_crd(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
     wanted = f"{definition.spec.names.plural}.{definition.spec.group}"
 
-    def name_check(name: str, prefix: bool) -> Complaints:
+    def check_name(name: str, prefix: bool) -> Complaints:
         complaints = names.name_is_dns_subdomain(name, prefix)
         return complaints if name == wanted else (*complaints, 'must be spec.names.plural+"."+spec.group')
 
-    validate_object_meta(definition.metadata, False, name_check, field, any_finalizer=True)
+    validate_object_meta(definition.metadata, False, check_name, field, any_finalizer=True)
     _validate_spec(definition.spec, field.child("spec"))
     _validate_status(definition, field.child("status"))
     _validate_approval(definition, field)
     _validate_pruning(definition.spec, field.child("spec", "preserveUnknownFields"))
 
 
-def validate_definition_update(
+def validate_crd_update(
     new: apiextensions_v1.CustomResourceDefinition,
     old: apiextensions_v1.CustomResourceDefinition,
     field: Field,
@@ -55,19 +55,19 @@ def validate_definition_update(
     validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
     _validate_spec(new.spec, field.child("spec"), old.spec.versions)
     if has_condition(old.status.conditions, "Established"):
-        field.child("spec").immutable(new.spec, old.spec, "scope")
-        field.child("spec", "names").immutable(new.spec.names, old.spec.names, "kind")
+        field.child("spec").check_immutable(new.spec, old.spec, "scope")
+        field.child("spec", "names").check_immutable(new.spec.names, old.spec.names, "kind")
         _validate_ca_bundle(new, old, field.child("spec", "conversion", "webhookClientConfig", "caBundle"))
-    field.child("spec").immutable(new.spec, old.spec, "group")
-    field.child("spec", "names").immutable(new.spec.names, old.spec.names, "plural")
+    field.child("spec").check_immutable(new.spec, old.spec, "group")
+    field.child("spec", "names").check_immutable(new.spec.names, old.spec.names, "plural")
     _validate_status(new, field.child("status"))
-    if approval(new)[0] != approval(old)[0]:
+    if get_approval_status(new)[0] != get_approval_status(old)[0]:
         _validate_approval(new, field)
     if not old.spec.preserve_unknown_fields:
         _validate_pruning(new.spec, field.child("spec", "preserveUnknownFields"))
 
 
-def validate_definition_status_update(
+def validate_crd_status_update(
     new: apiextensions_v1.CustomResourceDefinition,
     old: apiextensions_v1.CustomResourceDefinition,
     field: Field,
@@ -83,7 +83,7 @@ def _validate_ca_bundle(
 ) -> None:
     """Rejects an invalid CA bundle on an established CRD, unless the old bundle was invalid too."""
     bundle, before = conversion_ca_bundle(new), conversion_ca_bundle(old)
-    if bundle != before and (why := ca_bundle_complaint(bundle)) and not ca_bundle_complaint(before):
+    if bundle != before and (why := ca_bundle_error(bundle)) and not ca_bundle_error(before):
         field.invalid(bundle, why)
 
 
@@ -110,7 +110,7 @@ def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, fiel
 
 def _validate_approval(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
     """Checks that a CRD in a protected Kubernetes API group has a valid approval annotation."""
-    state, text = approval(definition)
+    state, text = get_approval_status(definition)
     at = field.child("metadata", "annotations").key(APPROVED)
     if state == "MissingAnnotation":
         at.required(text)
@@ -133,15 +133,15 @@ def _validate_spec(
     at = field.child("group")
     if not spec.group:
         at.required()
-    elif at.check_joined(spec.group, names.dns1123_subdomain) and "." not in spec.group:
+    elif at.check_joined(spec.group, names.check_dns1123_subdomain) and "." not in spec.group:
         at.invalid(spec.group, "should be a domain with at least one dot")
-    field.child("scope").one_of(spec.scope, _SCOPES, named=False)
+    field.child("scope").require_one_of(spec.scope, _SCOPES, named=False)
     validate_versions(spec.versions, field.child("versions"), known)
     if spec.versions and spec.versions[0].name:  # upstream also validates the legacy spec.version
-        field.child("version").check_joined(spec.versions[0].name, names.dns1035_label)
+        field.child("version").check_joined(spec.versions[0].name, names.check_dns1035_label)
     field.child("names").require(spec.names, "plural", "singular", "kind", "list_kind")
     _validate_names(spec.names, field.child("names"))
-    validate_shared(spec.versions, field, known)
+    validate_shared_attributes(spec.versions, field, known)
     if spec.conversion is not None:
         at = field.child("conversion")
         if spec.preserve_unknown_fields and spec.conversion.strategy != "None":
@@ -151,20 +151,20 @@ def _validate_spec(
 
 
 def _validate_names(given: apiextensions_v1.CustomResourceDefinitionNames, field: Field) -> None:
-    for at, name in field.members(given, "plural", "singular"):
+    for at, name in field.iter_members(given, "plural", "singular"):
         if name:
-            at.check_joined(name, names.dns1035_label)
-    for at, name in field.members(given, "kind", "list_kind"):
+            at.check_joined(name, names.check_dns1035_label)
+    for at, name in field.iter_members(given, "kind", "list_kind"):
         validate_kind(name, at)
     for wire, listed in (("shortNames", given.short_names), ("categories", given.categories)):
-        for at, name in field.child(wire).each(listed):
-            at.check_joined(name, names.dns1035_label)
+        for at, name in field.child(wire).iter_items(listed):
+            at.check_joined(name, names.check_dns1035_label)
         if wire == "shortNames" and given.kind and given.kind == given.list_kind:
             field.child("listKind").invalid(given.list_kind, "kind and listKind may not be the same")
 
 
 def _validate_conversion(conversion: apiextensions_v1.CustomResourceConversion, field: Field) -> None:
-    field.child("strategy").one_of(conversion.strategy, _STRATEGIES, named=False)
+    field.child("strategy").require_one_of(conversion.strategy, _STRATEGIES, named=False)
     webhook = conversion.webhook
     client, versions = field.child("webhookClientConfig"), field.child("conversionReviewVersions")
     if conversion.strategy == "Webhook":
@@ -186,8 +186,8 @@ def _validate_conversion(conversion: apiextensions_v1.CustomResourceConversion, 
 
 RULES: Final[Mapping[type, Rules]] = {
     apiextensions_v1.CustomResourceDefinition: Rules(
-        validate_definition,
-        validate_definition_update,
-        {"status": validate_definition_status_update},
+        validate_crd,
+        validate_crd_update,
+        {"status": validate_crd_status_update},
     ),
 }

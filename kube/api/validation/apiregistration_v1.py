@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
-from kube.api.validation.rules import Rules, as_created
+from kube.api.validation.rules import Rules, validate_update_as_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -24,15 +24,15 @@ def validate_api_service(api_service: APIService, field: Field) -> None:
     spec = api_service.spec
     wanted = f"{spec.version}.{spec.group}"
 
-    def name_check(name: str, prefix: bool) -> Complaints:
-        if complaints := names.path_segment_name(name, prefix):
+    def check_name(name: str, prefix: bool) -> Complaints:
+        if complaints := names.check_path_segment_name(name, prefix):
             return complaints
         return () if name == wanted else (f'must be `spec.version+"."+spec.group`: {quote(wanted)}',)
 
-    validate_object_meta(api_service.metadata, False, name_check, field, any_finalizer=True)
+    validate_object_meta(api_service.metadata, False, check_name, field, any_finalizer=True)
     _validate_group_version(spec, field.child("spec"))
     if spec.service is None:
-        _validate_local(spec, field.child("spec"))
+        _validate_local_api_service(spec, field.child("spec"))
     else:
         _validate_service(spec.service, field.child("spec", "service"))
         if spec.insecure_skip_tls_verify and spec.ca_bundle:
@@ -43,10 +43,10 @@ def validate_api_service(api_service: APIService, field: Field) -> None:
 def _validate_group_version(spec: APIServiceSpec, field: Field) -> None:
     at = field.child("group")
     if spec.group:
-        at.check(spec.group, names.dns1123_subdomain)
+        at.check(spec.group, names.check_dns1123_subdomain)
     elif spec.version != "v1":
         at.required("only v1 may have an empty group and it better be legacy kube")
-    field.child("version").check(spec.version, names.dns1035_label)
+    field.child("version").check(spec.version, names.check_dns1035_label)
     for name, priority, most in (
         ("groupPriorityMinimum", spec.group_priority_minimum, MAX_GROUP_PRIORITY),
         ("versionPriority", spec.version_priority, MAX_VERSION_PRIORITY),
@@ -55,7 +55,7 @@ def _validate_group_version(spec: APIServiceSpec, field: Field) -> None:
             field.child(name).invalid(priority, f"must be positive and less than {most}")
 
 
-def _validate_local(spec: APIServiceSpec, field: Field) -> None:
+def _validate_local_api_service(spec: APIServiceSpec, field: Field) -> None:
     if spec.ca_bundle:
         detail = "local APIServices may not have a caBundle"
         field.child("caBundle").invalid(f"{len(spec.ca_bundle)} bytes", detail)
@@ -66,7 +66,7 @@ def _validate_local(spec: APIServiceSpec, field: Field) -> None:
 
 def _validate_service(service: ServiceReference, field: Field) -> None:
     field.require(service, "namespace", "name")
-    field.child("port").check_joined(service.port or 0, names.port_number, "port is not valid: ")
+    field.child("port").check_joined(service.port or 0, names.check_port_number, "port is not valid: ")
 
 
 def validate_api_service_status_update(new: APIService, old: APIService, field: Field) -> None:
@@ -76,7 +76,7 @@ def validate_api_service_status_update(new: APIService, old: APIService, field: 
 RULES: Final[Mapping[type, Rules]] = {
     APIService: Rules(
         validate_api_service,
-        as_created(validate_api_service, any_finalizer=True),
+        validate_update_as_create(validate_api_service, any_finalizer=True),
         {"status": validate_api_service_status_update},
     ),
 }

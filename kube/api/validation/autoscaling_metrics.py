@@ -18,14 +18,14 @@ from kube.apimachinery.quantity import parse_quantity
 _TARGET_TYPES: Final = ("Utilization", "Value", "AverageValue")
 
 
-def bad_version(api_version: str) -> str:
+def api_version_error(api_version: str) -> str:
     """Returns an error message if the string is not a valid apiVersion, otherwise an empty string."""
     return f"unexpected GroupVersion string: {api_version}" if api_version.count("/") > 1 else ""
 
 
 def validate_reference(reference: autoscaling_v2.CrossVersionObjectReference, field: Field) -> None:
-    for at, value in field.members(reference, "kind", "name"):
-        at.check_required(value, names.path_segment_name)
+    for at, value in field.iter_members(reference, "kind", "name"):
+        at.check_required(value, names.check_path_segment_name)
 
 
 def _validate_object(source: autoscaling_v2.ObjectMetricSource, field: Field) -> None:
@@ -66,7 +66,9 @@ def _validate_container_resource(source: autoscaling_v2.ContainerResourceMetricS
         validate_container_resource_name(source.name, field.child("name"))
     else:
         field.child("name").required("must specify a resource name")
-    field.child("container").check_required(source.container, names.dns1123_label, "must specify a container")
+    field.child("container").check_required(
+        source.container, names.check_dns1123_label, "must specify a container"
+    )
     _validate_resource_target(source.target, field.child("target"))
 
 
@@ -81,7 +83,9 @@ def _validate_resource_target(target: autoscaling_v2.MetricTarget, field: Field)
 
 
 def _validate_identifier(metric: autoscaling_v2.MetricIdentifier, field: Field) -> None:
-    field.child("name").check_required(metric.name, names.path_segment_name, "must specify a metric name")
+    field.child("name").check_required(
+        metric.name, names.check_path_segment_name, "must specify a metric name"
+    )
 
 
 def _validate_target(target: autoscaling_v2.MetricTarget, field: Field) -> None:
@@ -90,7 +94,7 @@ def _validate_target(target: autoscaling_v2.MetricTarget, field: Field) -> None:
         at.required("must specify a metric target type")
     if target.type not in _TARGET_TYPES:
         at.invalid(target.type, "must be either Utilization, Value, or AverageValue", named=True)
-    for at, quantity in field.members(target, "value", "average_value"):
+    for at, quantity in field.iter_members(target, "value", "average_value"):
         if quantity is not None and parse_quantity(quantity) <= 0:
             at.invalid(quantity, "must be positive")
     utilization = target.average_utilization
@@ -115,13 +119,13 @@ def validate_metric(metric: autoscaling_v2.MetricSpec, field: Field) -> None:
     at = field.child("type")
     if not metric.type:
         at.required("must specify a metric source type")
-    at.choice(metric.type, sorted(_SOURCES))
-    sources = {kind: next(field.members(metric, attribute)) for kind, (attribute, _) in _SOURCES.items()}
+    at.check_enum(metric.type, sorted(_SOURCES))
+    sources = {kind: next(field.iter_members(metric, attribute)) for kind, (attribute, _) in _SOURCES.items()}
     given = [kind for kind, (_, source) in sources.items() if source is not None]
     if given:
         place, source = sources[given[0]]
         _SOURCES[given[0]][1](source, place)
-    at.choice(metric.type, sorted(_SOURCES))  # upstream reports it twice
+    at.check_enum(metric.type, sorted(_SOURCES))  # upstream reports it twice
     if metric.type in sources and metric.type not in given:
         sources[metric.type][0].required("must populate information for the given metric source")
     for kind in given:

@@ -27,7 +27,7 @@ _SELECT_POLICIES: Final = ("Disabled", "Max", "Min")
 def validate_autoscaler(autoscaler: autoscaling_v2.HorizontalPodAutoscaler, field: Field) -> None:
     validate_object_meta(autoscaler.metadata, True, names.name_is_dns_subdomain, field)
     _validate_spec(autoscaler.spec, True, field.child("spec"))
-    _validate_described_versions(autoscaler.spec.metrics, field.child("spec", "metrics"))
+    _validate_metric_api_versions(autoscaler.spec.metrics, field.child("spec", "metrics"))
 
 
 def validate_autoscaler_update(
@@ -38,24 +38,24 @@ def validate_autoscaler_update(
     is_other_kind = (target.kind, target.api_version) != (before.kind, before.api_version)
     _validate_spec(new.spec, is_other_kind, field.child("spec"))
     stored = Field()
-    _validate_described_versions(old.spec.metrics, stored)
+    _validate_metric_api_versions(old.spec.metrics, stored)
     if not stored.errors:
-        _validate_described_versions(new.spec.metrics, field.child("spec", "metrics"))
+        _validate_metric_api_versions(new.spec.metrics, field.child("spec", "metrics"))
 
 
 def _validate_target_version(target: autoscaling_v2.CrossVersionObjectReference, field: Field) -> None:
     """Requires an API group, except for ReplicationController, the only scalable kind in the core group."""
-    fault = autoscaling_metrics.bad_version(target.api_version)
+    fault = autoscaling_metrics.api_version_error(target.api_version)
     if not fault and target.kind != "ReplicationController" and not target.api_version.rpartition("/")[0]:
         fault = "apiVersion must specify API group"
     if fault and "1.34" in field.features:
         field.invalid(target.api_version, fault)
 
 
-def _validate_described_versions(metrics: Sequence[autoscaling_v2.MetricSpec], field: Field) -> None:
-    for metric_field, metric in field.each(metrics):
+def _validate_metric_api_versions(metrics: Sequence[autoscaling_v2.MetricSpec], field: Field) -> None:
+    for metric_field, metric in field.iter_items(metrics):
         described = metric.object.described_object if metric.object is not None else None
-        if described is not None and (fault := autoscaling_metrics.bad_version(described.api_version)):
+        if described is not None and (fault := autoscaling_metrics.api_version_error(described.api_version)):
             at = metric_field.child("object", "describedObject", "apiVersion")
             at.invalid(described.api_version, fault)
 
@@ -65,7 +65,7 @@ def _validate_spec(
 ) -> None:
     least, most = spec.min_replicas, spec.max_replicas
     if "HPAScaleToZero" in field.features:
-        field.counters(spec, "min_replicas")
+        field.check_non_negative_members(spec, "min_replicas")
     elif least is not None and least < 1:
         field.child("minReplicas").invalid(least, "must be greater than or equal to 1")
     at = field.child("maxReplicas")
@@ -82,8 +82,8 @@ def _validate_spec(
     _validate_metrics(spec.metrics, least, field.child("metrics"))
     if spec.behavior is not None:
         at = field.child("behavior")
-        _validate_rules(spec.behavior.scale_up, at.child("scaleUp"))
-        _validate_rules(spec.behavior.scale_down, at.child("scaleDown"))
+        _validate_scaling_rules(spec.behavior.scale_up, at.child("scaleUp"))
+        _validate_scaling_rules(spec.behavior.scale_down, at.child("scaleDown"))
 
 
 def _validate_metrics(
@@ -95,7 +95,7 @@ def _validate_metrics(
         field.forbidden(detail)
 
 
-def _validate_rules(rules: autoscaling_v2.HPAScalingRules | None, field: Field) -> None:
+def _validate_scaling_rules(rules: autoscaling_v2.HPAScalingRules | None, field: Field) -> None:
     if rules is None:
         return
     window, at = rules.stabilization_window_seconds, field.child("stabilizationWindowSeconds")
@@ -103,7 +103,7 @@ def _validate_rules(rules: autoscaling_v2.HPAScalingRules | None, field: Field) 
         at.invalid(window, "must be greater than or equal to zero")
     if window is not None and window > MAX_STABILIZATION_WINDOW:
         at.invalid(window, f"must be less than or equal to {MAX_STABILIZATION_WINDOW}")
-    field.supported(rules, select_policy=_SELECT_POLICIES)
+    field.check_enum_members(rules, select_policy=_SELECT_POLICIES)
     if not rules.policies:
         field.child("policies").required("must specify at least one Policy")
     field.child("policies").validate_each(rules.policies, _validate_policy)
@@ -112,7 +112,7 @@ def _validate_rules(rules: autoscaling_v2.HPAScalingRules | None, field: Field) 
 
 
 def _validate_policy(policy: autoscaling_v2.HPAScalingPolicy, field: Field) -> None:
-    field.supported(policy, type=_POLICY_TYPES)
+    field.check_enum_members(policy, type=_POLICY_TYPES)
     if policy.value <= 0:
         field.child("value").invalid(policy.value, NOT_POSITIVE)
     at = field.child("periodSeconds")
@@ -126,7 +126,7 @@ def validate_autoscaler_status_update(
     new: autoscaling_v2.HorizontalPodAutoscaler, old: autoscaling_v2.HorizontalPodAutoscaler, field: Field
 ) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.child("status").counters(new.status, "current_replicas", "desired_replicas")
+    field.child("status").check_non_negative_members(new.status, "current_replicas", "desired_replicas")
 
 
 RULES: Final[Mapping[type, Rules]] = {

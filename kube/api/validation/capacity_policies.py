@@ -13,7 +13,7 @@ from kube.api.validation.device_fields import validate_list
 from kube.api.validation_base.field import NEGATIVE, Field
 from kube.apimachinery.quantity import NANO, Quantity, add, compare, parse_quantity
 
-_MOST_OPTIONS: Final = 10
+_MAX_VALID_VALUES: Final = 10
 _MILLI: Final = NANO // 1000
 _MAX_INT64: Final = 2**63 - 1
 
@@ -27,7 +27,7 @@ def validate_request_policy(capacity: Quantity, policy: CapacityRequestPolicy, f
         if policy.default is None:
             field.child("default").required("required when validValues is defined")
         else:
-            _validate_options(policy.default, capacity, policy.valid_values, field.child("validValues"))
+            _validate_valid_values(policy.default, capacity, policy.valid_values, field.child("validValues"))
     elif policy.valid_range is not None:
         if policy.default is None:
             field.child("default").required("required when validRange is defined")
@@ -35,19 +35,19 @@ def validate_request_policy(capacity: Quantity, policy: CapacityRequestPolicy, f
             _validate_range(policy.default, capacity, policy.valid_range, field.child("validRange"))
 
 
-def _validate_options(
+def _validate_valid_values(
     default: Quantity, capacity: Quantity, options: tuple[Quantity, ...], field: Field
 ) -> None:
     for index in range(1, len(options)):
         if compare(options[index - 1], options[index]) > 0:
             field.index(index).invalid(options[index], "values must be sorted in ascending order")
 
-    def option(amount: Quantity, at: Field) -> None:
+    def validate_value(amount: Quantity, at: Field) -> None:
         if compare(amount, capacity) > 0:
             at.invalid(amount, f"option is larger than capacity value: {capacity}")
 
-    validate_list(options, field, option, most=_MOST_OPTIONS, key=_decimal)
-    if len(options) > _MOST_OPTIONS or not any(compare(each, default) == 0 for each in options):
+    validate_list(options, field, validate_value, most=_MAX_VALID_VALUES, key=_format_decimal)
+    if len(options) > _MAX_VALID_VALUES or not any(compare(each, default) == 0 for each in options):
         field.invalid(default, "default value is not valid according to the requestPolicy")
 
 
@@ -73,7 +73,7 @@ def _validate_range(
     given = {"default": default, "min": least, "max": most, "step": step}
     amounts = {name: amount for name, amount in given.items() if amount is not None}
     is_fractional = any(parse_quantity(amount) % NANO for amount in amounts.values())
-    if (is_fractional and not _check_each(amounts, _as_milli, field)) or step is None:
+    if (is_fractional and not _validate_amounts(amounts, _milli_value_error, field)) or step is None:
         return
     at, first = field.child("step"), add(least, step)
     if parse_quantity(step) <= 0:
@@ -81,13 +81,13 @@ def _validate_range(
         return
     if compare(first, capacity) > 0:
         at.invalid(step, f"one step {first} is larger than capacity value: {capacity}")
-    if is_fractional or _check_each(amounts, _as_integer, field):
+    if is_fractional or _validate_amounts(amounts, _integer_value_error, field):
         for amount in (default, most):
             if amount is not None and (parse_quantity(amount) - parse_quantity(least)) % parse_quantity(step):
                 at.invalid(amount, f"value is not a multiple of a given step ({step}) from ({least})")
 
 
-def _check_each(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:
+def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:
     """Checks each amount with ``complaint``, and returns whether all of them are valid."""
     found = {name: text for name, amount in amounts.items() if (text := complaint(parse_quantity(amount)))}
     for name, text in found.items():
@@ -95,7 +95,7 @@ def _check_each(amounts: Mapping[str, Quantity], complaint: Callable[[int], str]
     return not found
 
 
-def _as_milli(nano: int) -> str:
+def _milli_value_error(nano: int) -> str:
     return (
         "value cannot be represented as a milli value"
         if nano % _MILLI or abs(nano) > _MAX_INT64 * _MILLI
@@ -103,12 +103,12 @@ def _as_milli(nano: int) -> str:
     )
 
 
-def _as_integer(nano: int) -> str:
+def _integer_value_error(nano: int) -> str:
     if nano < 0:
         return NEGATIVE
     return f"must not be larger than {_MAX_INT64}" if nano > _MAX_INT64 * NANO else ""
 
 
-def _decimal(amount: Quantity) -> str:
+def _format_decimal(amount: Quantity) -> str:
     whole, fraction = divmod(abs(nano := parse_quantity(amount)), NANO)
     return f"{'-' if nano < 0 else ''}{whole}.{fraction:09}".rstrip("0").rstrip(".")

@@ -23,10 +23,10 @@ from kube.api.validation_base.metadata import validate_object_meta, validate_obj
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.names import Complaints
 
-SHORTEST_EXPIRATION: Final = 600
+MIN_EXPIRATION_SECONDS: Final = 600
 _LEGACY_SIGNER: Final = "kubernetes.io/legacy-unknown"
 _STATUSES: Final = ("False", "True", "Unknown")
-_FINAL: Final = ("Approved", "Denied", "Failed")
+_FINAL_CONDITIONS: Final = ("Approved", "Denied", "Failed")
 """Conditions that can only be True, and that cannot be removed."""
 USAGES: Final = tuple(
     sorted(
@@ -42,7 +42,7 @@ USAGES: Final = tuple(
 _PEM: Final = re.compile(rb"-----BEGIN ([^\n]*?)-----\s*\n(.*?)-----END \1-----", re.DOTALL)
 
 
-def _any_name(_name: str, _prefix: bool) -> Complaints:
+def _allow_any_name(_name: str, _prefix: bool) -> Complaints:
     return ()
 
 
@@ -59,13 +59,13 @@ def _pem_block_types(data: bytes) -> list[str]:
 
 
 def validate_request(request: CertificateSigningRequest, field: Field) -> None:
-    _validate(request, None, field)
+    _validate_csr(request, None, field)
 
 
-def _validate(
+def _validate_csr(
     request: CertificateSigningRequest, old: CertificateSigningRequest | None, field: Field
 ) -> None:
-    validate_object_meta(request.metadata, False, _any_name, field)
+    validate_object_meta(request.metadata, False, _allow_any_name, field)
     spec, at = request.spec, field.child("spec", "request")
     if _pem_block_types(spec.request)[:1] != ["CERTIFICATE REQUEST"]:
         at.invalid(spec.request or None, "PEM block type must be CERTIFICATE REQUEST")
@@ -76,7 +76,7 @@ def _validate(
     else:
         validate_signer_name(spec.signer_name, at)
     seconds = spec.expiration_seconds
-    if seconds is not None and seconds < SHORTEST_EXPIRATION:
+    if seconds is not None and seconds < MIN_EXPIRATION_SECONDS:
         detail = "may not specify a duration less than 600 seconds (10 minutes)"
         field.child("spec", "expirationSeconds").invalid(seconds, detail)
     _validate_conditions(
@@ -92,8 +92,8 @@ def _validate_usages(usages: tuple[str, ...], stored: tuple[str, ...], field: Fi
     if not usages:
         field.required()
     if all(usage in USAGES for usage in stored):
-        for usage_field, usage in field.each(usages):
-            usage_field.choice(usage, USAGES)
+        for usage_field, usage in field.iter_items(usages):
+            usage_field.check_enum(usage, USAGES)
     if len(set(stored)) == len(stored):
         for i, usage in enumerate(usages):
             if usage in usages[:i]:
@@ -106,11 +106,11 @@ Conditions = tuple[CertificateSigningRequestCondition, ...]
 def _validate_conditions(request: CertificateSigningRequest, stored: Conditions, field: Field) -> None:
     had = [condition.type for condition in stored]
     seen: list[str] = []
-    for at, condition in field.each(request.status.conditions):
+    for at, condition in field.iter_items(request.status.conditions):
         if not condition.type and "" not in had:
             at.child("type").required()
-        allowed = ("True",) if condition.type in _FINAL else _STATUSES
-        at.child("status").one_of(condition.status, allowed)
+        allowed = ("True",) if condition.type in _FINAL_CONDITIONS else _STATUSES
+        at.child("status").require_one_of(condition.status, allowed)
         opposite = {"Approved": "Denied", "Denied": "Approved"}.get(condition.type)
         if opposite in seen and not {"Approved", "Denied"}.issubset(had):
             field.invalid(condition.type, "Approved and Denied conditions are mutually exclusive")
@@ -137,15 +137,18 @@ def _validate_update(
     certificate: bool = False,
 ) -> None:
     """``approval`` allows changes to Approved and Denied; ``certificate`` allows setting the certificate once."""
-    _validate(new, old, field)
-    for kind in _FINAL:
-        if len(_of_type(new, kind)) < len(_of_type(old, kind)):
+    _validate_csr(new, old, field)
+    for kind in _FINAL_CONDITIONS:
+        if len(_conditions_of_type(new, kind)) < len(_conditions_of_type(old, kind)):
             detail = f"updates may not remove a condition of type {quote(kind)}"
             field.child("status", "conditions").forbidden(detail)
     if not approval:
         for kind in ("Approved", "Denied"):
-            _validate_untouched(
-                _of_type(new, kind), _of_type(old, kind), kind, field.child("status", "conditions")
+            _validate_conditions_unchanged(
+                _conditions_of_type(new, kind),
+                _conditions_of_type(old, kind),
+                kind,
+                field.child("status", "conditions"),
             )
     if new.status.certificate != old.status.certificate:
         if not certificate:
@@ -157,11 +160,11 @@ def _validate_update(
     validate_object_meta_update(new.metadata, old.metadata, field)
 
 
-def _of_type(request: CertificateSigningRequest, kind: str) -> Conditions:
+def _conditions_of_type(request: CertificateSigningRequest, kind: str) -> Conditions:
     return tuple(condition for condition in request.status.conditions if condition.type == kind)
 
 
-def _validate_untouched(new: Conditions, old: Conditions, kind: str, field: Field) -> None:
+def _validate_conditions_unchanged(new: Conditions, old: Conditions, kind: str, field: Field) -> None:
     if len(new) > len(old):
         field.forbidden(f"updates may not add a condition of type {quote(kind)}")
     elif len(new) == len(old) and new != old:

@@ -24,9 +24,9 @@ _CACHE_SIZE: Final = 16384
 
 def validate_port_number_or_name(port: int | str, field: Field) -> None:
     if isinstance(port, str):
-        field.check(port, names.port_name)
+        field.check(port, names.check_port_name)
     elif not 1 <= port <= 65535:
-        field.check(port, names.port_number)
+        field.check(port, names.check_port_number)
 
 
 def validate_no_backsteps(target: str, field: Field) -> None:
@@ -49,7 +49,7 @@ def validate_local_non_reserved_path(target: str, field: Field) -> None:
         field.invalid(target, "must not start with '..'")
 
 
-def service_name(field: Field) -> Callable[..., Any]:
+def service_name_validator(field: Field) -> Callable[..., Any]:
     """Returns the validator for Service names, which depends on a feature gate."""
     return (
         names.name_is_dns_label
@@ -100,7 +100,7 @@ def parse_cidr(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | Non
         return None
 
 
-def valid_ips(texts: Iterable[str]) -> tuple[str, ...]:
+def normalize_ips(texts: Iterable[str]) -> tuple[str, ...]:
     """Returns the addresses in canonical form, skipping invalid ones."""
     return tuple([str(ip) for text in texts if (ip := text if is_plain_ipv4(text) else parse_ip(text))])
 
@@ -110,7 +110,7 @@ def is_ipv6(text: str) -> bool:
     return address is not None and address.version == 6 and address.ipv4_mapped is None
 
 
-def ip_complaints(text: str) -> tuple[str, ...]:
+def ip_errors(text: str) -> tuple[str, ...]:
     if is_plain_ipv4(text):
         return ()
     address = parse_ip(text)
@@ -124,7 +124,7 @@ def ip_complaints(text: str) -> tuple[str, ...]:
 
 
 @memoize(_CACHE_SIZE)
-def cidr_complaints(text: str) -> tuple[str, ...]:
+def cidr_errors(text: str) -> tuple[str, ...]:
     prefix, slash, length = text.partition("/")
     address = parse_ip(prefix)
     if address is None or not slash or not length.isascii() or not length.isdigit():
@@ -140,30 +140,30 @@ def cidr_complaints(text: str) -> tuple[str, ...]:
     return ()
 
 
-def legacy_ip(field: Field) -> Callable[[str], tuple[str, ...]]:
+def legacy_ip_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
     """Returns the validator for legacy IP fields. Without the feature gate, any parsable address is accepted."""
     if "StrictIPCIDRValidation" in field.features:
-        return ip_complaints
+        return ip_errors
     return lambda text: () if parse_ip(text) else (_NOT_AN_IP,)
 
 
-def legacy_cidr(field: Field) -> Callable[[str], tuple[str, ...]]:
+def legacy_cidr_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
     if "StrictIPCIDRValidation" in field.features:
-        return cidr_complaints
-    return lambda text: (_NOT_A_CIDR,) if _NOT_A_CIDR in cidr_complaints(text) else ()
+        return cidr_errors
+    return lambda text: (_NOT_A_CIDR,) if _NOT_A_CIDR in cidr_errors(text) else ()
 
 
 @memoize(_CACHE_SIZE)
-def strict_ip_complaints(text: str) -> tuple[str, ...]:
+def strict_ip_errors(text: str) -> tuple[str, ...]:
     """Returns the errors for an IP address in a newer API field, which requires the canonical form."""
-    return ip_complaints(text) or _not_as_printed(text, str(parse_ip(text)))
+    return ip_errors(text) or _non_canonical_errors(text, str(parse_ip(text)))
 
 
-def strict_cidr_complaints(text: str) -> tuple[str, ...]:
-    return cidr_complaints(text) or _not_as_printed(text, str(ipaddress.ip_network(text)))
+def strict_cidr_errors(text: str) -> tuple[str, ...]:
+    return cidr_errors(text) or _non_canonical_errors(text, str(ipaddress.ip_network(text)))
 
 
-def _not_as_printed(text: str, printed: str) -> tuple[str, ...]:
+def _non_canonical_errors(text: str, printed: str) -> tuple[str, ...]:
     return () if text == printed else (f"must be in canonical form ({quote(printed)})",)
 
 

@@ -12,14 +12,14 @@ from typing import Final
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 from kube.apimachinery.meta.v1 import Condition
-from kube.apimachinery.names import regex_complaint
+from kube.apimachinery.names import regex_error
 
 _STATUSES: Final = ("False", "True", "Unknown")
 _REASON_MAX: Final = 1024
 _MESSAGE_MAX: Final = 32 * 1024
 _REASON: Final = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"
 _REASON_RE: Final = re.compile(_REASON)
-_REASON_COMPLAINT: Final = regex_complaint(
+_REASON_ERROR: Final = regex_error(
     "a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric "
     "characters or '_,:', and must end with an alphanumeric character or '_'",
     _REASON,
@@ -33,14 +33,14 @@ _REASON_COMPLAINT: Final = regex_complaint(
 
 def validate_conditions(conditions: Sequence[Condition], field: Field) -> None:
     seen: set[str] = set()
-    for at, condition in field.each(conditions):
-        at.child("type").unique(condition.type, seen)
+    for at, condition in field.iter_items(conditions):
+        at.child("type").check_unique(condition.type, seen)
         _validate_condition(condition, at)
 
 
 def _validate_condition(condition: Condition, field: Field) -> None:
-    field.child("type").check(condition.type, names.label_key)
-    field.supported(condition, status=_STATUSES)
+    field.child("type").check(condition.type, names.check_label_key)
+    field.check_enum_members(condition, status=_STATUSES)
     if condition.observed_generation < 0:
         at = field.child("observedGeneration")
         at.invalid(condition.observed_generation, "must be greater than or equal to zero")
@@ -51,6 +51,6 @@ def _validate_condition(condition: Condition, field: Field) -> None:
         at.required()
     else:
         if not _REASON_RE.fullmatch(condition.reason):
-            at.invalid(condition.reason, _REASON_COMPLAINT)
-        at.max_bytes(condition.reason, _REASON_MAX)
-    field.child("message").max_bytes(condition.message, _MESSAGE_MAX)
+            at.invalid(condition.reason, _REASON_ERROR)
+        at.check_max_bytes(condition.reason, _REASON_MAX)
+    field.child("message").check_max_bytes(condition.message, _MESSAGE_MAX)

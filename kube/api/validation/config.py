@@ -18,7 +18,7 @@ from kube.base.cost import spend
 
 MAX_SIZE: Final = 1024 * 1024
 """The maximum total size of all values, in bytes."""
-_WORK_OF_KEY: Final = 20
+_COST_PER_KEY: Final = 20
 """The cost of validating one key, in `kube.base.cost` units."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
@@ -30,28 +30,28 @@ _JSON_KEYS: Final = {
 
 def validate_config_map(config_map: ConfigMap, field: Field) -> None:
     metadata.validate_object_meta(config_map.metadata, True, names.name_is_dns_subdomain, field)
-    spend(_WORK_OF_KEY * len(config_map.data))
+    spend(_COST_PER_KEY * len(config_map.data))
     size = 0
     for key, text in config_map.data.items():
-        field.child("data").key(key).check(key, names.config_map_key)
+        field.child("data").key(key).check(key, names.check_config_map_key)
         if key in config_map.binary_data:
             field.child("data").key(key).invalid(key, "duplicate of key present in binaryData")
         size += len(text) if text.isascii() else len(text.encode(errors="surrogatepass"))
-    size += _validate_bytes(config_map.binary_data, field.child("binaryData"))
+    size += _validate_binary_data(config_map.binary_data, field.child("binaryData"))
     if size > MAX_SIZE:
         field.too_long(MAX_SIZE)
 
 
-def _validate_bytes(data: Mapping[str, bytes], field: Field) -> int:
-    spend(_WORK_OF_KEY * len(data))
+def _validate_binary_data(data: Mapping[str, bytes], field: Field) -> int:
+    spend(_COST_PER_KEY * len(data))
     size = 0
     for key, value in data.items():
-        field.key(key).check(key, names.config_map_key)
+        field.key(key).check(key, names.check_config_map_key)
         size += len(value)
     return size
 
 
-def _validate_still_immutable(new: ConfigMap | Secret, old: ConfigMap | Secret, field: Field) -> None:
+def _validate_immutable_update(new: ConfigMap | Secret, old: ConfigMap | Secret, field: Field) -> None:
     if not old.immutable:
         return
     if not new.immutable:
@@ -64,13 +64,13 @@ def _validate_still_immutable(new: ConfigMap | Secret, old: ConfigMap | Secret, 
 
 def validate_config_map_update(new: ConfigMap, old: ConfigMap, field: Field) -> None:
     metadata.validate_object_meta_update(new.metadata, old.metadata, field)
-    _validate_still_immutable(new, old, field)
+    _validate_immutable_update(new, old, field)
     validate_config_map(new, field)
 
 
 def validate_secret(secret: Secret, field: Field) -> None:
     metadata.validate_object_meta(secret.metadata, True, names.name_is_dns_subdomain, field)
-    if _validate_bytes(secret.data, field.child("data")) > MAX_SIZE:
+    if _validate_binary_data(secret.data, field.child("data")) > MAX_SIZE:
         field.child("data").too_long(MAX_SIZE)
     match secret.type:
         case legacy_tokens.TYPE:
@@ -95,14 +95,14 @@ def _validate_json(secret: Secret, key: str, field: Field) -> None:
     content = secret.data.get(key)
     if content is None:
         field.key(key).required()
-    elif fault := _json_object_fault(content):
+    elif fault := _json_object_error(content):
         field.key(key).invalid("<secret contents redacted>", fault)
 
 
 _GO_KINDS: Final = {str: "string", bool: "bool", int: "number", float: "number", list: "array"}
 
 
-def _json_object_fault(content: bytes) -> str:
+def _json_object_error(content: bytes) -> str:
     """Returns the error that Go's encoding/json gives if the bytes are not a JSON object, or an empty string."""
     try:
         value = json.loads(content.decode(errors="replace"))
@@ -117,6 +117,6 @@ def _json_object_fault(content: bytes) -> str:
 
 def validate_secret_update(new: Secret, old: Secret, field: Field) -> None:
     metadata.validate_object_meta_update(new.metadata, old.metadata, field)
-    field.immutable(new, old, "type")
-    _validate_still_immutable(new, old, field)
+    field.check_immutable(new, old, "type")
+    _validate_immutable_update(new, old, field)
     validate_secret(new, field)

@@ -33,11 +33,11 @@ def validate_container_statuses(pod: v1.Pod, field: Field) -> None:
     if not any(each.user or each.allocated_resources_status for _, statuses, _ in lists for each in statuses):
         return
     for name, statuses, _ in lists:
-        for at, each in field.child(name).each(statuses):
+        for at, each in field.child(name).iter_items(statuses):
             if each.user is not None and each.user.linux is not None:
                 _validate_user(each.user.linux, os_name, at.child("user", "linux"))
     for name, statuses, containers in lists:
-        for each_field, each in field.child(name).each(statuses):
+        for each_field, each in field.child(name).iter_items(statuses):
             if not each.allocated_resources_status:
                 continue
             at = each_field.child("allocatedResourcesStatus")
@@ -45,7 +45,7 @@ def validate_container_statuses(pod: v1.Pod, field: Field) -> None:
                 at.forbidden("must not be specified in container status")
                 continue
             container = next((c for c in containers if c.name == each.name), None)
-            for resource_field, resource in at.each(each.allocated_resources_status):
+            for resource_field, resource in at.iter_items(each.allocated_resources_status):
                 _validate_resource_status(resource, container, resource_field)
 
 
@@ -53,9 +53,9 @@ def _validate_user(user: v1.LinuxContainerUser, os_name: str, field: Field) -> N
     if os_name == "windows":
         field.forbidden("cannot be set for a windows pod")
         return
-    field.child("uid").invalid(user.uid, *names.in_range(user.uid, 0, _MAX_LINUX_ID))
-    field.child("gid").check(user.gid, names.group_id)
-    field.child("supplementalGroups").check_each(user.supplemental_groups, names.group_id)
+    field.child("uid").invalid(user.uid, *names.check_in_range(user.uid, 0, _MAX_LINUX_ID))
+    field.child("gid").check(user.gid, names.check_group_id)
+    field.child("supplementalGroups").check_each(user.supplemental_groups, names.check_group_id)
 
 
 def _validate_resource_status(
@@ -78,13 +78,13 @@ def _validate_resource_status(
         if not known:
             field.child("name").invalid(status.name, detail)
     seen: set[str] = set()
-    for at, resource in field.child("resources").each(status.resources):
-        at.supported(resource, health=_HEALTHS)
+    for at, resource in field.child("resources").iter_items(status.resources):
+        at.check_enum_members(resource, health=_HEALTHS)
         if resource.message == "":
             at.child("message").required("must be non-empty if specified")
         elif resource.message is not None and len(resource.message.encode()) > _MESSAGE_MAX:
             at.child("message").too_long(_MESSAGE_MAX)
-        at.child("resourceID").unique(resource.resource_id, seen)
+        at.child("resourceID").check_unique(resource.resource_id, seen)
 
 
 def validate_claim_statuses(
@@ -92,11 +92,11 @@ def validate_claim_statuses(
 ) -> None:
     known = {claim.name for claim in spec.resource_claims}
     seen: set[str] = set()
-    for status_field, status in field.each(statuses):
+    for status_field, status in field.iter_items(statuses):
         at = status_field.child("name")
         if status.name not in known:
             at.invalid(status.name, "must match the name of an entry in `spec.resourceClaims`")
-        at.unique(status.name, seen)
+        at.check_unique(status.name, seen)
         if (name := status.resource_claim_name) is not None:
             status_field.child("resourceClaimName").check(name, names.name_is_dns_subdomain)
 
@@ -116,7 +116,7 @@ def validate_extended_claim(
             at.child("containerName").invalid(mapping.container_name, detail)
         elif mapping.resource_name not in container.resources.requests:
             at.child("resourceName").invalid(mapping.resource_name, _NOT_REQUESTED)
-        field.child("requestName").check(mapping.request_name, names.dns1123_label)
+        field.child("requestName").check(mapping.request_name, names.check_dns1123_label)
         if mapping in status.request_mappings[:i]:
             at.child("containerName").duplicate(mapping.container_name)
             at.child("resourceName").duplicate(mapping.resource_name)

@@ -48,7 +48,7 @@ class PodContext(Struct, frozen=True, gc=False):
     os_name: str
 
     @classmethod
-    def of(cls, spec: v1.PodSpec, volumes: Mapping[str, v1.Volume]) -> PodContext:
+    def from_spec(cls, spec: v1.PodSpec, volumes: Mapping[str, v1.Volume]) -> PodContext:
         return cls(
             volumes,
             frozenset(claim.name for claim in spec.resource_claims if claim.name)
@@ -66,8 +66,8 @@ def validate_containers(containers: Sequence[v1.Container], pod: PodContext, fie
         field.required()
         return
     seen: set[str] = set()
-    for at, container in field.each(containers):
-        _validate_common(container, pod, at)
+    for at, container in field.iter_items(containers):
+        _validate_container_common(container, pod, at)
         if container.name in seen:
             at.child("name").duplicate(container.name)
         seen.add(container.name)
@@ -83,8 +83,8 @@ def validate_init_containers(
     containers: Sequence[v1.Container], regular: Sequence[v1.Container], pod: PodContext, field: Field
 ) -> None:
     seen = {container.name for container in regular}
-    for at, container in field.each(containers):
-        _validate_common(container, pod, at)
+    for at, container in field.iter_items(containers):
+        _validate_container_common(container, pod, at)
         if container.restart_policy is not None or container.restart_policy_rules:
             _validate_restart_policy(container, at)
         if container.name in seen:
@@ -95,9 +95,9 @@ def validate_init_containers(
         if container.restart_policy == "Always":
             _validate_hooks_and_probes(container, pod, at)
             continue
-        for value_field, _ in at.given(container, *_HOOKS_AND_PROBES):
+        for value_field, _ in at.non_null_members(container, *_HOOKS_AND_PROBES):
             value_field.forbidden(_NOT_FOR_INIT)
-        for policy_field, policy in at.child("resizePolicy").each(container.resize_policy):
+        for policy_field, policy in at.child("resizePolicy").iter_items(container.resize_policy):
             if policy.restart_policy == "RestartContainer" and "1.36" in field.features:
                 policy_field.child("restartPolicy").invalid(policy.restart_policy, _NO_RESTART_OF_INIT)
 
@@ -107,7 +107,7 @@ _EPHEMERAL_FORBIDDEN: Final = (
     *("ports", "resources", "resize_policy", "restart_policy", "restart_policy_rules"),
     *("liveness_probe", "readiness_probe", "startup_probe", "lifecycle"),
 )
-_NOTHING: Final = (None, (), v1.ResourceRequirements())
+_EMPTY_VALUES: Final = (None, (), v1.ResourceRequirements())
 
 
 def validate_ephemeral_containers(
@@ -115,34 +115,34 @@ def validate_ephemeral_containers(
 ) -> None:
     others = {container.name for container in (*spec.containers, *spec.init_containers)}
     seen = set(others)
-    for at, container in field.each(containers):
-        _validate_common(container, pod, at)
+    for at, container in field.iter_items(containers):
+        _validate_container_common(container, pod, at)
         validate_image_whitespace(container, at)
-        at.child("name").unique(container.name, seen)
+        at.child("name").check_unique(container.name, seen)
         target = container.target_container_name
         if target and target not in others:
             at.child("targetContainerName").not_found(target)
-        for given_field, given in at.members(container, *_EPHEMERAL_FORBIDDEN):
-            if given not in _NOTHING:
+        for given_field, given in at.iter_members(container, *_EPHEMERAL_FORBIDDEN):
+            if given not in _EMPTY_VALUES:
                 given_field.forbidden(_NOT_FOR_EPHEMERAL)
-        for mount_at, mount in at.child("volumeMounts").each(container.volume_mounts):
+        for mount_at, mount in at.child("volumeMounts").iter_items(container.volume_mounts):
             if mount.sub_path:
                 mount_at.child("subPath").forbidden(_NOT_FOR_EPHEMERAL)
             if mount.sub_path_expr:
                 mount_at.child("subPathExpr").forbidden(_NOT_FOR_EPHEMERAL)
 
 
-def _validate_common(container: AnyContainer, pod: PodContext, field: Field) -> None:
+def _validate_container_common(container: AnyContainer, pod: PodContext, field: Field) -> None:
     name = container.name
     if not name:
         field.child("name").required()
-    elif complaints := names.dns1123_label(name):
+    elif complaints := names.check_dns1123_label(name):
         field.child("name").invalid(name, *complaints)
     if not container.image:
         field.child("image").required()
     policy = container.termination_message_policy
     if policy not in _MESSAGE_POLICIES:
-        field.child("terminationMessagePolicy").one_of(policy, _MESSAGE_POLICIES)
+        field.child("terminationMessagePolicy").require_one_of(policy, _MESSAGE_POLICIES)
     if container.ports:
         _validate_ports(container.ports, field.child("ports"))
     if container.env:
@@ -154,7 +154,7 @@ def _validate_common(container: AnyContainer, pod: PodContext, field: Field) -> 
     if container.volume_devices:
         validate_volume_devices(container, pod.volumes, field.child("volumeDevices"))
     if container.image_pull_policy not in PULL_POLICIES:
-        field.child("imagePullPolicy").one_of(container.image_pull_policy, PULL_POLICIES)
+        field.child("imagePullPolicy").require_one_of(container.image_pull_policy, PULL_POLICIES)
     validate_container_resources(container.resources, pod.claim_names, field.child("resources"))
     if container.resize_policy:
         _validate_resize_policy(container.resize_policy, pod.restart_policy, field.child("resizePolicy"))
@@ -175,9 +175,9 @@ def _validate_hooks_and_probes(container: v1.Container, pod: PodContext, field: 
 
 def _validate_ports(ports: Sequence[v1.ContainerPort], field: Field) -> None:
     seen: set[str] = set()
-    for at, port in field.each(ports):
+    for at, port in field.iter_items(ports):
         if name := port.name:
-            if complaints := names.port_name(name):
+            if complaints := names.check_port_name(name):
                 at.child("name").invalid(name, *complaints)
             elif name in seen:
                 at.child("name").duplicate(name)
@@ -186,11 +186,11 @@ def _validate_ports(ports: Sequence[v1.ContainerPort], field: Field) -> None:
         if number == 0:
             at.child("containerPort").required()
         elif not 1 <= number <= 65535:
-            at.child("containerPort").check(number, names.port_number)
+            at.child("containerPort").check(number, names.check_port_number)
         if port.host_port and not 1 <= port.host_port <= 65535:
-            at.child("hostPort").check(port.host_port, names.port_number)
+            at.child("hostPort").check(port.host_port, names.check_port_number)
         if port.protocol not in PROTOCOLS:
-            at.child("protocol").one_of(port.protocol, PROTOCOLS)
+            at.child("protocol").require_one_of(port.protocol, PROTOCOLS)
 
 
 def _validate_host_ports(containers: Sequence[v1.Container], field: Field) -> None:
@@ -211,30 +211,30 @@ def _validate_restart_policy(container: v1.Container, field: Field) -> None:
     at = field.child("restartPolicy")
     if policy is None:
         at.required("must specify restartPolicy when restart rules are used")
-    at.choice(policy, _RESTART_POLICIES if "ContainerRestartRules" in field.features else ("Always",))
-    field.child("restartPolicyRules").max_items(rules, _RESTART_RULES_MAX)
+    at.check_enum(policy, _RESTART_POLICIES if "ContainerRestartRules" in field.features else ("Always",))
+    field.child("restartPolicyRules").check_max_items(rules, _RESTART_RULES_MAX)
     field.child("restartPolicyRules").validate_each(rules, _validate_restart_rule)
 
 
 def _validate_restart_rule(rule: v1.ContainerRestartRule, field: Field) -> None:
     restarts_all = "RestartAllContainersOnContainerExits" in field.features
-    field.child("action").choice(rule.action, _RESTART_ACTIONS if restarts_all else ("Restart",))
+    field.child("action").check_enum(rule.action, _RESTART_ACTIONS if restarts_all else ("Restart",))
     codes, at = rule.exit_codes, field.child("exitCodes")
     if codes is None:
         at.required("must be specified")
         return
-    at.child("operator").choice(codes.operator, _EXIT_CODE_OPERATORS)
-    at.child("values").max_items(codes.values, _EXIT_CODES_MAX)
+    at.child("operator").check_enum(codes.operator, _EXIT_CODE_OPERATORS)
+    at.child("values").check_max_items(codes.values, _EXIT_CODES_MAX)
 
 
 def _validate_resize_policy(
     policies: Sequence[v1.ContainerResizePolicy], restart_policy: str, field: Field
 ) -> None:
     seen: set[str] = set()
-    for at, policy in field.each(policies):
-        at.unique(policy.resource_name, seen)
-        field.one_of(policy.resource_name, _RESIZABLE)
-        field.one_of(policy.restart_policy, _RESIZE_POLICIES)
+    for at, policy in field.iter_items(policies):
+        at.check_unique(policy.resource_name, seen)
+        field.require_one_of(policy.resource_name, _RESIZABLE)
+        field.require_one_of(policy.restart_policy, _RESIZE_POLICIES)
         if restart_policy == "Never" and policy.restart_policy != "NotRequired":
             field.invalid(policy.restart_policy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")
 

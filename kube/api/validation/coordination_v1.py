@@ -31,12 +31,12 @@ def _validate_spec(spec: LeaseSpec, field: Field) -> None:
     duration = spec.lease_duration_seconds
     if duration is not None and duration <= 0:
         field.child("leaseDurationSeconds").invalid(duration, "must be greater than 0")
-    field.child("leaseTransitions").not_negative(spec.lease_transitions)
+    field.child("leaseTransitions").check_non_negative(spec.lease_transitions)
     strategy = spec.strategy
     if strategy is not None:
         at = field.child("strategy", "strategy")
         if "/" in strategy:
-            at.check(strategy, names.label_key)
+            at.check(strategy, names.check_label_key)
         elif strategy not in _STRATEGIES:
             at.not_supported(strategy, _STRATEGIES)
     if spec.preferred_holder and not strategy:

@@ -22,7 +22,12 @@ from kube.api.validation import (
     resource_quota,
     service,
 )
-from kube.api.validation.rules import Rules, as_created, metadata_only, revalidated
+from kube.api.validation.rules import (
+    Rules,
+    chain_create_and_update,
+    validate_metadata_only,
+    validate_update_as_create,
+)
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta
 from kube.apimachinery import names
@@ -35,12 +40,16 @@ def validate_service_account(account: core_v1.ServiceAccount, field: Field) -> N
 RULES: Final[Mapping[type, Rules]] = {
     core_v1.Binding: Rules(pod.validate_binding),
     core_v1.ConfigMap: Rules(config.validate_config_map, config.validate_config_map_update),
-    core_v1.Endpoints: Rules(endpoints.validate_endpoints, as_created(endpoints.validate_endpoints)),
+    core_v1.Endpoints: Rules(
+        endpoints.validate_endpoints, validate_update_as_create(endpoints.validate_endpoints)
+    ),
     core_v1.Event: Rules(event.validate_event, event.validate_event_update),
-    core_v1.LimitRange: Rules(limit_range.validate_limit_range, as_created(limit_range.validate_limit_range)),
+    core_v1.LimitRange: Rules(
+        limit_range.validate_limit_range, validate_update_as_create(limit_range.validate_limit_range)
+    ),
     core_v1.Namespace: Rules(
         namespace.validate_namespace,
-        revalidated(namespace.validate_namespace, metadata_only),
+        chain_create_and_update(namespace.validate_namespace, validate_metadata_only),
         {
             "status": namespace.validate_namespace_status_update,
             "finalize": namespace.validate_namespace_finalize_update,
@@ -48,12 +57,12 @@ RULES: Final[Mapping[type, Rules]] = {
     ),
     core_v1.Node: Rules(
         node.validate_node,
-        revalidated(node.validate_node, node.validate_node_update),
+        chain_create_and_update(node.validate_node, node.validate_node_update),
         {"status": node.validate_node_update},
     ),
     core_v1.PersistentVolume: Rules(
         persistent_volume.validate_persistent_volume,
-        revalidated(
+        chain_create_and_update(
             persistent_volume.validate_persistent_volume, persistent_volume.validate_persistent_volume_update
         ),
         {"status": persistent_volume.validate_persistent_volume_status_update},
@@ -90,5 +99,7 @@ RULES: Final[Mapping[type, Rules]] = {
         service.validate_service_update,
         {"status": service.validate_service_status_update},
     ),
-    core_v1.ServiceAccount: Rules(validate_service_account, as_created(validate_service_account)),
+    core_v1.ServiceAccount: Rules(
+        validate_service_account, validate_update_as_create(validate_service_account)
+    ),
 }

@@ -23,7 +23,7 @@ from kube.apimachinery.quantity import parse_quantity
 NODE_ID_MAX: Final = 256
 _GROUP_POLICIES: Final = ("File", "None", "ReadWriteOnceWithFSType")
 _LIFECYCLE_MODES: Final = ("Persistent", "Ephemeral")
-_SHORTEST_PERIOD: Final = 10
+_MIN_UPDATE_PERIOD: Final = 10
 
 
 def validate_csi_driver(driver: storage_v1.CSIDriver, field: Field) -> None:
@@ -34,9 +34,11 @@ def validate_csi_driver(driver: storage_v1.CSIDriver, field: Field) -> None:
 def validate_csi_driver_update(new: storage_v1.CSIDriver, old: storage_v1.CSIDriver, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_driver_spec(new.spec, field.child("spec"))
-    field.child("spec", "attachedRequired").immutable(new.spec.attach_required, old.spec.attach_required)
+    field.child("spec", "attachedRequired").check_immutable(
+        new.spec.attach_required, old.spec.attach_required
+    )
     at = field.child("spec", "volumeLifecycleModes")
-    at.immutable(new.spec.volume_lifecycle_modes, old.spec.volume_lifecycle_modes)
+    at.check_immutable(new.spec.volume_lifecycle_modes, old.spec.volume_lifecycle_modes)
 
 
 def _validate_driver_spec(spec: storage_v1.CSIDriverSpec, field: Field) -> None:
@@ -47,14 +49,14 @@ def _validate_driver_spec(spec: storage_v1.CSIDriverSpec, field: Field) -> None:
     ):
         if flag is None:
             field.child(name).required()
-    field.supported(spec, fs_group_policy=_GROUP_POLICIES)
+    field.check_enum_members(spec, fs_group_policy=_GROUP_POLICIES)
     _validate_token_requests(spec.token_requests, field.child("tokenRequests"))
     for mode in spec.volume_lifecycle_modes:
-        field.child("volumeLifecycleModes").choice(mode, _LIFECYCLE_MODES)
+        field.child("volumeLifecycleModes").check_enum(mode, _LIFECYCLE_MODES)
     if spec.se_linux_mount is None:
         field.child("seLinuxMount").required()
     period = spec.node_allocatable_update_period_seconds
-    if period is not None and period < _SHORTEST_PERIOD:
+    if period is not None and period < _MIN_UPDATE_PERIOD:
         at = field.child("nodeAllocatableUpdatePeriodSeconds")
         at.invalid(period, "must be greater than or equal to 10 seconds")
     in_secrets = spec.service_account_token_in_secrets
@@ -65,7 +67,7 @@ def _validate_driver_spec(spec: storage_v1.CSIDriverSpec, field: Field) -> None:
 
 def _validate_token_requests(requests: Sequence[storage_v1.TokenRequest], field: Field) -> None:
     audiences: set[str] = set()
-    for request_field, request in field.each(requests):
+    for request_field, request in field.iter_items(requests):
         if request.audience in audiences:
             request_field.child("audience").duplicate(request.audience)
             continue
@@ -77,7 +79,7 @@ def _validate_token_requests(requests: Sequence[storage_v1.TokenRequest], field:
 def validate_csi_node(node: storage_v1.CSINode, field: Field) -> None:
     validate_object_meta(node.metadata, False, names.name_is_dns_subdomain, field)
     seen: set[str] = set()
-    for at, driver in field.child("spec", "drivers").each(node.spec.drivers):
+    for at, driver in field.child("spec", "drivers").iter_items(node.spec.drivers):
         _validate_node_driver(driver, seen, at)
 
 
@@ -89,7 +91,7 @@ def validate_csi_node_update(new: storage_v1.CSINode, old: storage_v1.CSINode, f
         for driver in new.spec.drivers:
             if driver.name == before.name:
                 rest = replace(driver, allocatable=None)
-                field.child("spec", "drivers").immutable(rest, replace(before, allocatable=None))
+                field.child("spec", "drivers").check_immutable(rest, replace(before, allocatable=None))
 
 
 def _validate_node_driver(driver: storage_v1.CSINodeDriver, seen: set[str], field: Field) -> None:
@@ -97,17 +99,17 @@ def _validate_node_driver(driver: storage_v1.CSINodeDriver, seen: set[str], fiel
     at = field.child("nodeID")
     if not driver.node_id:
         at.required()
-    if names.longer_than(driver.node_id, NODE_ID_MAX):
+    if names.exceeds_bytes(driver.node_id, NODE_ID_MAX):
         at.invalid(driver.node_id, f"must be {NODE_ID_MAX} characters or less")
     if driver.allocatable is not None and driver.allocatable.count is not None:
-        field.child("allocatable", "count").not_negative(driver.allocatable.count)
-    field.child("name").unique(driver.name, seen)
+        field.child("allocatable", "count").check_non_negative(driver.allocatable.count)
+    field.child("name").check_unique(driver.name, seen)
     for i, key in enumerate(driver.topology_keys):
         if not key:
             field.required()
         if key in driver.topology_keys[:i]:
             field.duplicate(key)
-        field.check(key, names.label_key)
+        field.check(key, names.check_label_key)
 
 
 def validate_storage_capacity(capacity: storage_v1.CSIStorageCapacity, field: Field) -> None:

@@ -30,23 +30,23 @@ def validate_daemon_set(daemon_set: apps_v1.DaemonSet, field: Field) -> None:
 
 def validate_daemon_set_update(new: apps_v1.DaemonSet, old: apps_v1.DaemonSet, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.child("spec").immutable(new.spec, old.spec, "selector")
+    field.child("spec").check_immutable(new.spec, old.spec, "selector")
     _validate_spec(new.spec, old.spec.template, field.child("spec"))
 
 
 def _validate_spec(spec: apps_v1.DaemonSetSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
     selector = spec.selector
     validate_label_selector(selector, field.child("selector"))
-    selects = workload.parsed(selector)
+    selects = workload.try_parse_selector(selector)
     if selects is not None:
-        workload.validate_selected(spec.template, selects, field.child("template"))
+        workload.validate_template_labels(spec.template, selects, field.child("template"))
     if selector is not None and not selector.match_labels and not selector.match_expressions:
         field.child("selector").invalid(selector, "empty selector is invalid for daemonset")
     workload.validate_template(spec.template, accepted, field.child("template"))
-    workload.validate_long_running(spec.template, "DaemonSet", field.child("template"))
-    field.counters(spec, "min_ready_seconds")
+    workload.validate_long_running_template(spec.template, "DaemonSet", field.child("template"))
+    field.check_non_negative_members(spec, "min_ready_seconds")
     _validate_strategy(spec.update_strategy, field.child("updateStrategy"))
-    field.counters(spec, "revision_history_limit")
+    field.check_non_negative_members(spec, "revision_history_limit")
 
 
 def _validate_strategy(strategy: apps_v1.DaemonSetUpdateStrategy, field: Field) -> None:
@@ -84,5 +84,5 @@ def _validate_rolling_update(rolling: apps_v1.RollingUpdateDaemonSet, field: Fie
 def validate_daemon_set_status_update(new: apps_v1.DaemonSet, old: apps_v1.DaemonSet, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     field = field.child("status")
-    field.counters(new.status, *_COUNTERS)
+    field.check_non_negative_members(new.status, *_COUNTERS)
     workload.validate_collision_count(new.status.collision_count, old.status.collision_count, field)

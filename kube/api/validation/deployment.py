@@ -27,33 +27,33 @@ def validate_deployment(deployment: apps_v1.Deployment, field: Field) -> None:
 def validate_deployment_update(new: apps_v1.Deployment, old: apps_v1.Deployment, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_spec(new.spec, old.spec.template, field.child("spec"))
-    field.child("spec").immutable(new.spec, old.spec, "selector")
+    field.child("spec").check_immutable(new.spec, old.spec, "selector")
 
 
 def _validate_spec(spec: apps_v1.DeploymentSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
-    field.counters(spec, "replicas")
-    _validate_pods(spec.selector, spec.template, accepted, field)
+    field.check_non_negative_members(spec, "replicas")
+    _validate_selector_and_template(spec.selector, spec.template, accepted, field)
     _validate_strategy(spec.strategy, field.child("strategy"))
-    field.counters(spec, "min_ready_seconds", "revision_history_limit")
+    field.check_non_negative_members(spec, "min_ready_seconds", "revision_history_limit")
     deadline = spec.progress_deadline_seconds
     if deadline is not None:
         at = field.child("progressDeadlineSeconds")
-        at.not_negative(deadline)
+        at.check_non_negative(deadline)
         if deadline <= spec.min_ready_seconds:
             at.invalid(deadline, "must be greater than minReadySeconds")
 
 
-def _validate_pods(
+def _validate_selector_and_template(
     selector: LabelSelector | None, template: PodTemplateSpec, accepted: PodTemplateSpec | None, field: Field
 ) -> None:
     workload.validate_workload_selector(selector, field.child("selector"), _EMPTY_SELECTOR)
-    selects = workload.parsed(selector)
+    selects = workload.try_parse_selector(selector)
     if selects is None:
         field.child("selector").invalid(selector, "invalid label selector")
         return
-    workload.validate_selected(template, selects, field.child("template"))
+    workload.validate_template_labels(template, selects, field.child("template"))
     workload.validate_template(template, accepted, field.child("template"))
-    workload.validate_long_running(template, "ReplicaSet", field.child("template"))
+    workload.validate_long_running_template(template, "ReplicaSet", field.child("template"))
 
 
 def _validate_strategy(strategy: apps_v1.DeploymentStrategy, field: Field) -> None:
@@ -89,9 +89,11 @@ def validate_deployment_status_update(new: apps_v1.Deployment, old: apps_v1.Depl
     validate_object_meta_update(new.metadata, old.metadata, field)
     status, field = new.status, field.child("status")
     shares = ("updated_replicas", "ready_replicas", "available_replicas")
-    field.counters(status, "observed_generation", "replicas", *shares)
-    field.counters(status, "unavailable_replicas", "terminating_replicas", "collision_count")
-    workload.validate_shares(status, field, *shares)
+    field.check_non_negative_members(status, "observed_generation", "replicas", *shares)
+    field.check_non_negative_members(
+        status, "unavailable_replicas", "terminating_replicas", "collision_count"
+    )
+    workload.validate_replica_counts(status, field, *shares)
     workload.validate_collision_count(status.collision_count, old.status.collision_count, field)
 
 
@@ -103,14 +105,14 @@ def validate_replica_set(replica_set: apps_v1.ReplicaSet, field: Field) -> None:
 def validate_replica_set_update(new: apps_v1.ReplicaSet, old: apps_v1.ReplicaSet, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_replica_set_spec(new.spec, old.spec.template, field.child("spec"))
-    field.child("spec").immutable(new.spec, old.spec, "selector")
+    field.child("spec").check_immutable(new.spec, old.spec, "selector")
 
 
 def _validate_replica_set_spec(
     spec: apps_v1.ReplicaSetSpec, accepted: PodTemplateSpec | None, field: Field
 ) -> None:
-    field.counters(spec, "replicas", "min_ready_seconds")
-    _validate_pods(spec.selector, spec.template, accepted, field)
+    field.check_non_negative_members(spec, "replicas", "min_ready_seconds")
+    _validate_selector_and_template(spec.selector, spec.template, accepted, field)
 
 
 def validate_replica_set_status_update(
@@ -119,5 +121,7 @@ def validate_replica_set_status_update(
     validate_object_meta_update(new.metadata, old.metadata, field)
     status, field = new.status, field.child("status")
     shares = ("fully_labeled_replicas", "ready_replicas", "available_replicas")
-    field.counters(status, "replicas", *shares, "terminating_replicas", "observed_generation")
-    workload.validate_shares(status, field, *shares)
+    field.check_non_negative_members(
+        status, "replicas", *shares, "terminating_replicas", "observed_generation"
+    )
+    workload.validate_replica_counts(status, field, *shares)

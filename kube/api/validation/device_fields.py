@@ -20,14 +20,14 @@ from kube.apimachinery.meta.struct import NO_RAW
 T = TypeVar("T")
 
 EFFECTS: Final = ("NoExecute", "NoSchedule", "None")
-MOST_CONFIGURATIONS: Final = 32
-LONGEST_PARAMETERS: Final = 10 * 1024
-_LONGEST_POOL: Final = 253
-_LONGEST_IDENTIFIER: Final = 32
-_MOST_CONDITIONS: Final = 4
+MAX_CONFIGURATIONS: Final = 32
+MAX_PARAMETERS_BYTES: Final = 10 * 1024
+_MAX_POOL_NAME_LENGTH: Final = 253
+_MAX_IDENTIFIER_LENGTH: Final = 32
+_MAX_CONDITIONS: Final = 4
 _IDENTIFIER: Final = "[A-Za-z_][A-Za-z0-9_]*"
 _IS_IDENTIFIER: Final = re.compile(_IDENTIFIER)
-_NO_IDENTIFIER: Final = names.regex_complaint(
+_IDENTIFIER_ERROR: Final = names.regex_error(
     "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric characters or '_'",
     _IDENTIFIER,
     "my_name",
@@ -54,18 +54,18 @@ def validate_list(
     if key is None:
         return
     seen: set[Hashable] = set()
-    for at, value in field.each(values):
+    for at, value in field.iter_items(values):
         found = key(value)
-        at.unique(found, seen)
+        at.check_unique(found, seen)
 
 
 def validate_pool_name(name: str, field: Field) -> None:
     if not name:
         field.required()
         return
-    field.max_bytes(name, _LONGEST_POOL)
+    field.check_max_bytes(name, _MAX_POOL_NAME_LENGTH)
     for part in name.split("/"):
-        field.check(part, names.dns1123_subdomain)
+        field.check(part, names.check_dns1123_subdomain)
 
 
 def validate_qualified_name(name: str, field: Field) -> None:
@@ -91,9 +91,9 @@ def validate_fully_qualified_name(name: str, field: Field) -> None:
 
 
 def _validate_identifier(name: str, field: Field) -> None:
-    field.max_bytes(name, _LONGEST_IDENTIFIER)
+    field.check_max_bytes(name, _MAX_IDENTIFIER_LENGTH)
     if not _IS_IDENTIFIER.fullmatch(name):
-        field.invalid(name, _NO_IDENTIFIER)
+        field.invalid(name, _IDENTIFIER_ERROR)
 
 
 def validate_configuration(opaque: OpaqueDeviceConfiguration | None, field: Field) -> None:
@@ -109,22 +109,22 @@ def validate_json_object(raw: msgspec.Raw, field: Field) -> None:
     data = bytes(raw)
     if raw is NO_RAW or data == b"null":
         field.required()
-    elif len(data) > LONGEST_PARAMETERS:
-        field.too_long(LONGEST_PARAMETERS)
+    elif len(data) > MAX_PARAMETERS_BYTES:
+        field.too_long(MAX_PARAMETERS_BYTES)
     elif not data.startswith(b"{"):
         field.invalid("<value omitted>", "must be a valid JSON object")
 
 
 def validate_effect(effect: str, field: Field) -> None:
-    field.choice(effect or None, EFFECTS)
+    field.check_enum(effect or None, EFFECTS)
 
 
-def validate_binding(device: Any, field: Field) -> None:
+def validate_binding_conditions(device: Any, field: Field) -> None:
     """Validates the binding conditions and binding failure conditions of a device or an allocation result."""
     wanted, failures = device.binding_conditions, device.binding_failure_conditions
     for_wanted, for_failures = field.child("bindingConditions"), field.child("bindingFailureConditions")
     for conditions, at in ((wanted, for_wanted), (failures, for_failures)):
-        validate_list(conditions, at, _validate_condition, most=_MOST_CONDITIONS)
+        validate_list(conditions, at, _validate_condition, most=_MAX_CONDITIONS)
     _validate_unique(wanted, for_wanted)
     _validate_unique(failures, for_failures, wanted)
     if failures and not wanted:
@@ -134,7 +134,7 @@ def validate_binding(device: Any, field: Field) -> None:
 
 
 def _validate_condition(name: str, field: Field) -> None:
-    field.check(name, names.label_key)
+    field.check(name, names.check_label_key)
 
 
 def _validate_unique(conditions: Sequence[str], field: Field, others: Sequence[str] = ()) -> None:

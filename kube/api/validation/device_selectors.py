@@ -18,13 +18,13 @@ from kube.cel.library.quantity import QUANTITY
 from kube.cel.types import BOOL, DYN, Kind, Type
 from kube.cel.types import Field as Member
 
-MOST_SELECTORS: Final = 32
-_LONGEST: Final = 10 * 1024
-MOST_COST: Final = 1_000_000
-_MOST_ENTRIES: Final = 32
+MAX_SELECTORS: Final = 32
+_MAX_EXPRESSION_BYTES: Final = 10 * 1024
+MAX_COST: Final = 1_000_000
+_MAX_ENTRIES: Final = 32
 
 
-class _AnyName(dict[str, Member]):
+class _WildcardFields(dict[str, Member]):
     """A field table that returns the same type for any name, so that cost estimation can look up any map key."""
 
     def __init__(self, value: Type) -> None:
@@ -35,14 +35,14 @@ class _AnyName(dict[str, Member]):
         return Member(self._value, name)
 
 
-def _text(length: int) -> Type:
+def _string_type(length: int) -> Type:
     return Type(Kind.STRING, "string", max_elements=length)
 
 
-def _by_domain(value: Type, fields: Mapping[str, Member] | None = None) -> Type:
+def _domain_map_type(value: Type, fields: Mapping[str, Member] | None = None) -> Type:
     """Returns the CEL type of a nested map: domain -> name -> value."""
-    names = Type(Kind.MAP, "map", (_text(32), value), fields=fields, max_elements=_MOST_ENTRIES)
-    return Type(Kind.MAP, "map", (_text(63), names), max_elements=_MOST_ENTRIES)
+    names = Type(Kind.MAP, "map", (_string_type(32), value), fields=fields, max_elements=_MAX_ENTRIES)
+    return Type(Kind.MAP, "map", (_string_type(63), names), max_elements=_MAX_ENTRIES)
 
 
 _ATTRIBUTE: Final = Type(Kind.DYN, "dyn", max_elements=64)
@@ -50,18 +50,18 @@ _DEVICE: Final = Type(
     Kind.OBJECT,
     "kubernetes.DRADevice",
     fields={
-        "driver": Member(_text(63), "driver"),
+        "driver": Member(_string_type(63), "driver"),
         "allowMultipleAllocations": Member(
             Type(Kind.BOOL, "bool", max_elements=1), "allowMultipleAllocations"
         ),
-        "attributes": Member(_by_domain(_ATTRIBUTE, _AnyName(_ATTRIBUTE)), "attributes"),
-        "capacity": Member(_by_domain(QUANTITY), "capacity"),
+        "attributes": Member(_domain_map_type(_ATTRIBUTE, _WildcardFields(_ATTRIBUTE)), "attributes"),
+        "capacity": Member(_domain_map_type(QUANTITY), "capacity"),
     },
 )
 
 
 @cache
-def environment() -> Environment:
+def cel_environment() -> Environment:
     return Environment({"device": _DEVICE}, {_DEVICE.name: _DEVICE}, binds=True)
 
 
@@ -70,15 +70,15 @@ def validate_selector(selector: DeviceSelector, field: Field) -> None:
         field.child("cel").required()
         return
     source, at = selector.cel.expression, field.child("cel", "expression")
-    if len(source.encode()) > _LONGEST:
-        at.too_long(_LONGEST)
+    if len(source.encode()) > _MAX_EXPRESSION_BYTES:
+        at.too_long(_MAX_EXPRESSION_BYTES)
         return
     try:
-        program = environment().compile(source)
+        program = cel_environment().compile(source)
     except CompileError as error:
         at.invalid(source, f"compilation failed: {error}")
         return
     if program.result_type not in (BOOL, DYN):
         at.invalid(source, f"must evaluate to bool or the unknown type, not {program.result_type}")
-    elif estimate(program.tree, _DEVICE).most > MOST_COST:
+    elif estimate(program.tree, _DEVICE).most > MAX_COST:
         at.forbidden("too complex, exceeds cost limit")

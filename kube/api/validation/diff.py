@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.validation_base.internal_form import internal_form
-from kube.apimachinery.gofmt import json_text
+from kube.api.validation_base.internal_form import to_internal_form
+from kube.apimachinery.gofmt import escape_json_like_go
 
 _CONTEXT: Final = 3
-_MOST: Final = 2_000
+_MAX_LINES: Final = 2_000
 """The maximum number of lines to compare, because diffing can take quadratic time."""
 
 _FIRST_LINE: Final = re.compile(r"([-+])(\d+)")
@@ -25,21 +25,25 @@ def diff(old: Any, new: Any) -> str:
 
     For long values, only a window that starts at the first difference is compared.
     """
-    before, after, start = _lines(old), _lines(new), 0
-    if len(before) + len(after) > _MOST:
+    before, after, start = _to_json_lines(old), _to_json_lines(new), 0
+    if len(before) + len(after) > _MAX_LINES:
         pairs = enumerate(zip(before, after, strict=False))
         start = max(next((at for at, (one, other) in pairs if one != other), 0) - _CONTEXT, 0)
-        before, after = before[start : start + _MOST // 2], after[start : start + _MOST // 2]
+        before, after = before[start : start + _MAX_LINES // 2], after[start : start + _MAX_LINES // 2]
     headers = 2
     lines = islice(unified_diff(before, after, n=_CONTEXT), headers, None)
-    return "".join(_moved(line, start) if start and line.startswith("@@") else line for line in lines)
+    return "".join(
+        _shift_hunk_header(line, start) if start and line.startswith("@@") else line for line in lines
+    )
 
 
-def _moved(header: str, by: int) -> str:
+def _shift_hunk_header(header: str, by: int) -> str:
     """Adds ``by`` to the line numbers in a hunk header such as ``@@ -1,7 +1,7 @@``."""
     return _FIRST_LINE.sub(lambda match: f"{match[1]}{int(match[2]) + by}", header)
 
 
-def _lines(value: Any) -> list[str]:
-    text = json_text(msgspec.json.format(msgspec.json.encode(internal_form(value)), indent=1).decode())
+def _to_json_lines(value: Any) -> list[str]:
+    text = escape_json_like_go(
+        msgspec.json.format(msgspec.json.encode(to_internal_form(value)), indent=1).decode()
+    )
     return [f"{line}\n" for line in text.split("\n")]

@@ -29,12 +29,12 @@ _PROTOCOLS: Final = ("SCTP", "TCP", "UDP")
 def validate_endpoint_slice(endpoint_slice: discovery_v1.EndpointSlice, field: Field) -> None:
     metadata.validate_object_meta(endpoint_slice.metadata, True, names.name_is_dns_subdomain, field)
     family = endpoint_slice.address_type
-    field.child("addressType").one_of(family, _ADDRESS_TYPES)
+    field.child("addressType").require_one_of(family, _ADDRESS_TYPES)
     endpoints = endpoint_slice.endpoints
     if len(endpoints) > MAX_ENDPOINTS:
         field.child("endpoints").too_many(len(endpoints), MAX_ENDPOINTS)
     else:
-        for at, endpoint in field.child("endpoints").each(endpoints):
+        for at, endpoint in field.child("endpoints").iter_items(endpoints):
             _validate_endpoint(endpoint, family, at)
     _validate_ports(endpoint_slice.ports, field.child("ports"))
 
@@ -44,7 +44,7 @@ def validate_endpoint_slice_update(
 ) -> None:
     metadata.validate_object_meta_update(new.metadata, old.metadata, field)
     validate_endpoint_slice(new, field)
-    field.immutable(new, old, "address_type")
+    field.check_immutable(new, old, "address_type")
 
 
 def _validate_endpoint(endpoint: discovery_v1.Endpoint, family: str, field: Field) -> None:
@@ -53,22 +53,22 @@ def _validate_endpoint(endpoint: discovery_v1.Endpoint, family: str, field: Fiel
         at.required("must contain at least 1 address")
     elif len(endpoint.addresses) > MAX_ADDRESSES:
         at.too_many(len(endpoint.addresses), MAX_ADDRESSES)
-    for address_field, address in at.each(endpoint.addresses):
-        if not _is_sound(address, family):
+    for address_field, address in at.iter_items(endpoint.addresses):
+        if not _is_valid_address(address, family):
             _validate_address(address, family, address_field, at)
     field.check_members(endpoint, node_name=names.name_is_dns_subdomain)
     topology, at = endpoint.deprecated_topology, field.child("deprecatedTopology")
-    at.max_items(topology, _MAX_TOPOLOGY_LABELS)
+    at.check_max_items(topology, _MAX_TOPOLOGY_LABELS)
     metadata.validate_labels(topology, at)
     if ZONE_LABEL in topology:
         at.key(ZONE_LABEL).internal_error(ValueError("reserved key was not removed in conversion"))
-    field.check_members(endpoint, hostname=names.dns1123_label)
+    field.check_members(endpoint, hostname=names.check_dns1123_label)
     if endpoint.hints is not None:
         _validate_hints(endpoint.hints, field.child("hints"))
 
 
 @memoize(16384)
-def _is_sound(address: str, family: str) -> bool:
+def _is_valid_address(address: str, family: str) -> bool:
     """Memoized, because every update of a slice repeats its addresses."""
     field = Field()
     _validate_address(address, family, field, field)
@@ -80,7 +80,9 @@ def _validate_address(address: str, family: str, field: Field, addresses: Field)
     match family:
         case "IPv4" | "IPv6":
             complaints = (
-                checks.strict_ip_complaints(address) if family == "IPv6" else checks.legacy_ip(field)(address)
+                checks.strict_ip_errors(address)
+                if family == "IPv6"
+                else checks.legacy_ip_validator(field)(address)
             )
             if complaints:
                 field.invalid(address, *complaints)
@@ -98,14 +100,14 @@ def validate_fully_qualified_domain_name(name: str, field: Field) -> None:
         field.required()
         return
     name = name.removesuffix(".")
-    if not field.check_joined(name, names.dns1123_subdomain):
+    if not field.check_joined(name, names.check_dns1123_subdomain):
         return
     labels = name.split(".")
     if len(labels) < 2:
         field.invalid(name, "should be a domain with at least two segments separated by dots")
         return
     for label in labels:
-        if not field.check_joined(label, names.dns1123_label):
+        if not field.check_joined(label, names.check_dns1123_label):
             return
 
 
@@ -113,13 +115,13 @@ def _validate_hints(hints: discovery_v1.EndpointHints, field: Field) -> None:
     zones = [zone.name for zone in hints.for_zones]
     nodes = [node.name for node in hints.for_nodes]
     for where, given, rule in (
-        (field.child("forZones"), zones, names.label_value),
+        (field.child("forZones"), zones, names.check_label_value),
         (field.child("forNodes"), nodes, names.name_is_dns_subdomain),
     ):
         if len(given) > _MAX_HINTS:
             where.too_many(len(given), _MAX_HINTS)
             return
-        for number, (at, name) in enumerate(where.each(given)):
+        for number, (at, name) in enumerate(where.iter_items(given)):
             if name in given[:number]:
                 at.child("name").duplicate(name)
             at.child("name").check(name, rule)
@@ -130,13 +132,13 @@ def _validate_ports(ports: Sequence[discovery_v1.EndpointPort], field: Field) ->
         field.too_many(len(ports), MAX_PORTS)
         return
     seen: set[str] = set()
-    for at, port in field.each(ports):
+    for at, port in field.iter_items(ports):
         name = port.name or ""
         if name:
-            at.child("name").check(name, names.dns1123_label)
-        at.child("name").unique(name, seen)
-        at.supported(port, protocol=_PROTOCOLS)
-        at.check_members(port, app_protocol=names.label_key)
+            at.child("name").check(name, names.check_dns1123_label)
+        at.child("name").check_unique(name, seen)
+        at.check_enum_members(port, protocol=_PROTOCOLS)
+        at.check_members(port, app_protocol=names.check_label_key)
 
 
 RULES: Final[Mapping[type, Rules]] = {

@@ -17,5 +17,5 @@ def validate_domain_prefixed_path(text: str, field: Field) -> None:
     if not host or not rest:
         field.invalid(text, 'must be a domain-prefixed path (such as "acme.io/foo")')
         return
-    field.check(host, names.dns1123_subdomain)
-    field.check(rest, names.http_path)
+    field.check(host, names.check_dns1123_subdomain)
+    field.check(rest, names.check_http_path)

@@ -15,18 +15,18 @@ from kube.apimachinery import names
 
 def validate_endpoints(endpoints: Endpoints, field: Field) -> None:
     validate_object_meta(endpoints.metadata, True, names.name_is_dns_subdomain, field)
-    for at, subset in field.child("subsets").each(endpoints.subsets):
+    for at, subset in field.child("subsets").iter_items(endpoints.subsets):
         if not subset.addresses and not subset.not_ready_addresses:
             at.required("must specify `addresses` or `notReadyAddresses`")
         at.child("addresses").validate_each(subset.addresses, _validate_address)
         at.child("notReadyAddresses").validate_each(subset.not_ready_addresses, _validate_address)
-        for port_field, port in at.child("ports").each(subset.ports):
+        for port_field, port in at.child("ports").iter_items(subset.ports):
             _validate_port(port, len(subset.ports) > 1, port_field)
 
 
 def _validate_address(address: EndpointAddress, field: Field) -> None:
-    field.child("ip").check(address.ip, checks.legacy_ip(field))
-    field.check_members(address, hostname=names.dns1123_label, node_name=names.name_is_dns_subdomain)
+    field.child("ip").check(address.ip, checks.legacy_ip_validator(field))
+    field.check_members(address, hostname=names.check_dns1123_label, node_name=names.name_is_dns_subdomain)
     checks.validate_non_special_ip(address.ip, field.child("ip"))
 
 
@@ -34,7 +34,7 @@ def _validate_port(port: EndpointPort, require_name: bool, field: Field) -> None
     if require_name and not port.name:
         field.child("name").required()
     elif port.name:
-        field.child("name").check(port.name, names.dns1123_label)
-    field.child("port").check(port.port, names.port_number)
-    field.child("protocol").one_of(port.protocol, PROTOCOLS)
-    field.check_members(port, app_protocol=names.label_key)
+        field.child("name").check(port.name, names.check_dns1123_label)
+    field.child("port").check(port.port, names.check_port_number)
+    field.child("protocol").require_one_of(port.protocol, PROTOCOLS)
+    field.check_members(port, app_protocol=names.check_label_key)

@@ -56,10 +56,10 @@ _BYTE_DIVISORS: Final = ("1", *(f"1{unit}" for unit in "kMGTPE"), *(f"1{unit}i" 
 
 def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume], field: Field) -> None:
     """``volumes`` maps the pod's volume names to its volumes."""
-    for variable_field, variable in field.each(variables):
+    for variable_field, variable in field.iter_items(variables):
         if not variable.name:
             variable_field.child("name").required()
-        elif complaints := names.env_var_name(variable.name):
+        elif complaints := names.check_env_var_name(variable.name):
             variable_field.child("name").invalid(variable.name, *complaints)
         if variable.value_from is not None:
             at = variable_field.child("valueFrom")
@@ -69,7 +69,7 @@ def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume
 
 
 def _validate_source(source: v1.EnvVarSource, value: str, field: Field) -> None:
-    given = field.given(source, *source.__struct_fields__)
+    given = field.non_null_members(source, *source.__struct_fields__)
     for at, reference in given:
         match reference:
             case v1.ObjectFieldSelector():
@@ -104,15 +104,17 @@ def validate_field_ref(selector: v1.ObjectFieldSelector, fields: tuple[str, ...]
         field.child("apiVersion").required()
     elif not field_path:
         field.child("fieldPath").required()
-    elif fault := _conversion_fault(api_version, field_path):
+    elif fault := _field_path_conversion_error(api_version, field_path):
         field.child("fieldPath").invalid(field_path, f"error converting fieldPath: {fault}")
     elif (parts := split_subscript(field_path)) is not None:
-        field.check(parts[1].lower() if parts[0] == "metadata.annotations" else parts[1], names.label_key)
+        field.check(
+            parts[1].lower() if parts[0] == "metadata.annotations" else parts[1], names.check_label_key
+        )
     elif (internal := "spec.nodeName" if field_path == "spec.host" else field_path) not in fields:
         field.child("fieldPath").not_supported(internal, fields, named=False)
 
 
-def _conversion_fault(api_version: str, field_path: str) -> str:
+def _field_path_conversion_error(api_version: str, field_path: str) -> str:
     if api_version != "v1":
         return f"unsupported pod version: {api_version}"
     if (parts := split_subscript(field_path)) is not None:
@@ -142,13 +144,13 @@ def _validate_divisor(resource: str, divisor: Quantity, field: Field) -> None:
         if divisor not in _CPU_DIVISORS:
             field.invalid(resource, "only divisor's values 1m and 1 are supported with the cpu resource")
         return
-    of = _divided_by_bytes(resource)
+    of = _byte_resource_label(resource)
     if of and divisor not in _BYTE_DIVISORS:
         detail = f"only divisor's values {', '.join(_BYTE_DIVISORS)} are supported with the {of} resource"
         field.invalid(resource, detail)
 
 
-def _divided_by_bytes(resource: str) -> str:
+def _byte_resource_label(resource: str) -> str:
     if resource in ("limits.memory", "requests.memory"):
         return "memory"
     if resource in ("limits.ephemeral-storage", "requests.ephemeral-storage"):
@@ -158,12 +160,12 @@ def _divided_by_bytes(resource: str) -> str:
 
 def _validate_key_ref(selector: v1.ConfigMapKeySelector | v1.SecretKeySelector, field: Field) -> None:
     field.child("name").check(selector.name, names.name_is_dns_subdomain)
-    field.child("key").check_required(selector.key, names.config_map_key)
+    field.child("key").check_required(selector.key, names.check_config_map_key)
 
 
 def _validate_file_key_ref(selector: v1.FileKeySelector, field: Field) -> None:
-    field.child("key").check_required(selector.key, names.env_var_name)
-    field.child("volumeName").check_required(selector.volume_name, names.dns1123_label)
+    field.child("key").check_required(selector.key, names.check_env_var_name)
+    field.child("volumeName").check_required(selector.volume_name, names.check_dns1123_label)
     if not selector.path:
         field.child("path").required()
     else:
@@ -180,10 +182,10 @@ def _validate_file_volume(name: str, volumes: Mapping[str, v1.Volume], field: Fi
 
 
 def validate_env_from(sources: Sequence[v1.EnvFromSource], field: Field) -> None:
-    for at, source in field.each(sources):
-        if source.prefix and (complaints := names.env_var_name(source.prefix)):
+    for at, source in field.iter_items(sources):
+        if source.prefix and (complaints := names.check_env_var_name(source.prefix)):
             at.child("prefix").invalid(source.prefix, *complaints)
-        given = at.given(source, "config_map_ref", "secret_ref")
+        given = at.non_null_members(source, "config_map_ref", "secret_ref")
         for place, reference in given:
             place.child("name").check_required(
                 reference.name, partial(names.name_is_dns_subdomain, prefix=True)

@@ -16,8 +16,8 @@ from kube.apimachinery import names
 
 _COMPONENT: Final = "reportingComponent"
 _CONTROLLER: Final = "reportingController"
-_SHORT: Final = 128
-_NOTE: Final = 1024
+_MAX_FIELD_LENGTH: Final = 128
+_MAX_NOTE_LENGTH: Final = 1024
 _UNMATCHED: Final = "does not match event.namespace"
 
 
@@ -25,7 +25,7 @@ def validate_event(event: Event, field: Field) -> None:
     """Validates an Event created through core/v1, where any valid path segment is allowed as the name."""
     _validate_content(event, _COMPONENT, field)
     if not field.errors:
-        validate_object_meta(event.metadata, True, names.path_segment_name, field, any_finalizer=True)
+        validate_object_meta(event.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
 
 
 def _validate_content(event: Event, reporter: str, field: Field) -> None:
@@ -38,32 +38,32 @@ def _validate_content(event: Event, reporter: str, field: Field) -> None:
     if not matches:
         field.child("involvedObject", "namespace").invalid(about, _UNMATCHED)
     if event.event_time is not None:
-        _validate_new_style(event, reporter, field)
-    field.child("namespace").check(namespace, names.dns1123_subdomain)
+        _validate_reporting_fields(event, reporter, field)
+    field.child("namespace").check(namespace, names.check_dns1123_subdomain)
 
 
-def _validate_new_style(event: Event, reporter: str, field: Field) -> None:
+def _validate_reporting_fields(event: Event, reporter: str, field: Field) -> None:
     controller = event.reporting_component
     if not controller:
         field.child(reporter).required()
-    field.child(reporter).check(controller, names.label_key)
-    for at, text in field.members(event, "reporting_instance", "action", "reason"):
+    field.child(reporter).check(controller, names.check_label_key)
+    for at, text in field.iter_members(event, "reporting_instance", "action", "reason"):
         if not text:
             at.required()
-        if names.longer_than(text, _SHORT):
-            at.invalid("", f"can have at most {_SHORT} characters")
-    if names.longer_than(event.message, _NOTE):
-        field.child("message").invalid("", f"can have at most {_NOTE} characters")
+        if names.exceeds_bytes(text, _MAX_FIELD_LENGTH):
+            at.invalid("", f"can have at most {_MAX_FIELD_LENGTH} characters")
+    if names.exceeds_bytes(event.message, _MAX_NOTE_LENGTH):
+        field.child("message").invalid("", f"can have at most {_MAX_NOTE_LENGTH} characters")
 
 
 def validate_event_update(new: Event, old: Event, field: Field) -> None:
     _validate_content(new, _COMPONENT, field)
     if not field.errors:
-        validate_object_meta(new.metadata, True, names.path_segment_name, field, any_finalizer=True)
+        validate_object_meta(new.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
 
 
-def validate_new_event(event: Event, field: Field) -> None:
+def validate_events_v1_event(event: Event, field: Field) -> None:
     """Validates an Event created through events.k8s.io/v1."""
     _validate_content(event, _CONTROLLER, field)
     validate_object_meta(event.metadata, True, names.name_is_dns_subdomain, field)
@@ -106,12 +106,12 @@ _IMMUTABLE: Final = (
 )
 
 
-def validate_new_event_update(new: Event, old: Event, field: Field) -> None:
+def validate_events_v1_update(new: Event, old: Event, field: Field) -> None:
     """Validates an Event update through events.k8s.io/v1. Only the series may change."""
     _validate_content(new, _CONTROLLER, field)
     validate_object_meta_update(new.metadata, old.metadata, field)
     if new.series != old.series:
         _validate_series(new, field)
-    field.immutable(new, old, *_IMMUTABLE)
-    field.child("reportingController").immutable(new.reporting_component, old.reporting_component)
-    field.immutable(new, old, "reporting_instance")
+    field.check_immutable(new, old, *_IMMUTABLE)
+    field.child("reportingController").check_immutable(new.reporting_component, old.reporting_component)
+    field.check_immutable(new, old, "reporting_instance")

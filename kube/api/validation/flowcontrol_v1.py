@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from kube.api.types import flowcontrol_v1
-from kube.api.validation.rules import Rules, as_created
+from kube.api.validation.rules import Rules, validate_update_as_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -41,9 +41,9 @@ def validate_status_update(
 
 def _validate_conditions(conditions: Iterable[Any], field: Field) -> None:
     seen: set[str] = set()
-    for condition_field, condition in field.each(conditions):
+    for condition_field, condition in field.iter_items(conditions):
         at = condition_field.child("type")
-        at.unique(condition.type, seen)
+        at.check_unique(condition.type, seen)
         if not condition.type:
             at.required()
 
@@ -110,7 +110,7 @@ def _validate_service_account(account: flowcontrol_v1.ServiceAccountSubject, fie
     )
 
 
-def _validate_list(values: Sequence[str], missing: str, others: str, field: Field) -> bool:
+def _validate_wildcard_list(values: Sequence[str], missing: str, others: str, field: Field) -> bool:
     """Checks that the list is not empty and that ``*`` stands alone. Returns True if its items need validation."""
     if not values:
         field.required(missing)
@@ -124,22 +124,22 @@ def _validate_list(values: Sequence[str], missing: str, others: str, field: Fiel
 
 def _validate_verbs(verbs: Sequence[str], field: Field) -> None:
     missing = "verbs must contain at least one value"
-    if _validate_list(verbs, missing, "verbs", field) and not set(verbs).issubset(_VERBS):
+    if _validate_wildcard_list(verbs, missing, "verbs", field) and not set(verbs).issubset(_VERBS):
         field.not_supported(verbs, _VERBS)
 
 
 def _validate_resource_rule(rule: flowcontrol_v1.ResourcePolicyRule, field: Field) -> None:
     _validate_verbs(rule.verbs, field.child("verbs"))
     missing = "resource rules must supply at least one api group"
-    _validate_list(rule.api_groups, missing, "api groups", field.child("apiGroups"))
+    _validate_wildcard_list(rule.api_groups, missing, "api groups", field.child("apiGroups"))
     missing = "resource rules must supply at least one resource"
-    _validate_list(rule.resources, missing, "resources", field.child("resources"))
+    _validate_wildcard_list(rule.resources, missing, "resources", field.child("resources"))
     if rule.cluster_scope and not rule.namespaces:
         return
     at = field.child("namespaces")
     missing = "resource rules that are not cluster scoped must supply at least one namespace"
-    if _validate_list(rule.namespaces, missing, "namespaces", at):
-        for namespace_field, namespace in at.each(rule.namespaces):
+    if _validate_wildcard_list(rule.namespaces, missing, "namespaces", at):
+        for namespace_field, namespace in at.iter_items(rule.namespaces):
             for complaint in names.name_is_dns_label(namespace, False):
                 namespace_field.invalid(namespace, f"{_NAMESPACE}{complaint}")
 
@@ -148,13 +148,13 @@ def _validate_non_resource_rule(rule: flowcontrol_v1.NonResourcePolicyRule, fiel
     _validate_verbs(rule.verbs, field.child("verbs"))
     at = field.child("nonResourceURLs")
     missing = "nonResourceURLs must contain at least one value"
-    if _validate_list(rule.non_resource_urls, missing, "non-resource URLs", at):
-        for url_field, url in at.each(rule.non_resource_urls):
-            if fault := _url_fault(url):
+    if _validate_wildcard_list(rule.non_resource_urls, missing, "non-resource URLs", at):
+        for url_field, url in at.iter_items(rule.non_resource_urls):
+            if fault := _non_resource_url_error(url):
                 url_field.invalid(url, fault)
 
 
-def _url_fault(url: str) -> str:
+def _non_resource_url_error(url: str) -> str:
     if not url:
         return "must not be empty"
     if not url.startswith("/"):
@@ -185,7 +185,7 @@ def validate_priority_level(level: flowcontrol_v1.PriorityLevelConfiguration, fi
             if spec.limited is None:
                 field.child("spec", "limited").required("must not be empty when type is Limited")
             else:
-                _validate_limited(spec.limited, field.child("spec", "limited"))
+                _validate_limited_level(spec.limited, field.child("spec", "limited"))
         case _:
             at.not_supported(spec.type, ("Exempt", "Limited"))
     _validate_conditions(level.status.conditions, field.child("status", "conditions"))
@@ -203,15 +203,15 @@ def _validate_shares(
         field.child("lendablePercent").invalid(lendable, "must be between 0 and 100, inclusive")
 
 
-def _validate_limited(limited: flowcontrol_v1.LimitedPriorityLevelConfiguration, field: Field) -> None:
+def _validate_limited_level(limited: flowcontrol_v1.LimitedPriorityLevelConfiguration, field: Field) -> None:
     _validate_shares(limited, field)
-    _validate_response(limited.limit_response, field.child("limitResponse"))
+    _validate_limit_response(limited.limit_response, field.child("limitResponse"))
     borrowed = limited.borrowing_limit_percent
     if borrowed is not None and borrowed < 0:
         field.child("borrowingLimitPercent").invalid(borrowed, "if specified, must be a non-negative integer")
 
 
-def _validate_response(response: flowcontrol_v1.LimitResponse, field: Field) -> None:
+def _validate_limit_response(response: flowcontrol_v1.LimitResponse, field: Field) -> None:
     at = field.child("queuing")
     match response.type:
         case "Reject":
@@ -250,9 +250,13 @@ def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field
 
 RULES: Final[Mapping[type, Rules]] = {
     flowcontrol_v1.FlowSchema: Rules(
-        validate_flow_schema, as_created(validate_flow_schema), {"status": validate_status_update}
+        validate_flow_schema,
+        validate_update_as_create(validate_flow_schema),
+        {"status": validate_status_update},
     ),
     flowcontrol_v1.PriorityLevelConfiguration: Rules(
-        validate_priority_level, as_created(validate_priority_level), {"status": validate_status_update}
+        validate_priority_level,
+        validate_update_as_create(validate_priority_level),
+        {"status": validate_status_update},
     ),
 }

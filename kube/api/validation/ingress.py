@@ -47,25 +47,25 @@ def _validate_spec(
         field.invalid(spec.rules, "either `defaultBackend` or `rules` must be specified")
     if spec.default_backend is not None:
         _validate_backend(spec.default_backend, field.child("defaultBackend"))
-    lenient = old is not None and _has_unsound_wildcard(old.rules)
-    for at, rule in field.child("rules").each(spec.rules):
+    lenient = old is not None and _has_invalid_wildcard_rule(old.rules)
+    for at, rule in field.child("rules").iter_items(spec.rules):
         if rule.host:
             if checks.parse_ip(rule.host) is not None:
                 at.child("host").invalid(rule.host, "must be a DNS name, not an IP address")
             _validate_host(rule.host, at.child("host"))
         if not (lenient and "*" in rule.host):
             _validate_paths(rule, at)
-    lenient = old is not None and any(_secret_complaints(tls) for tls in old.tls)
-    for at, tls in field.child("tls").each(spec.tls):
+    lenient = old is not None and any(_secret_name_errors(tls) for tls in old.tls)
+    for at, tls in field.child("tls").iter_items(spec.tls):
         _validate_tls(tls, lenient, at)
     field.check_members(spec, ingress_class_name=names.name_is_dns_subdomain)
 
 
-def _secret_complaints(tls: networking_v1.IngressTLS) -> Sequence[str]:
+def _secret_name_errors(tls: networking_v1.IngressTLS) -> Sequence[str]:
     return names.name_is_dns_subdomain(tls.secret_name, False) if tls.secret_name else ()
 
 
-def _has_unsound_wildcard(rules: Sequence[networking_v1.IngressRule]) -> bool:
+def _has_invalid_wildcard_rule(rules: Sequence[networking_v1.IngressRule]) -> bool:
     field = Field()
     for rule in rules:
         if "*" in rule.host:
@@ -74,14 +74,14 @@ def _has_unsound_wildcard(rules: Sequence[networking_v1.IngressRule]) -> bool:
 
 
 def _validate_host(host: str, field: Field) -> None:
-    check = names.wildcard_dns1123_subdomain if "*" in host else names.dns1123_subdomain
+    check = names.check_wildcard_subdomain if "*" in host else names.check_dns1123_subdomain
     field.check(host, check)
 
 
 def _validate_tls(tls: networking_v1.IngressTLS, lenient: bool, field: Field) -> None:
     field.child("hosts").validate_each(tls.hosts, _validate_host)
     if not lenient:
-        field.child("secretName").invalid(tls.secret_name, *_secret_complaints(tls))
+        field.child("secretName").invalid(tls.secret_name, *_secret_name_errors(tls))
 
 
 def _validate_paths(rule: networking_v1.IngressRule, field: Field) -> None:
@@ -126,33 +126,33 @@ def _validate_backend(backend: networking_v1.IngressBackend, field: Field) -> No
 
 def _validate_service(service: networking_v1.IngressServiceBackend, field: Field) -> None:
     at = field.child("service", "name")
-    at.check_required(service.name, checks.service_name(field))
+    at.check_required(service.name, checks.service_name_validator(field))
     name, number = service.port.name, service.port.number
     if name and number:
         field.invalid("", "cannot set both port name & port number")
     elif name:
-        field.child("service", "port", "name").check(name, names.port_name)
+        field.child("service", "port", "name").check(name, names.check_port_name)
     elif number:
-        field.child("service", "port", "number").check(number, names.port_number)
+        field.child("service", "port", "number").check(number, names.check_port_number)
     else:
         field.required("port name or number is required")
 
 
 def _validate_reference(group: str | None, kind: str, name: str, field: Field) -> None:
     if group is not None:
-        field.child("apiGroup").check(group, names.dns1123_subdomain)
+        field.child("apiGroup").check(group, names.check_dns1123_subdomain)
     for wire, value in (("kind", kind), ("name", name)):
-        field.child(wire).check_required(value, names.path_segment_name)
+        field.child(wire).check_required(value, names.check_path_segment_name)
 
 
 def validate_ingress_status_update(
     new: networking_v1.Ingress, old: networking_v1.Ingress, field: Field
 ) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    for at, ingress in field.child("status", "loadBalancer", "ingress").each(
+    for at, ingress in field.child("status", "loadBalancer", "ingress").iter_items(
         new.status.load_balancer.ingress
     ):
-        at.check_members(ingress, ip=checks.legacy_ip(field))
+        at.check_members(ingress, ip=checks.legacy_ip_validator(field))
         if ingress.hostname:
             validate_hostname(ingress.hostname, at.child("hostname"))
 
@@ -160,7 +160,7 @@ def validate_ingress_status_update(
 def validate_ingress_class(ingress_class: networking_v1.IngressClass, field: Field) -> None:
     validate_object_meta(ingress_class.metadata, False, names.name_is_dns_subdomain, field)
     controller, at = ingress_class.spec.controller, field.child("spec", "controller")
-    at.max_bytes(controller, _CONTROLLER_MAX)
+    at.check_max_bytes(controller, _CONTROLLER_MAX)
     validate_domain_prefixed_path(controller, at)
     if ingress_class.spec.parameters is not None:
         _validate_parameters(ingress_class.spec.parameters, field.child("spec", "parameters"))
@@ -170,7 +170,7 @@ def validate_ingress_class_update(
     new: networking_v1.IngressClass, old: networking_v1.IngressClass, field: Field
 ) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.child("spec").immutable(new.spec, old.spec, "controller")
+    field.child("spec").check_immutable(new.spec, old.spec, "controller")
     validate_ingress_class(new, field)
 
 

@@ -11,14 +11,14 @@ from kube.apimachinery import names
 
 def validate_positive_int_or_percent(value: int | str, field: Field) -> None:
     if isinstance(value, int):
-        field.not_negative(value)
+        field.check_non_negative(value)
         return
-    field.check(value, names.percent)
+    field.check(value, names.check_percent)
 
 
 def percent_value(value: int | str) -> int | None:
     """Returns the number before the percent sign, or None if the value is not a percentage."""
-    return None if isinstance(value, int) or names.percent(value) else int(value[:-1])
+    return None if isinstance(value, int) or names.check_percent(value) else int(value[:-1])
 
 
 def int_or_percent_value(value: int | str) -> int:

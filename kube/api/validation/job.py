@@ -15,7 +15,7 @@ from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Affinity, Container, PodTemplateSpec
 from kube.api.validation import job_policies, workload
 from kube.api.validation.domain_path import validate_domain_prefixed_path
-from kube.api.validation.job_status import is_true
+from kube.api.validation.job_status import is_condition_true
 from kube.api.validation.selectors import validate_label_selector
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import Field
@@ -44,7 +44,7 @@ def validate_job(job: Job, field: Field, old: Job | None = None) -> None:
     completions = job.spec.completions
     if job.spec.completion_mode == job_policies.INDEXED and completions:
         hostname = f"{job.metadata.name}-{completions - 1}"
-        if names.dns1123_label(hostname):
+        if names.check_dns1123_label(hostname):
             detail = f"will not able to create pod with invalid DNS label: {hostname}"
             field.child("metadata", "name").invalid(job.metadata.name, detail)
 
@@ -66,7 +66,7 @@ def _validate_generated_selector(job: Job, prefixed: bool, field: Field) -> None
             at.key(key).required(f"must be '{value}'")
         elif labels[key] != value:
             at.key(key).invalid(labels, f"must be '{value}'")
-    selects = workload.parsed(selector)
+    selects = workload.try_parse_selector(selector)
     if selects is not None and not selects.matches(expected):
         field.child("spec", "selector").invalid(selector, "`selector` not auto-generated")
 
@@ -77,14 +77,14 @@ def _validate_spec(spec: JobSpec, old: Job | None, field: Field) -> None:
         field.child("selector").required()
     else:
         validate_label_selector(spec.selector, field.child("selector"))
-    selects = workload.parsed(spec.selector)
+    selects = workload.try_parse_selector(spec.selector)
     if selects is not None:
-        workload.validate_selected(spec.template, selects, field.child("template"))
+        workload.validate_template_labels(spec.template, selects, field.child("template"))
 
 
 def validate_job_spec(spec: JobSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
     """Validates the spec of a Job or of a CronJob's job template, except for the selector."""
-    field.counters(
+    field.check_non_negative_members(
         spec,
         "parallelism",
         "completions",
@@ -116,20 +116,20 @@ def validate_job_spec(spec: JobSpec, accepted: PodTemplateSpec | None, field: Fi
 
 def _validate_managed_by(manager: str, field: Field) -> None:
     validate_domain_prefixed_path(manager, field)
-    field.max_bytes(manager, _MANAGED_BY_MAX)
+    field.check_max_bytes(manager, _MANAGED_BY_MAX)
 
 
 def _validate_completion_mode(spec: JobSpec, field: Field) -> None:
     mode = spec.completion_mode
-    field.child("completionMode").choice(mode, _MODES)
+    field.child("completionMode").check_enum(mode, _MODES)
     if mode == job_policies.INDEXED:
-        _validate_indexed(spec, field)
+        _validate_indexed_job(spec, field)
     elif mode is None or mode == "NonIndexed":
-        for at, limit in field.given(spec, "backoff_limit_per_index", "max_failed_indexes"):
+        for at, limit in field.non_null_members(spec, "backoff_limit_per_index", "max_failed_indexes"):
             at.invalid(limit, _NOT_INDEXED)
 
 
-def _validate_indexed(spec: JobSpec, field: Field) -> None:
+def _validate_indexed_job(spec: JobSpec, field: Field) -> None:
     completions, parallelism, failed = spec.completions, spec.parallelism, spec.max_failed_indexes
     if completions is None:
         field.child("completions").required("when completion mode is Indexed")
@@ -169,11 +169,11 @@ def validate_job_update(new: Job, old: Job, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_spec(new.spec, old, field.child("spec"))
     _validate_completions(new.spec, old.spec, field.child("spec", "completions"))
-    field.child("spec").immutable(new.spec, old.spec, "selector")
+    field.child("spec").check_immutable(new.spec, old.spec, "selector")
     if new.spec.template is not old.spec.template:
-        allowed = _allow_while_suspended(new.spec.template, old, field.features)
+        allowed = _apply_suspended_job_changes(new.spec.template, old, field.features)
         if not semantic_equal(new.spec.template, allowed):
-            field.child("spec", "template").immutable(new.spec.template, allowed)
+            field.child("spec", "template").check_immutable(new.spec.template, allowed)
     fixed = (
         "completion_mode",
         "pod_failure_policy",
@@ -181,28 +181,32 @@ def validate_job_update(new: Job, old: Job, field: Field) -> None:
         "managed_by",
         "success_policy",
     )
-    field.child("spec").immutable(new.spec, old.spec, *fixed)
+    field.child("spec").check_immutable(new.spec, old.spec, *fixed)
 
 
 def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:
     """An indexed job can be scaled by changing completions and parallelism together."""
     if new.completion_mode != job_policies.INDEXED:
-        field.immutable(new.completions, old.completions)
+        field.check_immutable(new.completions, old.completions)
     elif new.completions not in (None, old.completions, new.parallelism):
         field.invalid(new.completions, "can only be modified in tandem with spec.parallelism")
 
 
-def _allow_while_suspended(new: PodTemplateSpec, old: Job, features: Features) -> PodTemplateSpec:
+def _apply_suspended_job_changes(new: PodTemplateSpec, old: Job, features: Features) -> PodTemplateSpec:
     """Returns the old template with the new values of the fields that may change while the Job is suspended."""
-    is_stopped = not old.status.active and (old.status.start_time is None or is_true(old.status, "Suspended"))
+    is_stopped = not old.status.active and (
+        old.status.start_time is None or is_condition_true(old.status, "Suspended")
+    )
     template = old.spec.template
     if not old.spec.suspend:
         return template
     if is_stopped and "MutablePodResourcesForSuspendedJobs" in features:
         resized = replace(
             template.spec,
-            containers=_with_resources_of(new.spec.containers, template.spec.containers),
-            init_containers=_with_resources_of(new.spec.init_containers, template.spec.init_containers),
+            containers=_copy_container_resources(new.spec.containers, template.spec.containers),
+            init_containers=_copy_container_resources(
+                new.spec.init_containers, template.spec.init_containers
+            ),
         )
         template = replace(template, spec=resized)
     if not (
@@ -214,7 +218,7 @@ def _allow_while_suspended(new: PodTemplateSpec, old: Job, features: Features) -
     metadata = replace(template.metadata, annotations=new.metadata.annotations, labels=new.metadata.labels)
     spec = replace(
         template.spec,
-        affinity=_with_node_affinity_of(new.spec.affinity, template.spec.affinity),
+        affinity=_copy_node_affinity(new.spec.affinity, template.spec.affinity),
         node_selector=new.spec.node_selector,
         tolerations=new.spec.tolerations,
         scheduling_gates=new.spec.scheduling_gates,
@@ -222,13 +226,15 @@ def _allow_while_suspended(new: PodTemplateSpec, old: Job, features: Features) -
     return replace(template, metadata=metadata, spec=spec)
 
 
-def _with_node_affinity_of(new: Affinity | None, old: Affinity | None) -> Affinity | None:
+def _copy_node_affinity(new: Affinity | None, old: Affinity | None) -> Affinity | None:
     if new is None:
         return None if old is None or old == Affinity(node_affinity=old.node_affinity) else old
     return replace(old or Affinity(), node_affinity=new.node_affinity)
 
 
-def _with_resources_of(new: tuple[Container, ...], old: tuple[Container, ...]) -> tuple[Container, ...]:
+def _copy_container_resources(
+    new: tuple[Container, ...], old: tuple[Container, ...]
+) -> tuple[Container, ...]:
     if len(new) != len(old):
         return old
     return tuple(replace(before, resources=after.resources) for after, before in zip(new, old, strict=True))

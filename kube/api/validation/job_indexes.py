@@ -51,17 +51,17 @@ def _parse_index(text: str, completions: int) -> int:
     return index
 
 
-def overlap(completed: str, failed: str, completions: int) -> int | None:
+def find_overlapping_index(completed: str, failed: str, completions: int) -> int | None:
     """Returns the first index that is in both lists, or None. Malformed intervals are ignored."""
-    ends = _sound_intervals(failed, completions)
-    for first, end in _sound_intervals(completed, completions):
+    ends = _parse_valid_intervals(failed, completions)
+    for first, end in _parse_valid_intervals(completed, completions):
         for other_first, other_end in ends:
             if first <= other_end and other_first <= end:
                 return max(first, other_first)
     return None
 
 
-def _sound_intervals(text: str, completions: int) -> list[tuple[int, int]]:
+def _parse_valid_intervals(text: str, completions: int) -> list[tuple[int, int]]:
     found = []
     for interval in text.split(",") if text else ():
         try:

@@ -39,10 +39,10 @@ def validate_pod_failure_policy(
     policy: batch_v1.PodFailurePolicy, spec: batch_v1.JobSpec, field: Field
 ) -> None:
     at = field.child("rules")
-    at.max_items(policy.rules, MAX_RULES)
+    at.check_max_items(policy.rules, MAX_RULES)
     pod = spec.template.spec
     containers = {container.name for container in (*pod.containers, *pod.init_containers)}
-    for rule_field, rule in at.each(policy.rules):
+    for rule_field, rule in at.iter_items(policy.rules):
         _validate_rule(rule, spec, containers, rule_field)
 
 
@@ -67,9 +67,9 @@ def _validate_rule(
 def _validate_patterns(
     patterns: Sequence[batch_v1.PodFailurePolicyOnPodConditionsPattern], field: Field
 ) -> None:
-    field.max_items(patterns, MAX_CONDITION_PATTERNS)
-    for at, pattern in field.each(patterns):
-        at.child("type").check(pattern.type, names.label_key)
+    field.check_max_items(patterns, MAX_CONDITION_PATTERNS)
+    for at, pattern in field.iter_items(patterns):
+        at.child("type").check(pattern.type, names.check_label_key)
         _validate_choice(pattern.status, _CONDITION_STATUSES, at.child("status"))
 
 
@@ -97,8 +97,8 @@ def validate_success_policy(policy: batch_v1.SuccessPolicy, completions: int, fi
     at = field.child("rules")
     if not policy.rules:
         at.required("at least one rules must be specified when the successPolicy is specified")
-    at.max_items(policy.rules, MAX_RULES)
-    for rule_field, rule in at.each(policy.rules):
+    at.check_max_items(policy.rules, MAX_RULES)
+    for rule_field, rule in at.iter_items(policy.rules):
         _validate_success_rule(rule, completions, rule_field)
 
 
@@ -109,7 +109,7 @@ def _validate_success_rule(rule: batch_v1.SuccessPolicyRule, completions: int, f
     total = 0
     if indexes is not None:
         at = field.child("succeededIndexes")
-        at.max_bytes(indexes, MAX_SUCCEEDED_INDEXES)
+        at.check_max_bytes(indexes, MAX_SUCCEEDED_INDEXES)
         try:
             total = count_indexes(indexes, completions)
         except IndexesError as error:
@@ -117,7 +117,7 @@ def _validate_success_rule(rule: batch_v1.SuccessPolicyRule, completions: int, f
     if count is None:
         return
     at = field.child("succeededCount")
-    at.not_negative(count)
+    at.check_non_negative(count)
     if count > completions:
         detail = f"must be less than or equal to {completions} (the number of specified completions)"
         at.invalid(count, detail)
@@ -132,4 +132,4 @@ def _validate_success_rule(rule: batch_v1.SuccessPolicyRule, completions: int, f
 def validate_pod_replacement_policy(spec: batch_v1.JobSpec, field: Field) -> None:
     policy = spec.pod_replacement_policy
     allowed = _REPLACEMENTS if spec.pod_failure_policy is None else ("Failed",)
-    field.choice(policy, allowed)
+    field.check_enum(policy, allowed)

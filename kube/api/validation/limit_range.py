@@ -24,15 +24,15 @@ _NOT_FOR_PODS: Final = "may not be specified when `type` is 'Pod'"
 def validate_limit_range(limit_range: LimitRange, field: Field) -> None:
     validate_object_meta(limit_range.metadata, True, names.name_is_dns_subdomain, field)
     seen: set[str] = set()
-    for at, item in field.child("spec", "limits").each(limit_range.spec.limits):
+    for at, item in field.child("spec", "limits").iter_items(limit_range.spec.limits):
         kind = NamedText(item.type)
         _validate_type(kind, at.child("type"))
-        at.child("type").unique(kind, seen)
+        at.child("type").check_unique(kind, seen)
         _validate_item(item, at)
 
 
 def _validate_type(name: str, field: Field) -> None:
-    if complaints := names.label_key(name):
+    if complaints := names.check_label_key(name):
         field.invalid(name, *complaints)
     elif "/" not in name and name not in _TYPES:
         field.invalid(name, "must be a standard limit type or fully qualified")
@@ -64,7 +64,7 @@ def _validate_item(item: LimitRangeItem, field: Field) -> None:
     ratios = item.max_limit_request_ratio
     _validate_names(item, ratios, field.child("maxLimitRequestRatio"))
     for name in dict.fromkeys((*item.max, *item.min, *default, *default_request, *ratios)):
-        _validate_order(item, name, field, default.get(name), default_request.get(name))
+        _validate_limit_order(item, name, field, default.get(name), default_request.get(name))
         if (ratio := ratios.get(name)) is not None:
             _validate_ratio(item, name, ratio, field.child("maxLimitRequestRatio").key(name))
         limit, request = default.get(name), default_request.get(name)
@@ -75,7 +75,7 @@ def _validate_item(item: LimitRangeItem, field: Field) -> None:
             field.child("defaultRequest").key(name).invalid(request, detail)
 
 
-def _validate_order(
+def _validate_limit_order(
     item: LimitRangeItem, name: str, field: Field, default: Quantity | None, default_request: Quantity | None
 ) -> None:
     """Checks that min <= default request <= default <= max."""

@@ -9,7 +9,7 @@ from typing import Final
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.validation import admission_policy
-from kube.api.validation.admission_expressions import Expressions
+from kube.api.validation.admission_expressions import ExpressionValidator
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -39,15 +39,15 @@ def _validate_spec(
     expressions = admission_policy.validate_shared_spec(spec, old, field)
     if not spec.mutations:
         field.child("mutations").required("mutations must contain at least one item")
-    for at, mutation in field.child("mutations").each(spec.mutations):
+    for at, mutation in field.child("mutations").iter_items(spec.mutations):
         _validate_mutation(mutation, expressions, at)
-    field.child("reinvocationPolicy").one_of(spec.reinvocation_policy, _REINVOCATION_POLICIES)
+    field.child("reinvocationPolicy").require_one_of(spec.reinvocation_policy, _REINVOCATION_POLICIES)
 
 
-def _validate_mutation(mutation: admission.Mutation, expressions: Expressions, field: Field) -> None:
+def _validate_mutation(mutation: admission.Mutation, expressions: ExpressionValidator, field: Field) -> None:
     """Requires that only the patch field matching ``patchType`` is set."""
     kind = mutation.patch_type
-    field.child("patchType").one_of(kind, tuple(_PATCH_TYPES))
+    field.child("patchType").require_one_of(kind, tuple(_PATCH_TYPES))
     if kind not in _PATCH_TYPES:
         return
     patches = {"ApplyConfiguration": mutation.apply_configuration, "JSONPatch": mutation.json_patch}
@@ -67,7 +67,7 @@ def _validate_mutation(mutation: admission.Mutation, expressions: Expressions, f
 
 def validate_binding(binding: admission.MutatingAdmissionPolicyBinding, field: Field) -> None:
     validate_object_meta(binding.metadata, False, names.name_is_dns_subdomain, field, any_finalizer=True)
-    admission_policy.validate_reference(binding.spec, field.child("spec"))
+    admission_policy.validate_binding_spec(binding.spec, field.child("spec"))
     if binding.spec.match_resources is not None:
         admission_policy.validate_mutable_operations(
             binding.spec.match_resources, field.child("spec", "matchResources")

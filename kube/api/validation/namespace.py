@@ -12,7 +12,7 @@ from kube.apimachinery import names
 
 
 def _validate_finalizer(finalizer: str, field: Field) -> None:
-    field.check(finalizer, names.label_key)
+    field.check(finalizer, names.check_label_key)
     metadata.validate_kube_finalizer_name(finalizer, field)
 
 

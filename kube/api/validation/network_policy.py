@@ -34,16 +34,16 @@ def validate_network_policy_update(
 
 def _validate_spec(spec: networking_v1.NetworkPolicySpec, field: Field) -> None:
     validate_label_selector(spec.pod_selector, field.child("podSelector"))
-    for at, ingress in field.child("ingress").each(spec.ingress):
+    for at, ingress in field.child("ingress").iter_items(spec.ingress):
         _validate_rule(ingress.ports, ingress.from_, at, "from")
-    for at, egress in field.child("egress").each(spec.egress):
+    for at, egress in field.child("egress").iter_items(spec.egress):
         _validate_rule(egress.ports, egress.to, at, "to")
     at = field.child("policyTypes")
     if len(spec.policy_types) > len(_POLICY_TYPES):
         at.invalid(spec.policy_types, "may not specify more than two policyTypes")
         return
-    for policy_type_field, policy_type in at.each(spec.policy_types):
-        policy_type_field.choice(policy_type, _POLICY_TYPES)
+    for policy_type_field, policy_type in at.iter_items(spec.policy_types):
+        policy_type_field.check_enum(policy_type, _POLICY_TYPES)
 
 
 def _validate_rule(
@@ -57,7 +57,7 @@ def _validate_rule(
 
 
 def _validate_port(port: networking_v1.NetworkPolicyPort, field: Field) -> None:
-    field.supported(port, protocol=_PROTOCOLS)
+    field.check_enum_members(port, protocol=_PROTOCOLS)
     number, end, at = port.port, port.end_port, field.child("endPort")
     if number is None:
         if end is not None:
@@ -65,13 +65,13 @@ def _validate_port(port: networking_v1.NetworkPolicyPort, field: Field) -> None:
     elif isinstance(number, str):
         if end is not None:
             at.invalid(end, "may not be specified when `port` is non-numeric")
-        field.child("port").check(number, names.port_name)
+        field.child("port").check(number, names.check_port_name)
     else:
-        field.child("port").check(number, names.port_number)
+        field.child("port").check(number, names.check_port_number)
         if end is not None:
             if end < number:
                 at.invalid(number, "must be greater than or equal to `port`")
-            at.check(end, names.port_number)
+            at.check(end, names.check_port_number)
 
 
 def _validate_peer(peer: networking_v1.NetworkPolicyPeer, field: Field) -> None:
@@ -92,13 +92,13 @@ def _validate_ip_block(block: networking_v1.IPBlock, field: Field) -> None:
     if not block.cidr:
         at.required()
         return
-    at.check(block.cidr, checks.legacy_cidr(field))
-    network = _network(block.cidr)
-    for at, text in field.child("except").each(block.except_):
+    at.check(block.cidr, checks.legacy_cidr_validator(field))
+    network = _parse_network(block.cidr)
+    for at, text in field.child("except").iter_items(block.except_):
         if network is None:
             return
-        at.check(text, checks.legacy_cidr(field))
-        excepted = _network(text)
+        at.check(text, checks.legacy_cidr_validator(field))
+        excepted = _parse_network(text)
         if excepted is not None and not _strictly_contains(network, excepted):
             at.invalid(text, "must be a strict subset of `cidr`")
 
@@ -106,7 +106,7 @@ def _validate_ip_block(block: networking_v1.IPBlock, field: Field) -> None:
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
-def _network(text: str) -> Network | None:
+def _parse_network(text: str) -> Network | None:
     """Parses a CIDR, canonical or not. Returns None if it is invalid."""
     prefix, _, length = text.partition("/")
     address = checks.parse_ip(prefix)

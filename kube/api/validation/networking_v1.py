@@ -7,7 +7,7 @@ from typing import Final
 
 from kube.api.types import networking_v1
 from kube.api.validation import ingress, network_policy, service_cidr
-from kube.api.validation.rules import Rules, metadata_only, revalidated
+from kube.api.validation.rules import Rules, chain_create_and_update, validate_metadata_only
 
 RULES: Final[Mapping[type, Rules]] = {
     networking_v1.Ingress: Rules(
@@ -18,7 +18,7 @@ RULES: Final[Mapping[type, Rules]] = {
     networking_v1.IngressClass: Rules(ingress.validate_ingress_class, ingress.validate_ingress_class_update),
     networking_v1.IPAddress: Rules(
         service_cidr.validate_ip_address,
-        revalidated(service_cidr.validate_ip_address, service_cidr.validate_ip_address_update),
+        chain_create_and_update(service_cidr.validate_ip_address, service_cidr.validate_ip_address_update),
     ),
     networking_v1.NetworkPolicy: Rules(
         network_policy.validate_network_policy, network_policy.validate_network_policy_update
@@ -26,6 +26,6 @@ RULES: Final[Mapping[type, Rules]] = {
     networking_v1.ServiceCIDR: Rules(
         service_cidr.validate_service_cidr,
         service_cidr.validate_service_cidr_update,
-        {"status": metadata_only},
+        {"status": validate_metadata_only},
     ),
 }

@@ -22,7 +22,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.names import DNS1123_SUBDOMAIN_MAX
 
 _FEATURE: Final = re.compile(r"[A-Z][a-zA-Z0-9]*(/[a-zA-Z][a-zA-Z0-9]*)*")
-_NO_FEATURE: Final = (
+_FEATURE_NAME_ERROR: Final = (
     "must start with an UpperCamelCase segment, with subsequent segments separated by '/' (e.g., MyFeature or "
     "MyFeature/mySubFeature), and contain only alphanumeric characters and slashes"
 )
@@ -42,7 +42,7 @@ def validate_node(node: Node, field: Field) -> None:
     _validate_features(node.status.declared_features, field.child("status", "declaredFeatures"))
     cidrs, at = node.spec.pod_cidrs, field.child("spec", "podCIDRs")
     before = len(field.errors)
-    at.check_each(cidrs, checks.legacy_cidr(field))
+    at.check_each(cidrs, checks.legacy_cidr_validator(field))
     if len(cidrs) > 1 and len(field.errors) == before:
         if len(cidrs) > 2 or not checks.is_dual_stack(cidrs):
             at.invalid(cidrs, "may specify no more than one CIDR for each IP family")
@@ -52,7 +52,7 @@ def validate_node(node: Node, field: Field) -> None:
 
 
 def _validate_resources(node: Node, field: Field) -> None:
-    for at, quantities in field.members(node.status, "capacity", "allocatable"):
+    for at, quantities in field.iter_members(node.status, "capacity", "allocatable"):
         for resource, quantity in quantities.items():
             validate_resource_quantity(resource, quantity, at.child(resource))
 
@@ -63,7 +63,7 @@ def _validate_features(features: Sequence[str], field: Field) -> None:
         if len(feature) > DNS1123_SUBDOMAIN_MAX:
             detail = f"must be no more than {DNS1123_SUBDOMAIN_MAX} characters"
         else:
-            detail = "" if _FEATURE.fullmatch(feature) else _NO_FEATURE
+            detail = "" if _FEATURE.fullmatch(feature) else _FEATURE_NAME_ERROR
         if i and features[i - 1] == feature:
             field.index(i).duplicate(feature)
         elif i and features[i - 1] > feature:
@@ -95,7 +95,7 @@ def validate_node_update(new: Node, old: Node, field: Field) -> None:
         _validate_config_source(spec.config_source, False, field.child("spec", "configSource"))
     if new.status.config is not None:
         config = field.child("status", "config")
-        for at, source in config.given(new.status.config, "assigned", "active", "last_known_good"):
+        for at, source in config.non_null_members(new.status.config, "assigned", "active", "last_known_good"):
             _validate_config_source(source, True, at)
     validate_taints(spec.taints, field.child("metadata", "taints"))
     if spec.external_id != before.external_id:
@@ -118,4 +118,6 @@ def _validate_config_source(source: NodeConfigSource, in_status: bool, field: Fi
     )
     at.child("name").check_required(config_map.name, names.name_is_dns_subdomain, "name must be set")
     key = config_map.kubelet_config_key
-    at.child("kubeletConfigKey").check_required(key, names.config_map_key, "kubeletConfigKey must be set")
+    at.child("kubeletConfigKey").check_required(
+        key, names.check_config_map_key, "kubeletConfigKey must be set"
+    )

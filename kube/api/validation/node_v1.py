@@ -11,7 +11,7 @@ from typing import Final
 from kube.api.types.core_v1 import ResourceRequirements
 from kube.api.types.node_v1 import RuntimeClass, Scheduling
 from kube.api.validation.resources import validate_container_resources
-from kube.api.validation.rules import Rules, revalidated
+from kube.api.validation.rules import Rules, chain_create_and_update
 from kube.api.validation.scheduling import validate_tolerations
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field
@@ -35,7 +35,7 @@ def _validate_scheduling(scheduling: Scheduling, field: Field) -> None:
     tolerations, at = scheduling.tolerations, field.child("tolerations")
     validate_tolerations(tolerations, at)
     seen = set()
-    for place, toleration in at.each(tolerations):
+    for place, toleration in at.iter_items(tolerations):
         key = (toleration.key, toleration.operator, toleration.value, toleration.effect)
         if key in seen:
             place.duplicate(toleration)
@@ -44,11 +44,11 @@ def _validate_scheduling(scheduling: Scheduling, field: Field) -> None:
 
 def validate_runtime_class_update(new: RuntimeClass, old: RuntimeClass, field: Field) -> None:
     metadata.validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
-    field.immutable(new, old, "handler")
+    field.check_immutable(new, old, "handler")
 
 
 RULES: Final[Mapping[type, Rules]] = {
     RuntimeClass: Rules(
-        validate_runtime_class, revalidated(validate_runtime_class, validate_runtime_class_update)
+        validate_runtime_class, chain_create_and_update(validate_runtime_class, validate_runtime_class_update)
     )
 }

@@ -32,7 +32,7 @@ _SOURCES: Final = (
 )
 """The order matches upstream's, because only the first source that is set gets validated."""
 _VALIDATORS: Final[Mapping[str, checks.Validator]] = {
-    **volume_sources.SHARED,
+    **volume_sources.SHARED_VALIDATORS,
     "local": volume_sources.validate_local,
     "csi": volume_sources.validate_persistent_csi,
 }
@@ -56,14 +56,18 @@ def _validate_spec(spec: v1.PersistentVolumeSpec, name: str, field: Field) -> No
     validate_access_modes(spec.access_modes, field.child("accessModes"))
     _validate_capacity(spec, field.child("capacity"))
     policy, at = spec.persistent_volume_reclaim_policy, field.child("persistentVolumeReclaimPolicy")
-    at.choice(policy or None, _RECLAIM_POLICIES)
+    at.check_enum(policy or None, _RECLAIM_POLICIES)
     if spec.node_affinity is not None:
         _validate_node_affinity(spec.node_affinity, field.child("nodeAffinity", "required"))
     _validate_source(spec, name, field)
-    if spec.host_path is not None and volume_sources.is_root(spec.host_path.path) and policy == "Recycle":
+    if (
+        spec.host_path is not None
+        and volume_sources.is_root_path(spec.host_path.path)
+        and policy == "Recycle"
+    ):
         at.forbidden("may not be 'recycle' for a hostPath mount of '/'")
     field.check_members(spec, storage_class_name=names.name_is_dns_subdomain)
-    field.supported(spec, volume_mode=VOLUME_MODES)
+    field.check_enum_members(spec, volume_mode=VOLUME_MODES)
     if spec.volume_attributes_class_name is not None:
         _validate_attributes_class(spec, spec.volume_attributes_class_name, field)
 
@@ -87,7 +91,7 @@ def _validate_node_affinity(affinity: v1.VolumeNodeAffinity, field: Field) -> No
 
 def _validate_source(spec: v1.PersistentVolumeSpec, volume_name: str, field: Field) -> None:
     given = 0
-    for attribute, (at, source) in zip(_SOURCES, field.members(spec, *_SOURCES), strict=True):
+    for attribute, (at, source) in zip(_SOURCES, field.iter_members(spec, *_SOURCES), strict=True):
         if source is None:
             continue
         given += 1
@@ -117,7 +121,7 @@ def validate_persistent_volume_update(
 ) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_persistent_volume(new, field)
-    after, before = _source(new.spec), _source(old.spec)
+    after, before = _extract_volume_source(new.spec), _extract_volume_source(old.spec)
     if (
         before.csi is not None
         and before.csi.controller_expand_secret_ref is None
@@ -128,9 +132,9 @@ def validate_persistent_volume_update(
     if not semantic_equal(after, before):
         detail = f"spec.persistentvolumesource is immutable after creation\n{diff(before, after)}"
         field.child("spec", "persistentvolumesource").forbidden(detail)
-    field.immutable(new.spec, old.spec, "volume_mode")
+    field.check_immutable(new.spec, old.spec, "volume_mode")
     affinity = None if "MutablePVNodeAffinity" in field.features else old.spec.node_affinity
-    if affinity is not None and not _equal_but_for_beta_labels(new.spec.node_affinity, affinity):
+    if affinity is not None and not _equal_ignoring_beta_labels(new.spec.node_affinity, affinity):
         detail = f"{IMMUTABLE}, except for updating from beta label to GA"
         field.child("nodeAffinity").invalid(new.spec.node_affinity, detail)
     if old.spec.volume_attributes_class_name is not None and new.spec.volume_attributes_class_name is None:
@@ -138,12 +142,12 @@ def validate_persistent_volume_update(
         at.forbidden("update from non-nil value to nil is forbidden")
 
 
-def _source(spec: v1.PersistentVolumeSpec) -> v1.PersistentVolumeSource:
+def _extract_volume_source(spec: v1.PersistentVolumeSpec) -> v1.PersistentVolumeSource:
     fields = v1.PersistentVolumeSource.__struct_fields__
     return v1.PersistentVolumeSource(**{name: getattr(spec, name) for name in fields})
 
 
-def _equal_but_for_beta_labels(new: v1.VolumeNodeAffinity | None, old: v1.VolumeNodeAffinity) -> bool:
+def _equal_ignoring_beta_labels(new: v1.VolumeNodeAffinity | None, old: v1.VolumeNodeAffinity) -> bool:
     if new == old:
         return True
     if new is None or new.required is None or old.required is None:

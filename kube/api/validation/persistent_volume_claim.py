@@ -39,7 +39,7 @@ _IMMUTABLE_SPEC: Final = "spec is immutable after creation except resources.requ
 
 def validate_access_modes(modes: Sequence[str], field: Field) -> None:
     for mode in modes:
-        field.choice(mode, ACCESS_MODES)
+        field.check_enum(mode, ACCESS_MODES)
     if "ReadWriteOncePod" in modes and any(
         mode in ACCESS_MODES and mode != "ReadWriteOncePod" for mode in modes
     ):
@@ -58,7 +58,7 @@ def validate_claim_spec(spec: v1.PersistentVolumeClaimSpec, field: Field) -> Non
         resources.validate_resource_quantity(STORAGE, storage, at)
     if spec.storage_class_name:
         field.check_members(spec, storage_class_name=names.name_is_dns_subdomain)
-    field.supported(spec, volume_mode=VOLUME_MODES)
+    field.check_enum_members(spec, volume_mode=VOLUME_MODES)
     _validate_data_sources(spec, field)
     if spec.volume_attributes_class_name:
         field.check_members(spec, volume_attributes_class_name=names.name_is_dns_subdomain)
@@ -89,7 +89,7 @@ def _validate_data_source(
     if not source.api_group and source.kind != "PersistentVolumeClaim":
         field.invalid(source.kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup")
     if source.api_group:
-        field.check_members(source, api_group=names.dns1123_subdomain)
+        field.check_members(source, api_group=names.check_dns1123_subdomain)
 
 
 def validate_claim_template(template: v1.PersistentVolumeClaimTemplate, field: Field) -> None:
@@ -114,7 +114,7 @@ def validate_claim_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolum
     if not semantic_equal(changed, before):
         field.child("spec").forbidden(_IMMUTABLE_SPEC + diff(before, changed))
     _validate_size(new, old, field.child("spec", "resources", "requests", "storage"))
-    field.immutable(new.spec, old.spec, "volume_mode")
+    field.check_immutable(new.spec, old.spec, "volume_mode")
     given, was = new.spec.volume_attributes_class_name, old.spec.volume_attributes_class_name
     if given != was and not given and old.status.current_volume_attributes_class_name is not None:
         what = "nil" if given is None else "empty string"
@@ -176,10 +176,10 @@ def validate_claim_status_update(
         _validate_resource_key(name, at)
         if state not in _RESIZE_STATUSES:
             at.not_supported(name, _RESIZE_STATUSES)
-    _validate_allocated(new.status.allocated_resources, status.child("allocatedResources"))
+    _validate_allocated_resources(new.status.allocated_resources, status.child("allocatedResources"))
 
 
-def _validate_allocated(allocated: Mapping[str, Quantity], field: Field) -> None:
+def _validate_allocated_resources(allocated: Mapping[str, Quantity], field: Field) -> None:
     for name, quantity in allocated.items():
         if _validate_resource_key(name, field) and resources.validate_basic_quantity(
             quantity, field.key(name)
@@ -188,7 +188,7 @@ def _validate_allocated(allocated: Mapping[str, Quantity], field: Field) -> None
 
 
 def _validate_resource_key(name: str, field: Field) -> bool:
-    if complaints := names.label_key(name):
+    if complaints := names.check_label_key(name):
         field.invalid(name, *complaints)
     elif is_native(name) and name != STORAGE:
         field.not_supported(name, (STORAGE,))

@@ -26,7 +26,7 @@ from kube.api.validation.scheduling import (
 )
 from kube.api.validation.security_context import validate_annotations_match_fields
 from kube.api.validation_base.equality import semantic_equal
-from kube.api.validation_base.field import Field, is_sound
+from kube.api.validation_base.field import Field, passes_validation
 from kube.api.validation_base.metadata import (
     validate_annotations,
     validate_labels,
@@ -36,7 +36,7 @@ from kube.api.validation_base.metadata import (
 from kube.apimachinery import names
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.cache import once_for_equals
+from kube.base.cache import memoize_recent_calls
 
 _NO_METADATA: Final = ObjectMeta()
 _UPDATABLE: Final = (
@@ -54,31 +54,31 @@ def validate_metadata_and_spec(pod: v1.Pod, field: Field) -> None:
     validate_object_meta(metadata, True, names.name_is_dns_subdomain, field)
     if metadata.annotations:
         validate_pod_annotations(metadata.annotations, spec, field.child("metadata", "annotations"))
-    if spec.node_name or not _is_sound(spec, field.features):
+    if spec.node_name or not _is_valid_spec(spec, field.features):
         _validate_spec(spec, metadata, field.child("spec"))
 
 
 def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None:
     validate_pod_spec(spec, metadata, field)
     if spec.volumes and not spec.service_account_name:
-        _forbid_tokens(spec, field.child("volumes"))
+        _forbid_token_projections(spec, field.child("volumes"))
     field.child("containers").validate_each(spec.containers, validate_image_whitespace)
     if spec.init_containers:
         field.child("initContainers").validate_each(spec.init_containers, validate_image_whitespace)
 
 
-@once_for_equals
-def _is_sound(spec: v1.PodSpec, features: Features) -> bool:
+@memoize_recent_calls
+def _is_valid_spec(spec: v1.PodSpec, features: Features) -> bool:
     """Returns whether the spec is valid for any pod name. The PVC name of an ephemeral volume depends on the
     pod name.
     """
     if any(volume.ephemeral is not None for volume in spec.volumes):
         return False
-    return is_sound(_validate_spec, spec, _NO_METADATA, features=features)
+    return passes_validation(_validate_spec, spec, _NO_METADATA, features=features)
 
 
-def _forbid_tokens(spec: v1.PodSpec, field: Field) -> None:
-    for volume_field, volume in field.each(spec.volumes):
+def _forbid_token_projections(spec: v1.PodSpec, field: Field) -> None:
+    for volume_field, volume in field.iter_items(spec.volumes):
         for j, source in enumerate(volume.projected.sources if volume.projected is not None else ()):
             if source.service_account_token is not None:
                 at = volume_field.child("projected", "sources").index(j).child("serviceAccountToken")
@@ -114,9 +114,9 @@ def validate_pod_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     validate_only_deleted_scheduling_gates(new.spec.scheduling_gates, old.spec.scheduling_gates, at)
     if semantic_equal(new.spec, old.spec):
         return
-    masked = _mask_updatable(new.spec, old.spec)
+    masked = _mask_mutable_fields(new.spec, old.spec)
     if old.spec.scheduling_gates:
-        masked = _mask_gated(masked, old.spec, field.child("spec"))
+        masked = _mask_gated_pod_fields(masked, old.spec, field.child("spec"))
     if not semantic_equal(masked, old.spec):
         allowed = ",".join(_UPDATABLE)
         detail = f"pod updates may not change fields other than {allowed}\n{diff(old.spec, masked)}"
@@ -128,7 +128,7 @@ def _validate_images(new: Sequence[v1.Container], old: Sequence[v1.Container], f
     if len(new) != len(old):
         field.forbidden("pod updates may not add or remove containers")
         return False
-    for at, container in field.each(new):
+    for at, container in field.iter_items(new):
         if not container.image:
             at.child("image").required()
         validate_image_whitespace(container, at)
@@ -143,7 +143,7 @@ def _validate_deadline(new: v1.PodSpec, old: v1.PodSpec, field: Field) -> bool:
             field.invalid(None, "must not update from a positive integer to nil value")
         return True
     if not 0 <= given <= MAX_INT32:
-        field.invalid(given, names.range_complaint(0, MAX_INT32))
+        field.invalid(given, names.range_error(0, MAX_INT32))
         return False
     if was is not None and was < given:
         field.invalid(given, "must be less than or equal to previous value")
@@ -151,15 +151,15 @@ def _validate_deadline(new: v1.PodSpec, old: v1.PodSpec, field: Field) -> bool:
     return True
 
 
-def _mask_updatable(new: v1.PodSpec, old: v1.PodSpec) -> v1.PodSpec:
+def _mask_mutable_fields(new: v1.PodSpec, old: v1.PodSpec) -> v1.PodSpec:
     """Returns the new spec with its mutable fields reset to the old values."""
     seconds = new.termination_grace_period_seconds
     if (old.termination_grace_period_seconds or 0) < 0 and seconds == 1:
         seconds = old.termination_grace_period_seconds
     return replace(
         new,
-        containers=_with_images_of(new.containers, old.containers),
-        init_containers=_with_images_of(new.init_containers, old.init_containers),
+        containers=_copy_images(new.containers, old.containers),
+        init_containers=_copy_images(new.init_containers, old.init_containers),
         active_deadline_seconds=old.active_deadline_seconds,
         scheduling_gates=old.scheduling_gates,
         tolerations=old.tolerations,
@@ -167,11 +167,11 @@ def _mask_updatable(new: v1.PodSpec, old: v1.PodSpec) -> v1.PodSpec:
     )
 
 
-def _with_images_of(new: Sequence[v1.Container], old: Sequence[v1.Container]) -> tuple[v1.Container, ...]:
+def _copy_images(new: Sequence[v1.Container], old: Sequence[v1.Container]) -> tuple[v1.Container, ...]:
     return tuple(replace(a, image=b.image) for a, b in zip(new, old, strict=True))
 
 
-def _mask_gated(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec:
+def _mask_gated_pod_fields(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec:
     """Validates and masks the node selector and node affinity, which may become stricter while a pod is gated."""
     if masked.node_selector != old.node_selector:
         validate_node_selector_mutation(masked.node_selector, old.node_selector, field.child("nodeSelector"))
@@ -211,7 +211,7 @@ def validate_binding(binding: v1.Binding, field: Field) -> None:
     target = field.child("target")
     if binding.target.kind not in ("", "Node"):
         target.child("kind").not_supported(binding.target.kind, ("Node", "<empty>"), named=False)
-    elif binding.target.name and (complaints := names.dns1123_subdomain(binding.target.name)):
+    elif binding.target.name and (complaints := names.check_dns1123_subdomain(binding.target.name)):
         target.child("name").invalid(binding.target.name, *complaints)
     if not binding.target.name:
         target.child("name").required()
@@ -250,6 +250,6 @@ def validate_pod_log_options(options: v1.PodLogOptions, field: Field) -> None:
     if options.stream is None:
         field.child("stream").required("must be specified")
         return
-    field.supported(options, named=False, stream=_STREAMS)
+    field.check_enum_members(options, named=False, stream=_STREAMS)
     if options.stream != "All" and options.tail_lines is not None:
         field.forbidden("`tailLines` and specific `stream` are mutually exclusive for now")

@@ -28,7 +28,7 @@ _RESTARTS: Final = "non-sidecar init containers with a resize policy of RestartC
 
 
 def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
-    if refusal := _unresizable(old):
+    if refusal := _resize_forbidden_reason(old):
         field.forbidden(refusal)
         return
     if "InPlacePodLevelResourcesVerticalScaling" not in field.features and (
@@ -48,10 +48,12 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     after, before = new.spec, old.spec
     resources = after.resources
     if _has_resources(before) or _has_resources(after):
-        resources = _mask_pod_level(after.resources, before.resources, field.child("spec"))
+        resources = _mask_pod_level_resources(after.resources, before.resources, field.child("spec"))
     known = len(field.errors)
-    _validate_order("containers", after.containers, before.containers, field.child("spec"))
-    _validate_order("initContainers", after.init_containers, before.init_containers, field.child("spec"))
+    _validate_container_order("containers", after.containers, before.containers, field.child("spec"))
+    _validate_container_order(
+        "initContainers", after.init_containers, before.init_containers, field.child("spec")
+    )
     if len(field.errors) > known:
         return
     masked = replace(
@@ -65,7 +67,7 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         field.child("spec").forbidden(_ONLY_RESIZABLE)
 
 
-def _unresizable(pod: v1.Pod) -> str:
+def _resize_forbidden_reason(pod: v1.Pod) -> str:
     if is_mirror_pod(pod):
         return "static pods cannot be resized"
     if pod.spec.os is not None and pod.spec.os.name == "windows":
@@ -85,7 +87,7 @@ def _has_resources(spec: v1.PodSpec) -> bool:
     return spec.resources is not None and bool(spec.resources.requests or spec.resources.limits)
 
 
-def _validate_order(
+def _validate_container_order(
     name: str, new: Sequence[v1.Container], old: Sequence[v1.Container], field: Field
 ) -> None:
     path = field.child(name)
@@ -105,7 +107,7 @@ def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, f
     ):
         for i, (after, before) in enumerate(zip(afters, befores, strict=True)):
             at = field.child(name).index(i).child("resources")
-            _validate_kept(after.resources, before.resources, "resource", at)
+            _forbid_resource_removal(after.resources, before.resources, "resource", at)
     for rest, before in zip(masked.containers, old.containers, strict=True):
         if not semantic_equal(rest, before):
             field.forbidden(_ONLY_RESIZABLE)
@@ -122,7 +124,7 @@ def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, f
                     at.forbidden(_RESTARTS)
 
 
-def _validate_kept(
+def _forbid_resource_removal(
     new: v1.ResourceRequirements, old: v1.ResourceRequirements, what: str, field: Field
 ) -> None:
     for name, after, before in (
@@ -133,7 +135,7 @@ def _validate_kept(
             field.child(name).forbidden(f"{what} {name} cannot be removed")
 
 
-def _mask_pod_level(
+def _mask_pod_level_resources(
     new: v1.ResourceRequirements | None, old: v1.ResourceRequirements | None, field: Field
 ) -> v1.ResourceRequirements | None:
     """Returns the new pod-level resources with CPU and memory reset to the old values. Returns None if the
@@ -144,7 +146,7 @@ def _mask_pod_level(
         at.forbidden("pod-level resources cannot be removed")
         return None
     if old is not None:
-        _validate_kept(new, old, "pod-level resource", at)
+        _forbid_resource_removal(new, old, "pod-level resource", at)
     masked = _mask_requirements(new, old or v1.ResourceRequirements())
     if old is None and not (masked.requests or masked.limits or masked.claims):
         return None
@@ -159,13 +161,13 @@ def _mask_container(new: v1.Container, old: v1.Container) -> v1.Container:
 
 def _mask_requirements(new: v1.ResourceRequirements, old: v1.ResourceRequirements) -> v1.ResourceRequirements:
     return v1.ResourceRequirements(
-        limits=_mask_list(new.limits, old.limits),
-        requests=_mask_list(new.requests, old.requests),
+        limits=_mask_resource_list(new.limits, old.limits),
+        requests=_mask_resource_list(new.requests, old.requests),
         claims=new.claims,
     )
 
 
-def _mask_list(new: Mapping[str, Quantity], old: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
+def _mask_resource_list(new: Mapping[str, Quantity], old: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
     """Returns the new resource list with CPU and memory reset to the old values."""
     kept = {name: quantity for name, quantity in new.items() if name not in _RESIZABLE}
     return {**kept, **{name: old[name] for name in _RESIZABLE if name in old}}

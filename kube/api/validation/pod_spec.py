@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from kube.api.types import core_v1 as v1
-from kube.api.validation.checks import MAX_INT32, legacy_ip
+from kube.api.validation.checks import MAX_INT32, legacy_ip_validator
 from kube.api.validation.containers import (
     PodContext,
     validate_containers,
@@ -62,7 +62,7 @@ def validate_pod_spec(spec: v1.PodSpec, meta: ObjectMeta | None, field: Field) -
     """``meta`` is the pod's metadata, or None for a template, which skips the pod-only checks."""
     if spec.termination_grace_period_seconds is None:
         field.child("terminationGracePeriodSeconds").required()
-    pod = PodContext.of(spec, validate_volumes(spec.volumes, meta, field.child("volumes")))
+    pod = PodContext.from_spec(spec, validate_volumes(spec.volumes, meta, field.child("volumes")))
     if spec.resource_claims:
         _validate_resource_claims(spec.resource_claims, field.child("resourceClaims"))
     validate_containers(spec.containers, pod, field.child("containers"))
@@ -76,16 +76,16 @@ def validate_pod_spec(spec: v1.PodSpec, meta: ObjectMeta | None, field: Field) -
     if spec.host_network:
         _validate_host_network_ports(spec, meta is not None, field.child("containers"))
     if spec.restart_policy not in _RESTART_POLICIES:
-        field.child("restartPolicy").one_of(spec.restart_policy, _RESTART_POLICIES)
+        field.child("restartPolicy").require_one_of(spec.restart_policy, _RESTART_POLICIES)
     if spec.dns_policy not in _DNS_POLICIES:
-        field.child("dnsPolicy").one_of(spec.dns_policy, _DNS_POLICIES)
+        field.child("dnsPolicy").require_one_of(spec.dns_policy, _DNS_POLICIES)
     if spec.node_selector:
         validate_labels(spec.node_selector, field.child("nodeSelector"))
     if spec.security_context is not None:
         validate_pod_security_context(spec.security_context, spec, field.child("securityContext"))
     _validate_placement(spec, field)
     _validate_names(spec, field)
-    _validate_rest(spec, field)
+    _validate_remaining_fields(spec, field)
 
 
 def _validate_placement(spec: v1.PodSpec, field: Field) -> None:
@@ -100,7 +100,7 @@ def _validate_placement(spec: v1.PodSpec, field: Field) -> None:
         if name is None:
             at.invalid(name, "must specify one of: `podGroupName`")
         else:
-            at.check(name, names.dns1123_subdomain)
+            at.check(name, names.check_dns1123_subdomain)
     if spec.scheduling_gates:
         validate_scheduling_gates(spec.scheduling_gates, field.child("schedulingGates"))
     if spec.topology_spread_constraints:
@@ -122,16 +122,16 @@ def _validate_names(spec: v1.PodSpec, field: Field) -> None:
         field.child("nodeName").check(spec.node_name, names.name_is_dns_subdomain)
     seconds = spec.active_deadline_seconds
     if seconds is not None and not 1 <= seconds <= MAX_INT32:
-        field.child("activeDeadlineSeconds").invalid(seconds, names.range_complaint(1, MAX_INT32))
-    if spec.hostname and (complaints := names.dns1123_label(spec.hostname)):
+        field.child("activeDeadlineSeconds").invalid(seconds, names.range_error(1, MAX_INT32))
+    if spec.hostname and (complaints := names.check_dns1123_label(spec.hostname)):
         field.child("hostname").invalid(spec.hostname, *complaints)
-    if spec.subdomain and (complaints := names.dns1123_label(spec.subdomain)):
+    if spec.subdomain and (complaints := names.check_dns1123_label(spec.subdomain)):
         field.child("subdomain").invalid(spec.subdomain, *complaints)
     if spec.hostname_override is not None:
         _validate_hostname_override(spec, spec.hostname_override, field)
 
 
-def _validate_rest(spec: v1.PodSpec, field: Field) -> None:
+def _validate_remaining_fields(spec: v1.PodSpec, field: Field) -> None:
     if spec.tolerations:
         validate_tolerations(spec.tolerations, field.child("tolerations"))
     if spec.host_aliases:
@@ -141,7 +141,7 @@ def _validate_rest(spec: v1.PodSpec, field: Field) -> None:
     if spec.runtime_class_name is not None:
         field.child("runtimeClassName").check(spec.runtime_class_name, names.name_is_dns_subdomain)
     if spec.preemption_policy is not None:
-        field.child("preemptionPolicy").one_of(spec.preemption_policy, _PREEMPTION_POLICIES)
+        field.child("preemptionPolicy").require_one_of(spec.preemption_policy, _PREEMPTION_POLICIES)
     if spec.overhead:
         validate_container_resources(
             v1.ResourceRequirements(limits=spec.overhead), (), field.child("overhead")
@@ -158,18 +158,18 @@ def _validate_hostname_override(spec: v1.PodSpec, hostname: str, field: Field) -
         at.forbidden("may not be specified when hostNetwork is true")
     if len(hostname) > _HOSTNAME_MAX:
         at.too_long(_HOSTNAME_MAX)
-    at.check(hostname, names.dns1123_subdomain)
+    at.check(hostname, names.check_dns1123_subdomain)
 
 
 def _validate_resource_claims(claims: Sequence[v1.PodResourceClaim], field: Field) -> None:
     seen: set[str] = set()
-    for at, claim in field.each(claims):
+    for at, claim in field.iter_items(claims):
         if not claim.name:
             at.child("name").required()
         elif claim.name in seen:
             at.child("name").duplicate(claim.name)
         else:
-            at.child("name").check(claim.name, names.dns1123_label)
+            at.child("name").check(claim.name, names.check_dns1123_label)
             seen.add(claim.name)
         _validate_claim_reference(claim, at)
 
@@ -196,8 +196,8 @@ def _validate_claim_reference(claim: v1.PodResourceClaim, field: Field) -> None:
 
 def _validate_host_network_ports(spec: v1.PodSpec, is_pod: bool, field: Field) -> None:
     """With hostNetwork, hostPort must equal containerPort. A template may leave hostPort unset."""
-    for container_field, container in field.each(spec.containers):
-        for port_field, port in container_field.child("ports").each(container.ports):
+    for container_field, container in field.iter_items(spec.containers):
+        for port_field, port in container_field.child("ports").iter_items(container.ports):
             if (is_pod or port.host_port) and port.host_port != port.container_port:
                 at = port_field.child("hostPort")
                 at.invalid(port.host_port, "must match `containerPort` when `hostNetwork` is true")
@@ -213,32 +213,32 @@ def _validate_dns_config(config: v1.PodDNSConfig | None, policy: str, field: Fie
         return
     if len(config.nameservers) > _NAMESERVERS_MAX:
         at.invalid(config.nameservers, f"must not have more than {_NAMESERVERS_MAX} nameservers")
-    for nameserver_field, nameserver in at.each(config.nameservers):
-        nameserver_field.check(nameserver, legacy_ip(field))
-    _validate_searches(config.searches, field.child("searches"))
-    for at, option in field.child("options").each(config.options):
+    for nameserver_field, nameserver in at.iter_items(config.nameservers):
+        nameserver_field.check(nameserver, legacy_ip_validator(field))
+    _validate_dns_searches(config.searches, field.child("searches"))
+    for at, option in field.child("options").iter_items(config.options):
         if not option.name:
             at.required("must not be empty")
 
 
-def _validate_searches(searches: Sequence[str], field: Field) -> None:
+def _validate_dns_searches(searches: Sequence[str], field: Field) -> None:
     if len(searches) > _SEARCHES_MAX:
         field.invalid(searches, f"must not have more than {_SEARCHES_MAX} search paths")
     if len(" ".join(searches)) > _SEARCH_CHARACTERS_MAX:
         detail = f"must not have more than {_SEARCH_CHARACTERS_MAX} characters (including spaces) in the search list"
         field.invalid(searches, detail)
-    for at, search in field.each(searches):
+    for at, search in field.iter_items(searches):
         if search != ".":
-            at.check(search.removesuffix("."), names.dns1123_subdomain_with_underscore)
+            at.check(search.removesuffix("."), names.check_subdomain_with_underscore)
 
 
 def _validate_readiness_gates(gates: Sequence[v1.PodReadinessGate], field: Field) -> None:
-    for at, gate in field.each(gates):
-        at.child("conditionType").check(gate.condition_type, names.label_key)
+    for at, gate in field.iter_items(gates):
+        at.child("conditionType").check(gate.condition_type, names.check_label_key)
 
 
 def _validate_host_aliases(aliases: Sequence[v1.HostAlias], field: Field) -> None:
-    for at, alias in field.each(aliases):
-        at.child("ip").check(alias.ip, legacy_ip(field))
-        for hostname_field, hostname in at.child("hostnames").each(alias.hostnames):
-            hostname_field.check(hostname, names.dns1123_subdomain)
+    for at, alias in field.iter_items(aliases):
+        at.child("ip").check(alias.ip, legacy_ip_validator(field))
+        for hostname_field, hostname in at.child("hostnames").iter_items(alias.hostnames):
+            hostname_field.check(hostname, names.check_dns1123_subdomain)

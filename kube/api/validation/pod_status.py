@@ -12,10 +12,10 @@ from kube.api.helpers.restarts import could_restart_all, should_restart
 from kube.api.types import core_v1 as v1
 from kube.api.validation import checks, container_statuses
 from kube.api.validation.pod_annotations import validate_pod_annotations_update
-from kube.api.validation_base.field import Field, is_sound
+from kube.api.validation_base.field import Field, passes_validation
 from kube.api.validation_base.metadata import validate_object_meta_update
 from kube.apimachinery import names
-from kube.base.cache import once_for_equals
+from kube.base.cache import memoize_recent_calls
 
 _SYSTEM_CONDITIONS: Final = frozenset({"PodScheduled", "Ready", "Initialized"})
 _NEGATIVE: Final = "must be a non-negative integer"
@@ -25,7 +25,7 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_pod_annotations_update(new, old, field.child("metadata", "annotations"))
     status, before = new.status, old.status
-    if not _are_sound_conditions(status.conditions):
+    if not _are_conditions_valid(status.conditions):
         _validate_conditions(status.conditions, field.child("status", "conditions"))
     if new.spec.node_name != old.spec.node_name:
         field.child("status", "nodeName").forbidden("may not be changed directly")
@@ -38,7 +38,7 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     if status.observed_generation < 0:
         field.child("status", "observedGeneration").invalid(status.observed_generation, _NEGATIVE)
     if before.qos_class:  # A pod restored from a dump may lack qosClass, so allow setting it.
-        field.child("status", "qosClass").immutable(status.qos_class, before.qos_class)
+        field.child("status", "qosClass").check_immutable(status.qos_class, before.qos_class)
     _validate_transitions(new, old, field.child("status"))
     if status.resource_claim_statuses:
         at = field.child("status", "resourceClaimStatuses")
@@ -56,17 +56,17 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
 
 
 def _validate_conditions(conditions: Sequence[v1.PodCondition], field: Field) -> None:
-    for at, condition in field.each(conditions):
+    for at, condition in field.iter_items(conditions):
         if condition.observed_generation < 0:
             at.child("observedGeneration").invalid(condition.observed_generation, _NEGATIVE)
-        if condition.type not in _SYSTEM_CONDITIONS and (complaints := names.label_key(condition.type)):
+        if condition.type not in _SYSTEM_CONDITIONS and (complaints := names.check_label_key(condition.type)):
             at.child("Type").invalid(condition.type, *complaints)
 
 
-@once_for_equals
-def _are_sound_conditions(conditions: Sequence[v1.PodCondition]) -> bool:
+@memoize_recent_calls
+def _are_conditions_valid(conditions: Sequence[v1.PodCondition]) -> bool:
     """The result is cached, because pods that start together on a kubelet have identical conditions."""
-    return is_sound(_validate_conditions, conditions)
+    return passes_validation(_validate_conditions, conditions)
 
 
 def _validate_transitions(new: v1.Pod, old: v1.Pod, field: Field) -> None:
@@ -93,12 +93,14 @@ def _validate_transitions(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     ):
         if now is then:
             continue
-        for status_field, status in field.child(name).each(then):
-            if status.state.terminated is not None and not _may_go_on(status, now, containers, spec):
+        for status_field, status in field.child(name).iter_items(then):
+            if status.state.terminated is not None and not _is_transition_allowed(
+                status, now, containers, spec
+            ):
                 status_field.child("state").forbidden("may not be transitioned to non-terminated state")
 
 
-def _may_go_on(
+def _is_transition_allowed(
     status: v1.ContainerStatus,
     now: Sequence[v1.ContainerStatus],
     containers: Sequence[v1.Container],
@@ -130,9 +132,9 @@ def _validate_host_ips(new: v1.PodStatus, old: v1.PodStatus, field: Field) -> No
 
 def _validate_ips(addresses: Sequence[str], before: Collection[str], field: Field) -> None:
     """Addresses that are already stored are accepted even if they are not in canonical form."""
-    for at, address in field.each(addresses):
+    for at, address in field.iter_items(addresses):
         if address not in before:
-            at.check(address, checks.legacy_ip(field))
+            at.check(address, checks.legacy_ip_validator(field))
     if len(addresses) > 1 and (len(addresses) > 2 or not checks.is_dual_stack(addresses)):
         detail = "may specify no more than one IP for each IP family"
         field.invalid([{"IP": address} for address in addresses], detail)

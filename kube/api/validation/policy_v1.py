@@ -20,21 +20,21 @@ from kube.apimachinery import names
 _EVICTION_POLICIES: Final = ("AlwaysAllow", "IfHealthyBudget")
 
 
-def validate_budget(budget: PodDisruptionBudget, field: Field) -> None:
+def validate_pdb(budget: PodDisruptionBudget, field: Field) -> None:
     """The spec is validated first, and the metadata only if the spec is valid."""
     _validate_spec(budget.spec, field.child("spec"))
     if not field.errors:
-        validate_object_meta(budget.metadata, True, names.path_segment_name, field, any_finalizer=True)
+        validate_object_meta(budget.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
 
 
-def validate_budget_update(new: PodDisruptionBudget, old: PodDisruptionBudget, field: Field) -> None:
+def validate_pdb_update(new: PodDisruptionBudget, old: PodDisruptionBudget, field: Field) -> None:
     _validate_spec(new.spec, field.child("spec"))
     _validate_metadata_update(new, old, field)
 
 
 def _validate_metadata_update(new: PodDisruptionBudget, old: PodDisruptionBudget, field: Field) -> None:
     if not field.errors:
-        validate_object_meta(new.metadata, True, names.path_segment_name, field, any_finalizer=True)
+        validate_object_meta(new.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
 
 
@@ -42,24 +42,22 @@ def _validate_spec(spec: PodDisruptionBudgetSpec, field: Field) -> None:
     available, unavailable = spec.min_available, spec.max_unavailable
     if available is not None and unavailable is not None:
         field.invalid(spec, "minAvailable and maxUnavailable cannot be both set")
-    for at, amount in field.given(spec, "min_available", "max_unavailable"):
+    for at, amount in field.non_null_members(spec, "min_available", "max_unavailable"):
         int_or_percent.validate_positive_int_or_percent(amount, at)
         int_or_percent.validate_not_more_than_100_percent(amount, at)
     validate_label_selector(spec.selector, field.child("selector"))
-    field.supported(spec, unhealthy_pod_eviction_policy=_EVICTION_POLICIES)
+    field.check_enum_members(spec, unhealthy_pod_eviction_policy=_EVICTION_POLICIES)
 
 
-def validate_budget_status_update(new: PodDisruptionBudget, old: PodDisruptionBudget, field: Field) -> None:
+def validate_pdb_status_update(new: PodDisruptionBudget, old: PodDisruptionBudget, field: Field) -> None:
     status = new.status
     validate_conditions(status.conditions, field.child("status", "conditions"))
-    field.child("status").counters(
+    field.child("status").check_non_negative_members(
         status, "disruptions_allowed", "current_healthy", "desired_healthy", "expected_pods"
     )
     _validate_metadata_update(new, old, field)
 
 
 RULES: Final[Mapping[type, Rules]] = {
-    PodDisruptionBudget: Rules(
-        validate_budget, validate_budget_update, {"status": validate_budget_status_update}
-    ),
+    PodDisruptionBudget: Rules(validate_pdb, validate_pdb_update, {"status": validate_pdb_status_update}),
 }

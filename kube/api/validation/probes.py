@@ -31,8 +31,8 @@ def validate_readiness_probe(probe: v1.Probe, grace_period: int | None, field: F
 
 def _validate_probe(probe: v1.Probe, grace_period: int | None, field: Field) -> None:
     _validate_handler(probe, grace_period, field)
-    field.counters(probe, "initial_delay_seconds", "timeout_seconds", "period_seconds")
-    field.counters(probe, "success_threshold", "failure_threshold")
+    field.check_non_negative_members(probe, "initial_delay_seconds", "timeout_seconds", "period_seconds")
+    field.check_non_negative_members(probe, "success_threshold", "failure_threshold")
     seconds = probe.termination_grace_period_seconds
     if seconds is not None and seconds <= 0:
         field.child("terminationGracePeriodSeconds").invalid(seconds, "must be greater than 0")
@@ -53,7 +53,7 @@ def _validate_handler(
 ) -> None:
     """Requires exactly one action. If several are set, only the first is validated."""
     own = "grpc" if isinstance(handler, v1.Probe) else "sleep"
-    given = field.given(handler, "exec", "http_get", "tcp_socket", own)
+    given = field.non_null_members(handler, "exec", "http_get", "tcp_socket", own)
     if not given:
         field.required("must specify a handler type")
         return
@@ -76,9 +76,9 @@ def _validate_http_get(action: v1.HTTPGetAction, field: Field) -> None:
     if not action.path:
         field.child("path").required()
     checks.validate_port_number_or_name(action.port, field.child("port"))
-    field.child("scheme").choice(action.scheme, _SCHEMES)
+    field.child("scheme").check_enum(action.scheme, _SCHEMES)
     for header in action.http_headers:
-        field.child("httpHeaders").check(header.name, names.http_header_name)
+        field.child("httpHeaders").check(header.name, names.check_http_header_name)
 
 
 _SIGNALS: Final = (
@@ -99,4 +99,4 @@ def _validate_stop_signal(signal: str, os_name: str, field: Field) -> None:
     if not os_name:
         field.forbidden("may not be set for containers with empty `spec.os.name`")
     else:
-        field.choice(signal, _WINDOWS_SIGNALS if os_name == "windows" else sorted(_LINUX_SIGNALS))
+        field.check_enum(signal, _WINDOWS_SIGNALS if os_name == "windows" else sorted(_LINUX_SIGNALS))

@@ -11,7 +11,7 @@ from kube.api.types import core_v1 as v1
 from kube.api.validation import checks, signers
 from kube.api.validation.env import VOLUME_FIELDS, validate_field_ref, validate_resource_field_ref
 from kube.api.validation.selectors import validate_label_selector
-from kube.api.validation_base.field import Field, is_sound
+from kube.api.validation_base.field import Field, passes_validation
 from kube.base.cache import memoize
 
 _SOURCES: Final = (
@@ -72,7 +72,7 @@ def _validate_downward_file(item: v1.DownwardAPIVolumeFile, field: Field) -> Non
 
 def validate_projected(source: v1.ProjectedVolumeSource, field: Field) -> None:
     try:
-        sound = _is_sound(source)
+        sound = _is_valid_projected_volume(source)
     except TypeError:  # the source contains a map, which cannot be hashed
         sound = False
     if not sound:
@@ -80,16 +80,16 @@ def validate_projected(source: v1.ProjectedVolumeSource, field: Field) -> None:
 
 
 @memoize(256)
-def _is_sound(source: v1.ProjectedVolumeSource) -> bool:
+def _is_valid_projected_volume(source: v1.ProjectedVolumeSource) -> bool:
     """Returns whether a projected volume is valid. Cached, because nearly all pods have the same token volume."""
-    return is_sound(_validate_sources, source)
+    return passes_validation(_validate_sources, source)
 
 
 def _validate_sources(source: v1.ProjectedVolumeSource, field: Field) -> None:
     checks.validate_file_mode(source.default_mode, field.child("defaultMode"))
     taken: set[str] = set()
-    for at, projection in field.child("sources").each(source.sources):
-        given = at.given(projection, *_SOURCES)
+    for at, projection in field.child("sources").iter_items(source.sources):
+        given = at.non_null_members(projection, *_SOURCES)
         for place, part in given:
             _validate_projection(part, place, field, taken)
         if len(given) > 1:
@@ -101,23 +101,23 @@ def _validate_projection(source: object, field: Field, volume: Field, taken: set
     match source:
         case v1.SecretProjection() | v1.ConfigMapProjection():
             field.require(source, "name")
-            for at, item in field.child("items").each(source.items):
+            for at, item in field.child("items").iter_items(source.items):
                 _validate_key_to_path(item, at)
-                _take(item.path, source.name, volume, taken)
+                _register_unique_path(item.path, source.name, volume, taken)
         case v1.DownwardAPIProjection():
             for file in source.items:
                 _validate_downward_file(file, field)
-                _take(file.path, file.path, volume, taken)
+                _register_unique_path(file.path, file.path, volume, taken)
         case v1.ServiceAccountTokenProjection():
             _validate_token(source, field, volume)
         case v1.ClusterTrustBundleProjection():
             _validate_trust_bundle(source, field)
-            _take(source.path, source.path, volume, taken)
+            _register_unique_path(source.path, source.path, volume, taken)
         case v1.PodCertificateProjection():
             _validate_certificate(source, field, volume, taken)
 
 
-def _take(target: str, bad_value: str, field: Field, taken: set[str]) -> None:
+def _register_unique_path(target: str, bad_value: str, field: Field, taken: set[str]) -> None:
     if not target:
         return
     if target in taken:
@@ -147,7 +147,7 @@ def _validate_trust_bundle(bundle: v1.ClusterTrustBundleProjection, field: Field
     elif name is not None:
         if not name:
             field.child("name").required("must be a valid object name")
-        for complaint in signers.trust_bundle_name_complaints(name, signers.signer_of_bundle(name)):
+        for complaint in signers.trust_bundle_name_errors(name, signers.signer_of_bundle(name)):
             field.child("name").invalid(name, f"not a valid clustertrustbundlename: {complaint}")
         if bundle.label_selector is not None:
             detail = "labelSelector must be unset if name is specified"
@@ -168,7 +168,7 @@ def _validate_certificate(
 ) -> None:
     signer, seconds = certificate.signer_name, certificate.max_expiration_seconds
     signers.validate_signer_name(signer, field.child("signerName"))
-    field.supported(certificate, named=False, key_type=_KEY_TYPES)
+    field.check_enum_members(certificate, named=False, key_type=_KEY_TYPES)
     if seconds is not None:
         at = field.child("maxExpirationSeconds")
         most = _KUBERNETES_CERTIFICATE_MAX if signer.startswith("kubernetes.io/") else _CERTIFICATE_MAX
@@ -184,6 +184,6 @@ def _validate_certificate(
     for name, target in targets:
         if target:
             checks.validate_local_non_reserved_path(target, field.child(name))
-            _take(target, target, volume, taken)
+            _register_unique_path(target, target, volume, taken)
     if not any(target for _, target in targets):
         field.required("specify at least one of credentialBundlePath, keyPath, and certificateChainPath")

@@ -11,9 +11,9 @@ from typing import Final
 from msgspec import Raw
 
 from kube.api.types import rbac_v1
-from kube.api.validation.rules import Rules, metadata_only, revalidated
+from kube.api.validation.rules import Rules, chain_create_and_update, validate_metadata_only
 from kube.api.validation.selectors import validate_label_selector
-from kube.api.validation.workload import parsed
+from kube.api.validation.workload import try_parse_selector
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -28,8 +28,8 @@ Binding = rbac_v1.RoleBinding | rbac_v1.ClusterRoleBinding
 
 def validate_role(role: rbac_v1.Role | rbac_v1.ClusterRole, field: Field) -> None:
     namespaced = isinstance(role, rbac_v1.Role)
-    validate_object_meta(role.metadata, namespaced, names.path_segment_name, field)
-    for at, rule in field.child("rules").each(role.rules):
+    validate_object_meta(role.metadata, namespaced, names.check_path_segment_name, field)
+    for at, rule in field.child("rules").iter_items(role.rules):
         validate_policy_rule(rule, namespaced, at)
     if isinstance(role, rbac_v1.ClusterRole) and role.aggregation_rule is not None:
         _validate_aggregation(role.aggregation_rule, field.child("aggregationRule", "clusterRoleSelectors"))
@@ -38,9 +38,9 @@ def validate_role(role: rbac_v1.Role | rbac_v1.ClusterRole, field: Field) -> Non
 def _validate_aggregation(rule: rbac_v1.AggregationRule, field: Field) -> None:
     if not rule.cluster_role_selectors:
         field.required("at least one clusterRoleSelector required if aggregationRule is non-nil")
-    for at, selector in field.each(rule.cluster_role_selectors):
+    for at, selector in field.iter_items(rule.cluster_role_selectors):
         validate_label_selector(selector, at)
-        if parsed(selector) is None:
+        if try_parse_selector(selector) is None:
             at.invalid(Raw(b"null"), "invalid label selector.")
 
 
@@ -64,7 +64,7 @@ def validate_policy_rule(rule: rbac_v1.PolicyRule, namespaced: bool, field: Fiel
 def validate_binding(binding: Binding, field: Field, *, stored: int = 0) -> None:
     """``stored`` is the number of subjects in the stored binding."""
     namespaced = isinstance(binding, rbac_v1.RoleBinding)
-    validate_object_meta(binding.metadata, namespaced, names.path_segment_name, field)
+    validate_object_meta(binding.metadata, namespaced, names.check_path_segment_name, field)
     kinds = ("Role", "ClusterRole") if namespaced else ("ClusterRole",)
     _validate_role_ref(binding.role_ref, kinds, field.child("roleRef"))
     _validate_subjects(binding.subjects, namespaced, field.child("subjects"), stored)
@@ -80,8 +80,8 @@ def validate_binding_update(new: Binding, old: Binding, field: Field) -> None:
 def _validate_role_ref(ref: rbac_v1.RoleRef, kinds: tuple[str, ...], field: Field) -> None:
     if ref.api_group != GROUP:
         field.child("apiGroup").not_supported(ref.api_group, (GROUP,), named=False)
-    field.supported(ref, named=False, kind=kinds)
-    field.child("name").check_required(ref.name, names.path_segment_name)
+    field.check_enum_members(ref, named=False, kind=kinds)
+    field.child("name").check_required(ref.name, names.check_path_segment_name)
 
 
 def _validate_subjects(
@@ -90,7 +90,7 @@ def _validate_subjects(
     if len(subjects) > max(MAX_SUBJECTS, stored):  # Stored bindings may predate the limit.
         field.too_many(len(subjects), MAX_SUBJECTS)
         return
-    for at, subject in field.each(subjects):
+    for at, subject in field.iter_items(subjects):
         _validate_subject(subject, namespaced, at)
 
 
@@ -111,8 +111,8 @@ def _validate_subject(subject: rbac_v1.Subject, namespaced: bool, field: Field) 
 
 
 RULES: Final[Mapping[type, Rules]] = {
-    rbac_v1.ClusterRole: Rules(validate_role, revalidated(validate_role, metadata_only)),
+    rbac_v1.ClusterRole: Rules(validate_role, chain_create_and_update(validate_role, validate_metadata_only)),
     rbac_v1.ClusterRoleBinding: Rules(validate_binding, validate_binding_update),
-    rbac_v1.Role: Rules(validate_role, revalidated(validate_role, metadata_only)),
+    rbac_v1.Role: Rules(validate_role, chain_create_and_update(validate_role, validate_metadata_only)),
     rbac_v1.RoleBinding: Rules(validate_binding, validate_binding_update),
 }

@@ -7,24 +7,24 @@ from __future__ import annotations
 
 from kube.api.types import core_v1 as v1
 from kube.api.validation.pod_spec import validate_pod_template_spec
-from kube.api.validation.workload import MISMATCH, validate_long_running, validate_shares
+from kube.api.validation.workload import MISMATCH, validate_long_running_template, validate_replica_counts
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
 
 
 def validate_replication_controller(controller: v1.ReplicationController, field: Field) -> None:
-    validate_object_meta(controller.metadata, True, names.long_name, field)
+    validate_object_meta(controller.metadata, True, names.check_long_name, field)
     _validate_spec(controller.spec, field.child("spec"))
 
 
 def _validate_spec(spec: v1.ReplicationControllerSpec, field: Field) -> None:
-    field.child("minReadySeconds").not_negative(spec.min_ready_seconds)
+    field.child("minReadySeconds").check_non_negative(spec.min_ready_seconds)
     field.require(spec, "selector")
     if spec.replicas is None:
         field.child("replicas").required()
     else:
-        field.child("replicas").not_negative(spec.replicas)
+        field.child("replicas").check_non_negative(spec.replicas)
     at = field.child("template")
     if spec.template is None:
         at.required()
@@ -33,7 +33,7 @@ def _validate_spec(spec: v1.ReplicationControllerSpec, field: Field) -> None:
         if any(labels.get(key) != value for key, value in spec.selector.items()):
             at.child("metadata", "labels").invalid(labels, MISMATCH)
         validate_pod_template_spec(spec.template, at)
-        validate_long_running(spec.template, "ReplicationController", at)
+        validate_long_running_template(spec.template, "ReplicationController", at)
 
 
 def validate_replication_controller_update(
@@ -49,5 +49,5 @@ def validate_replication_controller_status_update(
     validate_object_meta_update(new.metadata, old.metadata, field)
     shares = ("fully_labeled_replicas", "ready_replicas", "available_replicas")
     field = field.child("status")
-    field.counters(new.status, "replicas", *shares, "observed_generation")
-    validate_shares(new.status, field, *shares)
+    field.check_non_negative_members(new.status, "replicas", *shares, "observed_generation")
+    validate_replica_counts(new.status, field, *shares)

@@ -12,12 +12,12 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.helpers.device_claims import MOST_USERS
+from kube.api.helpers.device_claims import MAX_CONSUMERS
 from kube.api.types import resource_v1 as v1
 from kube.api.validation.conditions import validate_conditions
 from kube.api.validation.device_fields import (
-    MOST_CONFIGURATIONS,
-    validate_binding,
+    MAX_CONFIGURATIONS,
+    validate_binding_conditions,
     validate_configuration,
     validate_driver,
     validate_effect,
@@ -26,7 +26,7 @@ from kube.api.validation.device_fields import (
     validate_list,
     validate_pool_name,
 )
-from kube.api.validation.device_selectors import MOST_SELECTORS, validate_selector
+from kube.api.validation.device_selectors import MAX_SELECTORS, validate_selector
 from kube.api.validation.selectors import validate_node_selector
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import (
@@ -38,14 +38,14 @@ from kube.apimachinery import names
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.struct import NO_RAW
 
-_MOST: Final = 32
+_MAX_ITEMS: Final = 32
 """The maximum number of requests, constraints or allocated devices in a ResourceClaim."""
-_MOST_ALTERNATIVES: Final = 8
-_MOST_CONDITIONS: Final = 8
-_MOST_ADDRESSES: Final = 16
-_LONGEST_INTERFACE: Final = 256
-_LONGEST_HARDWARE_ADDRESS: Final = 128
-_ANY_NUMBER: Final = 1 << 62
+_MAX_SUBREQUESTS: Final = 8
+_MAX_CONDITIONS: Final = 8
+_MAX_ADDRESSES: Final = 16
+_MAX_INTERFACE_LENGTH: Final = 256
+_MAX_MAC_ADDRESS_LENGTH: Final = 128
+_UNLIMITED: Final = 1 << 62
 _MODES: Final = ("All", "ExactCount")
 _OPERATORS: Final = ("Equal", "Exists")
 _SOURCES: Final = ("FromClaim", "FromClass")
@@ -69,7 +69,7 @@ def validate_claim(claim: v1.ResourceClaim, field: Field) -> None:
 def validate_update(new: Any, old: Any, field: Field) -> None:
     validate_object_meta(new.metadata, True, names.name_is_dns_subdomain, field)
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.child("spec").immutable(new.spec, old.spec)
+    field.child("spec").check_immutable(new.spec, old.spec)
 
 
 def validate_template(template: v1.ResourceClaimTemplate, field: Field) -> None:
@@ -78,14 +78,14 @@ def validate_template(template: v1.ResourceClaimTemplate, field: Field) -> None:
     _validate_devices(template.spec.spec.devices, field.child("spec", "spec", "devices"))
 
 
-def _requests(claim: v1.DeviceClaim) -> Requests:
+def _subrequests_by_request(claim: v1.DeviceClaim) -> Requests:
     return {each.name: frozenset(one.name for one in each.first_available) for each in claim.requests}
 
 
 def _validate_devices(claim: v1.DeviceClaim, field: Field) -> None:
-    requests = _requests(claim)
+    requests = _subrequests_by_request(claim)
 
-    def constraint(value: v1.DeviceConstraint, at: Field) -> None:
+    def validate_constraint(value: v1.DeviceConstraint, at: Field) -> None:
         _validate_references(value.requests, requests, at)
         if value.match_attribute is not None:
             validate_fully_qualified_name(value.match_attribute, at.child("matchAttribute"))
@@ -96,60 +96,66 @@ def _validate_devices(claim: v1.DeviceClaim, field: Field) -> None:
                 'exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set'
             )
 
-    def configuration(value: v1.DeviceClaimConfiguration, at: Field) -> None:
+    def validate_config(value: v1.DeviceClaimConfiguration, at: Field) -> None:
         _validate_references(value.requests, requests, at)
         validate_configuration(value.opaque, at)
 
     validate_list(
-        claim.requests, field.child("requests"), _validate_request, most=_MOST, key=lambda each: each.name
+        claim.requests,
+        field.child("requests"),
+        _validate_request,
+        most=_MAX_ITEMS,
+        key=lambda each: each.name,
     )
-    validate_list(claim.constraints, field.child("constraints"), constraint, most=_MOST)
-    validate_list(claim.config, field.child("config"), configuration, most=MOST_CONFIGURATIONS)
+    validate_list(claim.constraints, field.child("constraints"), validate_constraint, most=_MAX_ITEMS)
+    validate_list(claim.config, field.child("config"), validate_config, most=MAX_CONFIGURATIONS)
 
 
 def _validate_references(references: tuple[str, ...], requests: Requests, field: Field) -> None:
-    def reference(name: str, at: Field) -> None:
+    def validate_reference(name: str, at: Field) -> None:
         _validate_reference(name, requests, at)
 
-    validate_list(references, field.child("requests"), reference, most=_MOST, key=lambda name: name)
+    validate_list(
+        references, field.child("requests"), validate_reference, most=_MAX_ITEMS, key=lambda name: name
+    )
 
 
 def _validate_reference(name: str, requests: Requests, field: Field) -> None:
     request, slash, alternative = name.partition("/")
     if "/" not in alternative:
         for part in (request, alternative) if slash else (request,):
-            field.check(part, names.dns1123_label)
+            field.check(part, names.check_dns1123_label)
         if request in requests and (not slash or alternative in requests[request]):
             return
     field.invalid(name, _NO_REQUEST)
 
 
 def _validate_request(request: v1.DeviceRequest, field: Field) -> None:
-    field.child("name").check(request.name, names.dns1123_label)
+    field.child("name").check(request.name, names.check_dns1123_label)
     if request.exactly is not None and request.first_available:
         field.invalid(None, f"{_ONE_KIND}, but multiple fields are set")
     elif request.exactly is not None:
-        _validate_wanted(request.exactly, field.child("exactly"))
+        _validate_request_fields(request.exactly, field.child("exactly"))
     elif request.first_available:
         validate_list(
             request.first_available,
             field.child("firstAvailable"),
-            _validate_alternative,
-            most=_MOST_ALTERNATIVES,
+            _validate_subrequest,
+            most=_MAX_SUBREQUESTS,
             key=lambda each: each.name,
         )
     else:
         field.required(_ONE_KIND)
 
 
-def _validate_alternative(request: v1.DeviceSubRequest, field: Field) -> None:
-    field.child("name").check(request.name, names.dns1123_label)
-    _validate_wanted(request, field)
+def _validate_subrequest(request: v1.DeviceSubRequest, field: Field) -> None:
+    field.child("name").check(request.name, names.check_dns1123_label)
+    _validate_request_fields(request, field)
 
 
-def _validate_wanted(request: v1.ExactDeviceRequest | v1.DeviceSubRequest, field: Field) -> None:
-    field.child("deviceClassName").check_required(request.device_class_name, names.dns1123_subdomain)
-    validate_list(request.selectors, field.child("selectors"), validate_selector, most=MOST_SELECTORS)
+def _validate_request_fields(request: v1.ExactDeviceRequest | v1.DeviceSubRequest, field: Field) -> None:
+    field.child("deviceClassName").check_required(request.device_class_name, names.check_dns1123_subdomain)
+    validate_list(request.selectors, field.child("selectors"), validate_selector, most=MAX_SELECTORS)
     count, mode = request.count, request.allocation_mode
     if mode not in _MODES:
         field.child("allocationMode").not_supported(mode, _MODES)
@@ -162,10 +168,10 @@ def _validate_wanted(request: v1.ExactDeviceRequest | v1.DeviceSubRequest, field
 
 def _validate_toleration(toleration: v1.DeviceToleration, field: Field) -> None:
     if toleration.key:
-        field.child("key").check(toleration.key, names.label_key)
-    field.child("operator").one_of(toleration.operator, _OPERATORS)
+        field.child("key").check(toleration.key, names.check_label_key)
+    field.child("operator").require_one_of(toleration.operator, _OPERATORS)
     if toleration.operator == "Equal":
-        field.child("value").check(toleration.value, names.label_value)
+        field.child("value").check(toleration.value, names.check_label_value)
     elif toleration.operator == "Exists" and toleration.value:
         field.child("value").invalid(toleration.value, "must be empty for operator `Exists`")
     validate_effect(toleration.effect, field.child("effect"))
@@ -182,16 +188,20 @@ def validate_claim_status_update(new: v1.ResourceClaim, old: v1.ResourceClaim, f
         status.reserved_for,
         reserved,
         lambda user, place: place.require(user, "resource", "name", "uid"),
-        most=MOST_USERS,
+        most=MAX_CONSUMERS,
         key=lambda user: user.uid,
     )
     allocation = status.allocation
-    allocated = frozenset(map(_id_of, allocation.devices.results)) if allocation is not None else frozenset()
+    allocated = (
+        frozenset(map(_device_id, allocation.devices.results)) if allocation is not None else frozenset()
+    )
 
-    def device(value: v1.AllocatedDeviceStatus, place: Field) -> None:
+    def validate_device_status(value: v1.AllocatedDeviceStatus, place: Field) -> None:
         _validate_device(value, allocated, place)
 
-    validate_list(status.devices, at.child("devices"), device, most=_ANY_NUMBER, key=_id_of)
+    validate_list(
+        status.devices, at.child("devices"), validate_device_status, most=_UNLIMITED, key=_device_id
+    )
     if status.reserved_for and allocation is None:
         reserved.forbidden("may not be specified when `allocated` is not set")
     elif new.metadata.deletion_timestamp is not None and set(status.reserved_for) - set(before.reserved_for):
@@ -201,43 +211,43 @@ def validate_claim_status_update(new: v1.ResourceClaim, old: v1.ResourceClaim, f
     if allocation is None:
         return
     if before.allocation is not None:
-        at.child("allocation").immutable(allocation, before.allocation)
+        at.child("allocation").check_immutable(allocation, before.allocation)
     else:
-        _validate_allocation(allocation, _requests(new.spec.devices), at.child("allocation"))
+        _validate_allocation(allocation, _subrequests_by_request(new.spec.devices), at.child("allocation"))
 
 
-def _id_of(device: Any) -> str:
+def _device_id(device: Any) -> str:
     """Returns the ID ``driver/pool/device[/shareID]`` of an allocation result or a device status."""
     parts = (device.driver, device.pool, device.device, device.share_id)
     return "/".join(part for part in parts if part is not None)
 
 
 def _validate_allocation(allocation: v1.AllocationResult, requests: Requests, field: Field) -> None:
-    def result(value: v1.DeviceRequestAllocationResult, at: Field) -> None:
+    def validate_result(value: v1.DeviceRequestAllocationResult, at: Field) -> None:
         _validate_reference(value.request, requests, at.child("request"))
-        _validate_identity(value, at)
-        validate_binding(value, at)
-        _validate_share(value.share_id, at.child("shareID"))
+        _validate_device_identity(value, at)
+        validate_binding_conditions(value, at)
+        _validate_share_id(value.share_id, at.child("shareID"))
 
-    def configuration(value: v1.DeviceAllocationConfiguration, at: Field) -> None:
-        at.child("source").one_of(value.source, _SOURCES)
+    def validate_config(value: v1.DeviceAllocationConfiguration, at: Field) -> None:
+        at.child("source").require_one_of(value.source, _SOURCES)
         _validate_references(value.requests, requests, at)
         validate_configuration(value.opaque, at)
 
     devices, at = allocation.devices, field.child("devices")
-    validate_list(devices.results, at.child("results"), result, most=_MOST)
-    validate_list(devices.config, at.child("config"), configuration, most=2 * MOST_CONFIGURATIONS)
+    validate_list(devices.results, at.child("results"), validate_result, most=_MAX_ITEMS)
+    validate_list(devices.config, at.child("config"), validate_config, most=2 * MAX_CONFIGURATIONS)
     if allocation.node_selector is not None:
         validate_node_selector(allocation.node_selector, field.child("nodeSelector"))
 
 
-def _validate_identity(device: Any, field: Field) -> None:
+def _validate_device_identity(device: Any, field: Field) -> None:
     validate_driver(device.driver, field.child("driver"))
     validate_pool_name(device.pool, field.child("pool"))
-    field.child("device").check(device.device, names.dns1123_label)
+    field.child("device").check(device.device, names.check_dns1123_label)
 
 
-def _validate_share(uid: str | None, field: Field) -> None:
+def _validate_share_id(uid: str | None, field: Field) -> None:
     if uid is None or _UID.fullmatch(uid):
         return
     why = "uid must be in RFC 4122 normalized form, `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx` with lowercase hexadecimal characters"
@@ -249,9 +259,9 @@ def _validate_share(uid: str | None, field: Field) -> None:
 
 
 def _validate_device(device: v1.AllocatedDeviceStatus, allocated: frozenset[str], field: Field) -> None:
-    _validate_identity(device, field)
-    _validate_share(device.share_id, field.child("shareID"))
-    if _id_of(device) not in allocated:
+    _validate_device_identity(device, field)
+    _validate_share_id(device.share_id, field.child("shareID"))
+    if _device_id(device) not in allocated:
         shown = {
             "Driver": device.driver,
             "Pool": device.pool,
@@ -259,17 +269,17 @@ def _validate_device(device: v1.AllocatedDeviceStatus, allocated: frozenset[str]
             "ShareID": device.share_id or "",
         }
         field.invalid(msgspec.Raw(msgspec.json.encode(shown)), "must be an allocated device in the claim")
-    field.child("conditions").max_items(device.conditions, _MOST_CONDITIONS)
+    field.child("conditions").check_max_items(device.conditions, _MAX_CONDITIONS)
     validate_conditions(device.conditions, field.child("conditions"))
     if device.data is not NO_RAW:
         validate_json_object(device.data, field.child("data"))
     network, at = device.network_data, field.child("networkData")
     if network is None:
         return
-    at.child("interfaceName").max_bytes(network.interface_name, _LONGEST_INTERFACE)
-    at.child("hardwareAddress").max_bytes(network.hardware_address, _LONGEST_HARDWARE_ADDRESS)
+    at.child("interfaceName").check_max_bytes(network.interface_name, _MAX_INTERFACE_LENGTH)
+    at.child("hardwareAddress").check_max_bytes(network.hardware_address, _MAX_MAC_ADDRESS_LENGTH)
     validate_list(
-        network.ips, at.child("ips"), _validate_address, most=_MOST_ADDRESSES, key=lambda address: address
+        network.ips, at.child("ips"), _validate_address, most=_MAX_ADDRESSES, key=lambda address: address
     )
 
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from kube.api.helpers.resource_names import is_standard_for_quota
 from kube.api.types import core_v1 as v1
-from kube.api.validation.resources import resource_name_complaints, validate_resource_quantity
+from kube.api.validation.resources import resource_name_errors, validate_resource_quantity
 from kube.api.validation_base.field import IMMUTABLE, Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -56,7 +56,7 @@ def validate_resource_quota(quota: v1.ResourceQuota, field: Field) -> None:
 def _validate_quantities(quantities: Mapping[str, Quantity], field: Field) -> None:
     for name, quantity in quantities.items():
         at = field.key(name)
-        at.check(name, resource_name_complaints)
+        at.check(name, resource_name_errors)
         if "/" not in name and not is_standard_for_quota(name):
             at.invalid(name, "must be a standard resource for quota")
         validate_resource_quantity(name, quantity, at)

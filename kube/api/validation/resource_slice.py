@@ -13,7 +13,7 @@ from kube.api.types import resource_v1 as v1
 from kube.api.validation.capacity_policies import validate_request_policy
 from kube.api.validation.device_fields import (
     EFFECTS,
-    validate_binding,
+    validate_binding_conditions,
     validate_driver,
     validate_list,
     validate_pool_name,
@@ -24,33 +24,33 @@ from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
 
-_MOST_DEVICES: Final = 128
-_MOST_ADVANCED_DEVICES: Final = 64
+_MAX_DEVICES: Final = 128
+_MAX_ADVANCED_DEVICES: Final = 64
 """This lower limit applies if any device has taints, consumes counters or has a list attribute."""
-_MOST_PROPERTIES: Final = 32
-_MOST_VALUES: Final = 48
-_MOST_TAINTS: Final = 16
-_MOST_COUNTER_SETS: Final = 8
-_MOST_CONSUMPTIONS: Final = 2
-_MOST_COUNTERS: Final = 32
-_LONGEST_VALUE: Final = 64
-_LONGEST_KEY: Final = 96
+_MAX_PROPERTIES: Final = 32
+_MAX_VALUES: Final = 48
+_MAX_TAINTS: Final = 16
+_MAX_COUNTER_SETS: Final = 8
+_MAX_CONSUMPTIONS: Final = 2
+_MAX_COUNTERS: Final = 32
+_MAX_VALUE_LENGTH: Final = 64
+_MAX_KEY_LENGTH: Final = 96
 _LISTS: Final = ("ints", "bools", "strings", "versions")
-_WHERE: Final = ("node_name", "node_selector", "all_nodes")
+_NODE_SELECTION_FIELDS: Final = ("node_name", "node_selector", "all_nodes")
 _NAMES: Final = {
     "node_name": "`nodeName`",
     "node_selector": "`nodeSelector`",
     "all_nodes": "`allNodes`",
     "per_device_node_selection": "`perDeviceNodeSelection`",
 }
-_ONE_PLACE: Final = (
+_SLICE_NODES_REQUIRED: Final = (
     "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required"
 )
-_OWN_PLACE: Final = (
+_DEVICE_NODES_REQUIRED: Final = (
     "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true in the "
     "ResourceSlice spec"
 )
-_NO_OWN_PLACE: Final = (
+_DEVICE_NODES_FORBIDDEN: Final = (
     "`nodeName`, `nodeSelector` and `allNodes` can only be set if `perDeviceNodeSelection` is set to true in the ResourceSlice "
     "spec"
 )
@@ -80,32 +80,34 @@ def _validate_spec(spec: v1.ResourceSliceSpec, old: v1.ResourceSliceSpec | None,
     if pool.generation < 0:
         at.child("generation").invalid(pool.generation, "must be greater than or equal to zero")
     if old is not None:
-        at.immutable(pool, old.pool, "name")
-        field.immutable(spec, old, "driver", "node_name")
-    given = _places(spec, (*_WHERE, "per_device_node_selection"), field)
+        at.check_immutable(pool, old.pool, "name")
+        field.check_immutable(spec, old, "driver", "node_name")
+    given = _validate_node_selection(spec, (*_NODE_SELECTION_FIELDS, "per_device_node_selection"), field)
     if not given:
-        field.required(_ONE_PLACE)
+        field.required(_SLICE_NODES_REQUIRED)
     elif len(given) > 1:
-        field.invalid(f"{{{', '.join(given)}}}", f"{_ONE_PLACE}, but multiple fields are set")
+        field.invalid(f"{{{', '.join(given)}}}", f"{_SLICE_NODES_REQUIRED}, but multiple fields are set")
     if spec.shared_counters and spec.devices:
         field.invalid("", "only one of `sharedCounters` or `devices` is allowed")
     before = {} if old is None else {each.name: each for each in old.devices}
 
-    def device(value: v1.Device, place: Field) -> None:
+    def validate_device(value: v1.Device, place: Field) -> None:
         _validate_device(value, before.get(value.name), place, has_place=bool(spec.per_device_node_selection))
 
-    most = _MOST_ADVANCED_DEVICES if any(map(_is_advanced, spec.devices)) else _MOST_DEVICES
-    validate_list(spec.devices, field.child("devices"), device, most=most, key=lambda each: each.name)
+    most = _MAX_ADVANCED_DEVICES if any(map(_uses_advanced_features, spec.devices)) else _MAX_DEVICES
+    validate_list(
+        spec.devices, field.child("devices"), validate_device, most=most, key=lambda each: each.name
+    )
     validate_list(
         spec.shared_counters,
         field.child("sharedCounters"),
         lambda each, place: _validate_counters(each.name, each.counters, place, "name"),
-        most=_MOST_COUNTER_SETS,
+        most=_MAX_COUNTER_SETS,
         key=lambda each: each.name,
     )
 
 
-def _is_advanced(device: v1.Device) -> bool:
+def _uses_advanced_features(device: v1.Device) -> bool:
     return bool(
         device.taints
         or device.consumes_counters
@@ -113,10 +115,10 @@ def _is_advanced(device: v1.Device) -> bool:
     )
 
 
-def _places(value: Any, attributes: Sequence[str], field: Field) -> list[str]:
+def _validate_node_selection(value: Any, attributes: Sequence[str], field: Field) -> list[str]:
     """Validates the node selection fields, and returns the names of those that are set."""
     given = []
-    for attribute, (at, place) in zip(attributes, field.members(value, *attributes), strict=True):
+    for attribute, (at, place) in zip(attributes, field.iter_members(value, *attributes), strict=True):
         if place is None:
             continue
         if place == "":
@@ -132,7 +134,7 @@ def _places(value: Any, attributes: Sequence[str], field: Field) -> list[str]:
             continue
         given.append(_NAMES[attribute])
         if attribute == "node_name":
-            at.check(place, names.dns1123_subdomain)
+            at.check(place, names.check_dns1123_subdomain)
         elif attribute == "node_selector":
             validate_node_selector(place, at)
             if isinstance(value, v1.ResourceSliceSpec) and len(place.node_selector_terms) != 1:
@@ -143,18 +145,18 @@ def _places(value: Any, attributes: Sequence[str], field: Field) -> list[str]:
 
 
 def _validate_device(device: v1.Device, old: v1.Device | None, field: Field, *, has_place: bool) -> None:
-    field.child("name").check(device.name, names.dns1123_label)
+    field.child("name").check(device.name, names.check_dns1123_label)
     properties = len(device.attributes) + len(device.capacity)
-    if properties > _MOST_PROPERTIES:
+    if properties > _MAX_PROPERTIES:
         field.invalid(
-            properties, f"the total number of attributes and capacities must not exceed {_MOST_PROPERTIES}"
+            properties, f"the total number of attributes and capacities must not exceed {_MAX_PROPERTIES}"
         )
     values = sum(sum(len(getattr(each, name)) for name in _LISTS) or 1 for each in device.attributes.values())
-    if values > _MOST_VALUES:
-        field.invalid(values, f"the total number of attribute values must not exceed {_MOST_VALUES}")
+    if values > _MAX_VALUES:
+        field.invalid(values, f"the total number of attribute values must not exceed {_MAX_VALUES}")
     _validate_map(device.attributes, field.child("attributes"), validate_qualified_name, _validate_attribute)
 
-    def capacity(value: v1.DeviceCapacity, at: Field) -> None:
+    def validate_capacity(value: v1.DeviceCapacity, at: Field) -> None:
         if value.request_policy is None:
             return
         if device.allow_multiple_allocations:
@@ -162,25 +164,25 @@ def _validate_device(device: v1.Device, old: v1.Device | None, field: Field, *, 
         else:
             at.child("requestPolicy").forbidden("allowMultipleAllocations must be true")
 
-    _validate_map(device.capacity, field.child("capacity"), validate_qualified_name, capacity)
+    _validate_map(device.capacity, field.child("capacity"), validate_qualified_name, validate_capacity)
     if old is None or old.taints != device.taints:
-        validate_list(device.taints, field.child("taints"), validate_taint, most=_MOST_TAINTS)
+        validate_list(device.taints, field.child("taints"), validate_taint, most=_MAX_TAINTS)
     validate_list(
         device.consumes_counters,
         field.child("consumesCounters"),
         lambda each, at: _validate_counters(each.counter_set, each.counters, at, "counterSet"),
-        most=_MOST_CONSUMPTIONS,
+        most=_MAX_CONSUMPTIONS,
         key=lambda each: each.counter_set,
     )
     if has_place:
-        given = _places(device, _WHERE, field)
+        given = _validate_node_selection(device, _NODE_SELECTION_FIELDS, field)
         if not given:
-            field.required(_OWN_PLACE)
+            field.required(_DEVICE_NODES_REQUIRED)
         elif len(given) > 1:
-            field.invalid(f"{{{', '.join(given)}}}", _OWN_PLACE)
-    elif any(getattr(device, name) is not None for name in _WHERE):
-        field.invalid(None, _NO_OWN_PLACE)
-    validate_binding(device, field)
+            field.invalid(f"{{{', '.join(given)}}}", _DEVICE_NODES_REQUIRED)
+    elif any(getattr(device, name) is not None for name in _NODE_SELECTION_FIELDS):
+        field.invalid(None, _DEVICE_NODES_FORBIDDEN)
+    validate_binding_conditions(device, field)
 
 
 def _validate_map(
@@ -191,22 +193,22 @@ def _validate_map(
 ) -> None:
     for key, value in values.items():
         validate_key(key, field)
-        half = (_LONGEST_KEY - 3) // 2
-        shown = key if len(key) <= _LONGEST_KEY else f"{key[: half + 1]}...{key[-half:]}"
+        half = (_MAX_KEY_LENGTH - 3) // 2
+        shown = key if len(key) <= _MAX_KEY_LENGTH else f"{key[: half + 1]}...{key[-half:]}"
         validate(value, field.key(shown))
 
 
 def _validate_counters(set_name: str, counters: Mapping[str, v1.Counter], field: Field, name: str) -> None:
     """Validates a counter set or a counter consumption. ``name`` is the field that holds the set's name."""
-    field.child(name).check_required(set_name, names.dns1123_label)
+    field.child(name).check_required(set_name, names.check_dns1123_label)
     at = field.child("counters")
     if not counters:
         at.required()
-    elif len(counters) > _MOST_COUNTERS:
-        at.too_many(len(counters), _MOST_COUNTERS)
+    elif len(counters) > _MAX_COUNTERS:
+        at.too_many(len(counters), _MAX_COUNTERS)
     else:
         for key in counters:
-            at.check(key, names.dns1123_label)
+            at.check(key, names.check_dns1123_label)
 
 
 def _validate_attribute(attribute: v1.DeviceAttribute, field: Field) -> None:
@@ -215,7 +217,7 @@ def _validate_attribute(attribute: v1.DeviceAttribute, field: Field) -> None:
         if single is not None:
             _validate_value(single, field.child(wire), is_version=wire == "version")
     for wire, several in (("strings", attribute.strings), ("versions", attribute.versions)):
-        for at, each in field.child(wire).each(several):
+        for at, each in field.child(wire).iter_items(several):
             _validate_value(each, at, is_version=wire == "versions")
     if not given:
         field.invalid("", "exactly one value must be specified")
@@ -226,11 +228,11 @@ def _validate_attribute(attribute: v1.DeviceAttribute, field: Field) -> None:
 def _validate_value(value: str, field: Field, *, is_version: bool) -> None:
     if is_version and not _VERSION.fullmatch(value):
         field.invalid(value, "must be a string compatible with semver.org spec 2.0.0")
-    field.max_bytes(value, _LONGEST_VALUE)
+    field.check_max_bytes(value, _MAX_VALUE_LENGTH)
 
 
 def validate_taint(taint: v1.DeviceTaint, field: Field) -> None:
-    field.child("key").check(taint.key, names.label_key)
+    field.child("key").check(taint.key, names.check_label_key)
     if taint.value:
-        field.child("value").check(taint.value, names.label_value)
-    field.child("effect").one_of(taint.effect, EFFECTS)
+        field.child("value").check(taint.value, names.check_label_value)
+    field.child("effect").require_one_of(taint.effect, EFFECTS)

@@ -9,25 +9,25 @@ from kube.api.helpers.resource_names import is_extended
 from kube.api.types import resource_v1
 from kube.api.validation import device_fields, resource_claim, resource_slice
 from kube.api.validation.conditions import validate_conditions
-from kube.api.validation.device_selectors import MOST_SELECTORS, validate_selector
-from kube.api.validation.rules import Rules, as_created
+from kube.api.validation.device_selectors import MAX_SELECTORS, validate_selector
+from kube.api.validation.rules import Rules, validate_update_as_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
 
-_MOST_CONDITIONS: Final = 8
+_MAX_CONDITIONS: Final = 8
 
 
 def validate_device_class(device_class: resource_v1.DeviceClass, field: Field) -> None:
-    validate_object_meta(device_class.metadata, False, names.long_name, field)
+    validate_object_meta(device_class.metadata, False, names.check_long_name, field)
     spec, at = device_class.spec, field.child("spec")
 
-    def configuration(value: resource_v1.DeviceClassConfiguration, place: Field) -> None:
+    def validate_config(value: resource_v1.DeviceClassConfiguration, place: Field) -> None:
         device_fields.validate_configuration(value.opaque, place)
 
-    device_fields.validate_list(spec.selectors, at.child("selectors"), validate_selector, most=MOST_SELECTORS)
+    device_fields.validate_list(spec.selectors, at.child("selectors"), validate_selector, most=MAX_SELECTORS)
     device_fields.validate_list(
-        spec.config, at.child("config"), configuration, most=device_fields.MOST_CONFIGURATIONS
+        spec.config, at.child("config"), validate_config, most=device_fields.MAX_CONFIGURATIONS
     )
     resource = spec.extended_resource_name
     if resource is not None and not is_extended(resource):
@@ -43,7 +43,7 @@ def validate_taint_rule(rule: resource_v1.DeviceTaintRule, field: Field) -> None
         if selector.pool is not None:
             device_fields.validate_pool_name(selector.pool, at.child("pool"))
         if selector.device is not None:
-            at.child("device").check(selector.device, names.dns1123_label)
+            at.child("device").check(selector.device, names.check_dns1123_label)
     resource_slice.validate_taint(rule.spec.taint, field.child("spec", "taint"))
 
 
@@ -53,13 +53,15 @@ def validate_taint_rule_status(
     validate_object_meta_update(new.metadata, old.metadata, field)
     conditions, at = new.status.conditions, field.child("status", "conditions")
     validate_conditions(conditions, at)
-    at.max_items(conditions, _MOST_CONDITIONS)
+    at.check_max_items(conditions, _MAX_CONDITIONS)
 
 
 RULES: Final[Mapping[type, Rules]] = {
-    resource_v1.DeviceClass: Rules(validate_device_class, as_created(validate_device_class)),
+    resource_v1.DeviceClass: Rules(validate_device_class, validate_update_as_create(validate_device_class)),
     resource_v1.DeviceTaintRule: Rules(
-        validate_taint_rule, as_created(validate_taint_rule), {"status": validate_taint_rule_status}
+        validate_taint_rule,
+        validate_update_as_create(validate_taint_rule),
+        {"status": validate_taint_rule_status},
     ),
     resource_v1.ResourceClaim: Rules(
         resource_claim.validate_claim,

@@ -12,7 +12,7 @@ from kube.api.helpers import resource_names
 from kube.api.helpers.resources import container_limits, container_requests
 from kube.api.types.core_v1 import PodSpec, ResourceClaim, ResourceRequirements
 from kube.api.validation import checks
-from kube.api.validation_base.field import NEGATIVE, Field, is_sound
+from kube.api.validation_base.field import NEGATIVE, Field, passes_validation
 from kube.apimachinery import names
 from kube.apimachinery.quantity import NANO, Quantity, format_quantity, parse_quantity, quantity_format, value
 from kube.base.cache import memoize
@@ -23,8 +23,8 @@ ResourceNameRule = Callable[[str, Field], None]
 
 
 @memoize(_CACHE_SIZE)
-def resource_name_complaints(name: str) -> tuple[str, ...]:
-    if complaints := names.label_key(name):
+def resource_name_errors(name: str) -> tuple[str, ...]:
+    if complaints := names.check_label_key(name):
         return complaints
     if "/" not in name and not resource_names.is_standard(name):
         return ("must be a standard resource type or fully qualified",)
@@ -32,8 +32,8 @@ def resource_name_complaints(name: str) -> tuple[str, ...]:
 
 
 @memoize(_CACHE_SIZE)
-def container_resource_name_complaints(name: str) -> tuple[str, ...]:
-    complaints = resource_name_complaints(name)
+def container_resource_name_errors(name: str) -> tuple[str, ...]:
+    complaints = resource_name_errors(name)
     if "/" not in name:
         if not resource_names.is_standard_for_containers(name):
             return (*complaints, "must be a standard resource for containers")
@@ -43,22 +43,22 @@ def container_resource_name_complaints(name: str) -> tuple[str, ...]:
 
 
 def validate_resource_name(name: str, field: Field) -> None:
-    field.invalid(name, *resource_name_complaints(name), named=True)
+    field.invalid(name, *resource_name_errors(name), named=True)
 
 
 def validate_container_resource_name(name: str, field: Field) -> None:
-    field.invalid(name, *container_resource_name_complaints(name), named=True)
+    field.invalid(name, *container_resource_name_errors(name), named=True)
 
 
 def _validate_pod_resource_name(name: str, field: Field) -> None:
-    if complaints := resource_name_complaints(name):
+    if complaints := resource_name_errors(name):
         field.invalid(name, *complaints, named=True)
     elif not resource_names.is_pod_level(name):
         field.not_supported(name, resource_names.POD_LEVEL_RESOURCES)
 
 
 @memoize(_CACHE_SIZE)
-def _quantity_complaints(name: str, quantity: Quantity) -> tuple[str, ...]:
+def _quantity_errors(name: str, quantity: Quantity) -> tuple[str, ...]:
     amount = parse_quantity(quantity)
     negative = (NEGATIVE,) if amount < 0 else ()
     return (*negative, checks.NOT_INTEGER) if amount % NANO and resource_names.is_integer(name) else negative
@@ -66,7 +66,7 @@ def _quantity_complaints(name: str, quantity: Quantity) -> tuple[str, ...]:
 
 def validate_resource_quantity(name: str, quantity: Quantity, field: Field) -> None:
     """Requires a non-negative quantity, which must be an integer for countable resources."""
-    if complaints := _quantity_complaints(name, quantity):
+    if complaints := _quantity_errors(name, quantity):
         field.invalid(quantity, *complaints)
 
 
@@ -90,17 +90,19 @@ def validate_container_resources(
     requirements: ResourceRequirements, claim_names: Collection[str], field: Field
 ) -> None:
     limits, requests = requirements.limits, requirements.requests
-    if (limits or requests) and not _are_sound(tuple(limits.items()), tuple(requests.items())):
+    if (limits or requests) and not _are_requirements_valid(tuple(limits.items()), tuple(requests.items())):
         _validate_requirements(requirements, validate_container_resource_name, field)
     if requirements.claims:
         _validate_claims(requirements.claims, claim_names, field.child("claims"))
 
 
 @memoize(4096)
-def _are_sound(limits: tuple[tuple[str, Quantity], ...], requests: tuple[tuple[str, Quantity], ...]) -> bool:
+def _are_requirements_valid(
+    limits: tuple[tuple[str, Quantity], ...], requests: tuple[tuple[str, Quantity], ...]
+) -> bool:
     """Returns whether the requests and limits are valid. Cached, because most containers share a few combinations."""
     requirements = ResourceRequirements(limits=dict(limits), requests=dict(requests))
-    return is_sound(_validate_requirements, requirements, validate_container_resource_name)
+    return passes_validation(_validate_requirements, requirements, validate_container_resource_name)
 
 
 def _validate_requirements(
@@ -111,13 +113,13 @@ def _validate_requirements(
     for name, quantity in limits.items():
         name_rule(name, limits_path.key(name))
         validate_resource_quantity(name, quantity, limits_path.key(name))
-        _validate_pages(name, quantity, limits_path)
+        _validate_huge_pages(name, quantity, limits_path)
     for name, quantity in requests.items():
         name_rule(name, requests_path.key(name))
         validate_resource_quantity(name, quantity, requests_path.key(name))
         if name in limits:
             _validate_against_limit(name, quantity, limits[name], requests_path)
-        _validate_pages(name, quantity, requests_path)
+        _validate_huge_pages(name, quantity, requests_path)
         if name not in limits and not resource_names.is_overcommit_allowed(name):
             limits_path.required("Limit must be set for non overcommitable resources")
     if "cpu" in limits or "memory" in limits or "cpu" in requests or "memory" in requests:
@@ -126,7 +128,7 @@ def _validate_requirements(
         field.forbidden("HugePages require cpu or memory")
 
 
-def _validate_pages(name: str, quantity: Quantity, field: Field) -> None:
+def _validate_huge_pages(name: str, quantity: Quantity, field: Field) -> None:
     if resource_names.is_huge_page(name) and not resource_names.is_divisible_by_page(name, quantity):
         field.key(name).invalid(quantity, f"{quantity} is not positive integer multiple of {name}")
 
@@ -143,7 +145,7 @@ def _validate_against_limit(name: str, quantity: Quantity, limit: Quantity, fiel
 
 def _validate_claims(claims: Sequence[ResourceClaim], claim_names: Collection[str], field: Field) -> None:
     seen: set[str] = set()
-    for at, claim in field.each(claims):
+    for at, claim in field.iter_items(claims):
         if not claim.name:
             at.required()
             continue
@@ -161,7 +163,7 @@ def _validate_claim(claim: ResourceClaim, seen: set[str], field: Field) -> None:
         return
     key = claim.name
     if claim.request:
-        field.child("request").check(claim.request, names.dns1123_label)
+        field.child("request").check(claim.request, names.check_dns1123_label)
         key = f"{claim.name}/{claim.request}"
     if key in seen:
         field.duplicate(key)
@@ -188,7 +190,7 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
     }
     _validate_aggregate(spec, "requests", container_requests(spec), field.child("requests"))
     _validate_aggregate(spec, "limits", pages, field.child("limits"))
-    for container_field, container in field.child("containers").each(spec.containers):
+    for container_field, container in field.child("containers").iter_items(spec.containers):
         for name, limit in container.resources.limits.items():
             most = stated.limits.get(name)
             if most is not None and parse_quantity(limit) > parse_quantity(most):

@@ -14,27 +14,27 @@ Create = Callable[[Any, Field], None]
 Update = Callable[[Any, Any, Field], None]
 
 
-def as_created(create: Create, *, any_finalizer: bool = False) -> Update:
+def validate_update_as_create(create: Create, *, any_finalizer: bool = False) -> Update:
     """Returns an update validator that checks the metadata changes and then validates the object as on create."""
 
-    def update(new: Any, old: Any, field: Field) -> None:
+    def validate_update(new: Any, old: Any, field: Field) -> None:
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=any_finalizer)
         create(new, field)
 
-    return update
+    return validate_update
 
 
-def revalidated(create: Create, update: Update) -> Update:
+def chain_create_and_update(create: Create, update: Update) -> Update:
     """Returns an update validator that runs ``create`` and then ``update``, as upstream does for some kinds."""
 
-    def both(new: Any, old: Any, field: Field) -> None:
+    def validate_update(new: Any, old: Any, field: Field) -> None:
         create(new, field)
         update(new, old, field)
 
-    return both
+    return validate_update
 
 
-def metadata_only(new: Any, old: Any, field: Field) -> None:
+def validate_metadata_only(new: Any, old: Any, field: Field) -> None:
     """Validates only the metadata changes of an update."""
     validate_object_meta_update(new.metadata, old.metadata, field)
 

@@ -45,10 +45,12 @@ def validate_affinity(affinity: v1.Affinity, field: Field) -> None:
 
 def _validate_pod_affinity(affinity: v1.PodAffinity | v1.PodAntiAffinity, field: Field) -> None:
     at = field.child(_REQUIRED)
-    for term_field, term in at.each(affinity.required_during_scheduling_ignored_during_execution):
+    for term_field, term in at.iter_items(affinity.required_during_scheduling_ignored_during_execution):
         _validate_pod_affinity_term(term, term_field)
     at = field.child(_PREFERRED)
-    for weighted_field, weighted in at.each(affinity.preferred_during_scheduling_ignored_during_execution):
+    for weighted_field, weighted in at.iter_items(
+        affinity.preferred_during_scheduling_ignored_during_execution
+    ):
         if not 1 <= weighted.weight <= 100:
             weighted_field.child("weight").invalid(weighted.weight, "must be in the range 1-100")
         _validate_pod_affinity_term(weighted.pod_affinity_term, weighted_field.child("podAffinityTerm"))
@@ -63,7 +65,7 @@ def _validate_pod_affinity_term(term: v1.PodAffinityTerm, field: Field) -> None:
     _validate_label_keys(selector, match, mismatch, field)
     if not term.topology_key:
         field.child("topologyKey").required("can not be empty")
-    field.child("topologyKey").check(term.topology_key, names.label_key)
+    field.child("topologyKey").check(term.topology_key, names.check_label_key)
 
 
 def _validate_label_keys(
@@ -86,7 +88,7 @@ def _validate_label_keys(
                 detail = "exists in both matchLabelKeys and labelSelector"
                 field.index(positions[expression.key]).invalid(expression.key, detail)
             seen.add(expression.key)
-    for key_field, key in field.child("matchLabelKeys").each(match):
+    for key_field, key in field.child("matchLabelKeys").iter_items(match):
         if key in mismatch:
             key_field.invalid(key, "exists in both matchLabelKeys and mismatchLabelKeys")
 
@@ -95,7 +97,7 @@ def _validate_keys(keys: Sequence[str], selector: LabelSelector | None, field: F
     if keys and selector is None:
         field.forbidden("must not be specified when labelSelector is not set")
         return
-    field.check_each(keys, names.label_key)
+    field.check_each(keys, names.check_label_key)
 
 
 def validate_topology_spread_constraints(
@@ -108,12 +110,14 @@ def validate_topology_spread_constraints(
             at.child("maxSkew").invalid(constraint.max_skew, checks.NOT_POSITIVE)
         if not constraint.topology_key:
             at.child("topologyKey").required("can not be empty")
-        at.child("whenUnsatisfiable").choice(constraint.when_unsatisfiable, _UNSATISFIABLE)
+        at.child("whenUnsatisfiable").check_enum(constraint.when_unsatisfiable, _UNSATISFIABLE)
         pair = (constraint.topology_key, constraint.when_unsatisfiable)
         if i < last[pair]:
             at.child("{topologyKey, whenUnsatisfiable}").duplicate(f"{{{pair[0]}, {pair[1]}}}")
         _validate_min_domains(constraint, at.child("minDomains"))
-        at.supported(constraint, node_affinity_policy=_NODE_POLICIES, node_taints_policy=_NODE_POLICIES)
+        at.check_enum_members(
+            constraint, node_affinity_policy=_NODE_POLICIES, node_taints_policy=_NODE_POLICIES
+        )
         _validate_label_keys(constraint.label_selector, constraint.match_label_keys, (), at)
         selectors.validate_label_selector(constraint.label_selector, at.child("labelSelector"))
 
@@ -130,10 +134,10 @@ def _validate_min_domains(constraint: v1.TopologySpreadConstraint, field: Field)
 
 
 def validate_tolerations(tolerations: Sequence[v1.Toleration], field: Field) -> None:
-    for at, toleration in field.each(tolerations):
+    for at, toleration in field.iter_items(tolerations):
         key, operator = toleration.key, toleration.operator
         if key:
-            at.child("key").check(key, names.label_key)
+            at.child("key").check(key, names.check_label_key)
         elif operator != "Exists":
             detail = (
                 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
@@ -144,14 +148,14 @@ def validate_tolerations(tolerations: Sequence[v1.Toleration], field: Field) -> 
             at.child("effect").invalid(toleration.effect, detail)
         if operator != "Exists" or toleration.value:
             _validate_operator(toleration, at.child("operator"))
-        at.child("effect").choice(toleration.effect or None, EFFECTS)
+        at.child("effect").check_enum(toleration.effect or None, EFFECTS)
 
 
 def _validate_operator(toleration: v1.Toleration, field: Field) -> None:
     value, compares = toleration.value, "TaintTolerationComparisonOperators" in field.features
     match toleration.operator:
         case "" | "Equal":
-            if complaints := names.label_value(value):
+            if complaints := names.check_label_value(value):
                 field.invalid(value, ";".join(complaints))
         case "Exists":
             field.invalid(value, "value must be empty when `operator` is 'Exists'")
@@ -182,16 +186,16 @@ def _without_seconds(toleration: v1.Toleration) -> v1.Toleration:
 
 def validate_scheduling_gates(gates: Sequence[v1.PodSchedulingGate], field: Field) -> None:
     seen: set[str] = set()
-    for at, gate in field.each(gates):
-        at.check(gate.name, names.label_key)
-        at.unique(gate.name, seen)
+    for at, gate in field.iter_items(gates):
+        at.check(gate.name, names.check_label_key)
+        at.check_unique(gate.name, seen)
 
 
 def validate_only_deleted_scheduling_gates(
     new: Sequence[v1.PodSchedulingGate], old: Sequence[v1.PodSchedulingGate], field: Field
 ) -> None:
     known = {gate.name for gate in old}
-    for at, gate in field.each(new):
+    for at, gate in field.iter_items(new):
         if gate.name not in known:
             detail = f"only deletion is allowed, but found new scheduling gate '{gate.name}'"
             at.child("name").forbidden(detail)
@@ -219,11 +223,11 @@ def validate_node_affinity_mutation(
         at.invalid(new_terms, "no additions/deletions to non-empty NodeSelectorTerms list are allowed")
         return
     for i, (new_term, old_term) in enumerate(zip(new_terms, old_terms, strict=False)):
-        if not _only_adds(new_term, old_term):
+        if not _has_only_additions(new_term, old_term):
             at.index(i).invalid(new_term, "only additions are allowed (no mutations or deletions)")
 
 
-def _only_adds(new: v1.NodeSelectorTerm, old: v1.NodeSelectorTerm) -> bool:
+def _has_only_additions(new: v1.NodeSelectorTerm, old: v1.NodeSelectorTerm) -> bool:
     if not old.match_expressions and not old.match_fields:
         return not new.match_expressions and not new.match_fields
     return (
@@ -243,11 +247,11 @@ class _Taint(Struct, frozen=True, rename="pascal"):
 
 def validate_taints(taints: Sequence[v1.Taint], field: Field) -> None:
     seen: set[tuple[str, str]] = set()
-    for at, taint in field.each(taints):
-        at.child("key").check(taint.key, names.label_key)
-        if complaints := names.label_value(taint.value):
+    for at, taint in field.iter_items(taints):
+        at.child("key").check(taint.key, names.check_label_key)
+        if complaints := names.check_label_value(taint.value):
             at.child("value").invalid(taint.value, ";".join(complaints))
-        at.child("effect").one_of(taint.effect, EFFECTS)
+        at.child("effect").require_one_of(taint.effect, EFFECTS)
         if (taint.effect, taint.key) in seen:
             twin = _Taint(taint.key, taint.value, taint.effect, taint.time_added)
             at.duplicate(twin, "taints must be unique by key and effect pair")

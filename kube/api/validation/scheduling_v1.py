@@ -23,7 +23,7 @@ _POLICIES: Final = ("PreemptLowerPriority", "Never")
 def validate_priority_class(priority_class: PriorityClass, field: Field) -> None:
     validate_object_meta(priority_class.metadata, False, names.name_is_dns_subdomain, field)
     if priority_class.metadata.name.startswith(SYSTEM_PREFIX):
-        if fault := _system_fault(priority_class):
+        if fault := _system_class_error(priority_class):
             detail = (
                 f"priority class names with '{SYSTEM_PREFIX}' prefix are reserved for system use only. "
                 f"error: {fault}"
@@ -33,10 +33,10 @@ def validate_priority_class(priority_class: PriorityClass, field: Field) -> None
         detail = f"maximum allowed value of a user defined priority is {HIGHEST_USER_PRIORITY}"
         field.child("value").forbidden(detail)
     if priority_class.preemption_policy is not None:
-        field.child("preemptionPolicy").one_of(priority_class.preemption_policy, _POLICIES)
+        field.child("preemptionPolicy").require_one_of(priority_class.preemption_policy, _POLICIES)
 
 
-def _system_fault(priority_class: PriorityClass) -> str:
+def _system_class_error(priority_class: PriorityClass) -> str:
     """Returns an error message if the class differs from the built-in one of that name, or an empty string."""
     name = priority_class.metadata.name
     value = SYSTEM_CLASSES.get(name)
@@ -51,7 +51,7 @@ def validate_priority_class_update(new: PriorityClass, old: PriorityClass, field
     validate_object_meta_update(new.metadata, old.metadata, field)
     if new.value != old.value:
         field.child("value").forbidden("may not be changed in an update.")
-    field.immutable(new, old, "preemption_policy")
+    field.check_immutable(new, old, "preemption_policy")
 
 
 RULES: Final[Mapping[type, Rules]] = {

@@ -16,9 +16,9 @@ from kube.api.validation_base.field import IMMUTABLE, Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
 
-_MOST_TEMPLATES: Final = 8
-_MOST_CLAIMS: Final = 4
-_FIXED: Final = ("resource_claims", "disruption_mode", "priority_class_name", "priority")
+_MAX_TEMPLATES: Final = 8
+_MAX_CLAIMS: Final = 4
+_IMMUTABLE_FIELDS: Final = ("resource_claims", "disruption_mode", "priority_class_name", "priority")
 """The immutable fields of a PodGroup and of a PodGroup template."""
 _SET: Final = "field cannot be set once created"
 _UNSET: Final = "field cannot be cleared once set"
@@ -44,11 +44,11 @@ def _validate_policy(policy: v1beta1.PodGroupSchedulingPolicy, field: Field) -> 
 
 
 def _validate_claims(claims: Sequence[v1beta1.PodGroupResourceClaim], field: Field) -> None:
-    field.max_items(claims, _MOST_CLAIMS)
+    field.check_max_items(claims, _MAX_CLAIMS)
     known = set[str]()
-    for at, claim in field.each(claims):
-        at.unique(claim.name, known)
-        at.child("name").check_required(claim.name, names.dns1123_label)
+    for at, claim in field.iter_items(claims):
+        at.check_unique(claim.name, known)
+        at.child("name").check_required(claim.name, names.check_dns1123_label)
         sources = {
             "resourceClaimName": claim.resource_claim_name,
             "resourceClaimTemplateName": claim.resource_claim_template_name,
@@ -56,7 +56,7 @@ def _validate_claims(claims: Sequence[v1beta1.PodGroupResourceClaim], field: Fie
         _check_union(at, **{key: name is not None for key, name in sources.items()})
         for key, name in sources.items():
             if name is not None:
-                at.child(key).check(name, names.dns1123_subdomain)
+                at.child(key).check(name, names.check_dns1123_subdomain)
 
 
 def _validate_group(group: v1beta1.PodGroupSpec | v1beta1.PodGroupTemplate, field: Field) -> None:
@@ -67,7 +67,7 @@ def _validate_group(group: v1beta1.PodGroupSpec | v1beta1.PodGroupTemplate, fiel
     if mode is not None:
         _check_union(field.child("disruptionMode"), single=mode.single is not None, all=mode.all is not None)
     if group.priority_class_name:
-        field.child("priorityClassName").check(group.priority_class_name, names.dns1123_subdomain)
+        field.child("priorityClassName").check(group.priority_class_name, names.check_dns1123_subdomain)
     if group.priority is not None and group.priority > HIGHEST_USER_PRIORITY:
         field.child("priority").invalid(
             group.priority, f"must be less than or equal to {HIGHEST_USER_PRIORITY}"
@@ -79,8 +79,8 @@ def validate_pod_group(group: v1beta1.PodGroup, field: Field) -> None:
     at = field.child("spec")
     if group.spec.workload_ref is not None:
         reference, place = group.spec.workload_ref, at.child("workloadRef")
-        place.child("workloadName").check_required(reference.workload_name, names.dns1123_subdomain)
-        place.child("templateName").check_required(reference.template_name, names.dns1123_label)
+        place.child("workloadName").check_required(reference.workload_name, names.check_dns1123_subdomain)
+        place.child("templateName").check_required(reference.template_name, names.check_dns1123_label)
     _validate_group(group.spec, at)
 
 
@@ -104,15 +104,17 @@ def validate_pod_group_update(new: v1beta1.PodGroup, old: v1beta1.PodGroup, fiel
     _validate_policy_update(
         new.spec.scheduling_policy, old.spec.scheduling_policy, at.child("schedulingPolicy")
     )
-    _check_fixed(new.spec, old.spec, at)
+    _check_immutable_fields(new.spec, old.spec, at)
 
 
-def _check_fixed(
+def _check_immutable_fields(
     new: v1beta1.PodGroupSpec | v1beta1.PodGroupTemplate,
     old: v1beta1.PodGroupSpec | v1beta1.PodGroupTemplate,
     field: Field,
 ) -> None:
-    for attribute, (at, value) in zip(_FIXED, field.members(new, *_FIXED), strict=True):
+    for attribute, (at, value) in zip(
+        _IMMUTABLE_FIELDS, field.iter_members(new, *_IMMUTABLE_FIELDS), strict=True
+    ):
         if value != getattr(old, attribute):
             at.invalid(None, IMMUTABLE)
 
@@ -122,13 +124,13 @@ def validate_pod_group_status(new: v1beta1.PodGroup, old: v1beta1.PodGroup, fiel
     at = field.child("status")
     validate_conditions(new.status.conditions, at.child("conditions"))
     known = {claim.name for claim in new.spec.resource_claims}
-    for place, status in at.child("resourceClaimStatuses").each(new.status.resource_claim_statuses):
+    for place, status in at.child("resourceClaimStatuses").iter_items(new.status.resource_claim_statuses):
         if status.name not in known:
             place.child("name").invalid(
                 status.name, "must match the name of an entry in `spec.resourceClaims`"
             )
         if status.resource_claim_name is not None:
-            place.child("resourceClaimName").check(status.resource_claim_name, names.dns1123_subdomain)
+            place.child("resourceClaimName").check(status.resource_claim_name, names.check_dns1123_subdomain)
 
 
 def validate_workload(workload: v1beta1.Workload, field: Field) -> None:
@@ -137,17 +139,17 @@ def validate_workload(workload: v1beta1.Workload, field: Field) -> None:
     if spec.controller_ref is not None:
         reference, place = spec.controller_ref, at.child("controllerRef")
         if reference.api_group:
-            place.child("apiGroup").check(reference.api_group, names.dns1123_subdomain)
-        place.child("kind").check_required(reference.kind, names.path_segment_name)
-        place.child("name").check_required(reference.name, names.path_segment_name)
+            place.child("apiGroup").check(reference.api_group, names.check_dns1123_subdomain)
+        place.child("kind").check_required(reference.kind, names.check_path_segment_name)
+        place.child("name").check_required(reference.name, names.check_path_segment_name)
     templates = at.child("podGroupTemplates")
     if not spec.pod_group_templates:
         at.invalid("", "must specify one of: `podGroupTemplates`, `compositePodGroupTemplates`")
-    templates.max_items(spec.pod_group_templates, _MOST_TEMPLATES)
+    templates.check_max_items(spec.pod_group_templates, _MAX_TEMPLATES)
     known = set[str]()
-    for place, template in templates.each(spec.pod_group_templates):
-        place.unique(template.name, known)
-        place.child("name").check_required(template.name, names.dns1123_label)
+    for place, template in templates.iter_items(spec.pod_group_templates):
+        place.check_unique(template.name, known)
+        place.child("name").check_required(template.name, names.check_dns1123_label)
         _validate_group(template, place)
     if len({(each.priority_class_name, each.priority) for each in spec.pod_group_templates}) > 1:
         at.invalid(None, "detected multiple priority configurations")
@@ -162,7 +164,7 @@ def validate_workload_update(new: v1beta1.Workload, old: v1beta1.Workload, field
         at.child("podGroupTemplates"),
         {each.name: each for each in old.spec.pod_group_templates},
     )
-    for place, template in templates.each(new.spec.pod_group_templates):
+    for place, template in templates.iter_items(new.spec.pod_group_templates):
         before = held.pop(template.name, None)
         if before is None:
             place.forbidden("item may not be added")
@@ -170,7 +172,7 @@ def validate_workload_update(new: v1beta1.Workload, old: v1beta1.Workload, field
             _validate_policy_update(
                 template.scheduling_policy, before.scheduling_policy, place.child("schedulingPolicy")
             )
-            _check_fixed(template, before, place)
+            _check_immutable_fields(template, before, place)
     for _ in held:
         templates.forbidden("item may not be removed")
 

@@ -32,34 +32,34 @@ SECCOMP_POD_ANNOTATION: Final = "seccomp.security.alpha.kubernetes.io/pod"
 SECCOMP_CONTAINER_PREFIX: Final = "container.seccomp.security.alpha.kubernetes.io/"
 APPARMOR_PREFIX: Final = "container.apparmor.security.beta.kubernetes.io/"
 _LOCALHOST_PREFIX: Final = "localhost/"
-_NOTHING: Final = v1.PodSecurityContext()
+_DEFAULT_CONTEXT: Final = v1.PodSecurityContext()
 """The default security context."""
 
 
 def validate_pod_security_context(
     context: v1.PodSecurityContext | None, spec: v1.PodSpec, field: Field
 ) -> None:
-    if context is None or (context == _NOTHING and not spec.share_process_namespace):
+    if context is None or (context == _DEFAULT_CONTEXT and not spec.share_process_namespace):
         return
-    for at, number in field.given(context, "fs_group", "run_as_user", "run_as_group"):
-        at.check(number, names.user_id)
-    field.child("supplementalGroups").check_each(context.supplemental_groups, names.group_id)
+    for at, number in field.non_null_members(context, "fs_group", "run_as_user", "run_as_group"):
+        at.check(number, names.check_user_id)
+    field.child("supplementalGroups").check_each(context.supplemental_groups, names.check_group_id)
     if spec.share_process_namespace and spec.host_pid:
         detail = "ShareProcessNamespace and HostPID cannot both be enabled"
         field.child("shareProcessNamespace").invalid(True, detail)
     _validate_sysctls(context.sysctls, spec, field.child("sysctls"))
-    field.supported(context, fs_group_change_policy=("Always", "OnRootMismatch"))
+    field.check_enum_members(context, fs_group_change_policy=("Always", "OnRootMismatch"))
     _validate_seccomp(context.seccomp_profile, field.child("seccompProfile"))
     validate_windows_options(context.windows_options, field.child("windowsOptions"))
     _validate_apparmor(context.app_armor_profile, field.child("appArmorProfile"))
-    field.supported(context, supplemental_groups_policy=("Merge", "Strict"))
+    field.check_enum_members(context, supplemental_groups_policy=("Merge", "Strict"))
     policies = ("MountOption", "Recursive") if "SELinuxMount" in field.features else ("Recursive",)
-    field.supported(context, se_linux_change_policy=policies)
+    field.check_enum_members(context, se_linux_change_policy=policies)
 
 
 def _validate_sysctls(sysctls: tuple[v1.Sysctl, ...], spec: v1.PodSpec, field: Field) -> None:
     seen: set[str] = set()
-    for sysctl_field, sysctl in field.each(sysctls):
+    for sysctl_field, sysctl in field.iter_items(sysctls):
         at, name = sysctl_field.child("name"), sysctl.name
         if not name:
             at.required()
@@ -76,7 +76,7 @@ def _validate_sysctls(sysctls: tuple[v1.Sysctl, ...], spec: v1.PodSpec, field: F
 
 
 def _sysctl_namespace(name: str) -> str:
-    name = _dotted(name)
+    name = _normalize_sysctl_name(name)
     if name == "kernel.sem" or name.startswith(_IPC_SYSCTLS):
         return "ipc"
     if name in _UTS_SYSCTLS:
@@ -84,7 +84,7 @@ def _sysctl_namespace(name: str) -> str:
     return "net" if name.startswith("net.") else ""
 
 
-def _dotted(name: str) -> str:
+def _normalize_sysctl_name(name: str) -> str:
     """Converts a slash-separated sysctl name to the dot-separated form."""
     separator = next((char for char in name if char in "./"), ".")
     return name if separator == "." else name.translate(str.maketrans("./", "/."))
@@ -93,11 +93,11 @@ def _dotted(name: str) -> str:
 def validate_security_context(context: v1.SecurityContext, host_users: bool, field: Field) -> None:
     """Validates a container's security context. ``host_users`` is False if the pod has its own user namespace."""
     if context.run_as_user is not None:
-        field.child("runAsUser").check(context.run_as_user, names.user_id)
+        field.child("runAsUser").check(context.run_as_user, names.check_user_id)
     if context.run_as_group is not None:
-        field.child("runAsGroup").check(context.run_as_group, names.group_id)
+        field.child("runAsGroup").check(context.run_as_group, names.check_group_id)
     mount = context.proc_mount
-    field.child("procMount").choice(mount, _PROC_MOUNTS)
+    field.child("procMount").check_enum(mount, _PROC_MOUNTS)
     if mount == "Unmasked" and host_users:
         field.child("procMount").invalid(mount, "`hostUsers` must be false to use `Unmasked`")
     _validate_seccomp(context.seccomp_profile, field.child("seccompProfile"))
@@ -143,7 +143,7 @@ def _validate_apparmor(profile: v1.AppArmorProfile | None, field: Field) -> None
                 at.required("must be set when AppArmor type is Localhost")
             elif local != local.strip():
                 at.invalid(local, "must not be padded with whitespace")
-            if local is not None and names.longer_than(local, _PATH_MAX):
+            if local is not None and names.exceeds_bytes(local, _PATH_MAX):
                 at.too_long(_PATH_MAX)
         case "RuntimeDefault" | "Unconfined":
             if local is not None:
@@ -192,13 +192,15 @@ def validate_annotations_match_fields(annotations: Mapping[str, str], spec: v1.P
     context = spec.security_context
     if context is not None and SECCOMP_POD_ANNOTATION in annotations:
         at = field.child("securityContext", "seccompProfile")
-        _match(annotations[SECCOMP_POD_ANNOTATION], context.seccomp_profile, at, "seccomp")
-    _match_containers("seccomp", annotations, spec, field)
+        _check_profile_matches(annotations[SECCOMP_POD_ANNOTATION], context.seccomp_profile, at, "seccomp")
+    _check_container_profiles_match("seccomp", annotations, spec, field)
     if spec.os is None or spec.os.name != "windows":
-        _match_containers("apparmor", annotations, spec, field)
+        _check_container_profiles_match("apparmor", annotations, spec, field)
 
 
-def _match_containers(kind: str, annotations: Mapping[str, str], spec: v1.PodSpec, field: Field) -> None:
+def _check_container_profiles_match(
+    kind: str, annotations: Mapping[str, str], spec: v1.PodSpec, field: Field
+) -> None:
     prefix = SECCOMP_CONTAINER_PREFIX if kind == "seccomp" else APPARMOR_PREFIX
     for wire, i, container in containers(spec):
         annotation = annotations.get(f"{prefix}{container.name}")
@@ -208,15 +210,15 @@ def _match_containers(kind: str, annotations: Mapping[str, str], spec: v1.PodSpe
         context = container.security_context
         if kind == "seccomp":
             seccomp = context.seccomp_profile if context is not None else None
-            _match(annotation, seccomp, at.child("seccompProfile"), kind)
+            _check_profile_matches(annotation, seccomp, at.child("seccompProfile"), kind)
             continue
         apparmor = context.app_armor_profile if context is not None else None
         if apparmor is None and spec.security_context is not None:
             apparmor = spec.security_context.app_armor_profile
-        _match(annotation, apparmor, at.child("appArmorProfile"), kind)
+        _check_profile_matches(annotation, apparmor, at.child("appArmorProfile"), kind)
 
 
-def _match(
+def _check_profile_matches(
     annotation: str, profile: v1.SeccompProfile | v1.AppArmorProfile | None, field: Field, kind: str
 ) -> None:
     if profile is None:

@@ -24,7 +24,7 @@ def validate_label_selector(selector: LabelSelector | None, field: Field) -> Non
         return
     if selector.match_labels:
         validate_labels(selector.match_labels, field.child("matchLabels"))
-    for at, requirement in field.child("matchExpressions").each(selector.match_expressions):
+    for at, requirement in field.child("matchExpressions").iter_items(selector.match_expressions):
         validate_requirement(requirement, at)
         validate_key_and_values(requirement.key, requirement.values, at)
 
@@ -49,8 +49,8 @@ def validate_requirement(
 
 
 def validate_key_and_values(key: str, values: Sequence[str], field: Field) -> None:
-    field.child("key").check(key, names.label_key)
-    field.child("values").check_each(values, names.label_value)
+    field.child("key").check(key, names.check_label_key)
+    field.child("values").check_each(values, names.check_label_value)
 
 
 def validate_node_selector(selector: v1.NodeSelector, field: Field) -> None:
@@ -62,7 +62,7 @@ def validate_node_selector(selector: v1.NodeSelector, field: Field) -> None:
 
 def validate_node_selector_term(term: v1.NodeSelectorTerm, field: Field, any_value: bool = False) -> None:
     """``any_value`` allows invalid label values, which preferred scheduling terms accept."""
-    for at, requirement in field.child("matchExpressions").each(term.match_expressions):
+    for at, requirement in field.child("matchExpressions").iter_items(term.match_expressions):
         _validate_expression(requirement, at, any_value)
     field.child("matchFields").validate_each(term.match_fields, _validate_field)
 
@@ -89,7 +89,7 @@ def _validate_field(requirement: v1.NodeSelectorRequirement, field: Field) -> No
 
 
 def validate_preferred_scheduling_terms(terms: Sequence[v1.PreferredSchedulingTerm], field: Field) -> None:
-    for at, term in field.each(terms):
+    for at, term in field.iter_items(terms):
         if not 1 <= term.weight <= 100:
             at.child("weight").invalid(term.weight, "must be in the range 1-100")
         validate_node_selector_term(term.preference, at.child("preference"), any_value=True)

@@ -50,7 +50,7 @@ class _PortKey(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 def validate_service(service: v1.Service, field: Field) -> None:
-    metadata.validate_object_meta(service.metadata, True, checks.service_name(field), field)
+    metadata.validate_object_meta(service.metadata, True, checks.service_name_validator(field), field)
     _validate_content(service, field)
 
 
@@ -66,17 +66,17 @@ def _validate_content(service: v1.Service, field: Field) -> None:
     if spec.type == EXTERNAL_NAME:
         _validate_external_name(spec, field.child("spec"))
     seen: set[str] = set()
-    for at, port in field.child("spec", "ports").each(spec.ports):
+    for at, port in field.child("spec", "ports").iter_items(spec.ports):
         _validate_port(port, len(spec.ports) > 1, seen, at)
     metadata.validate_labels(spec.selector, field.child("spec", "selector"))
     _validate_affinity(spec, field.child("spec"))
     service_ips.validate_cluster_ips(spec, field.child("spec"))
-    for at, ip in field.child("spec", "externalIPs").each(spec.external_ips):
+    for at, ip in field.child("spec", "externalIPs").iter_items(spec.external_ips):
         before = len(field.errors)
-        at.check(ip, checks.legacy_ip(field))
+        at.check(ip, checks.legacy_ip_validator(field))
         if len(field.errors) == before:
             checks.validate_non_special_ip(ip, at)
-    field.child("spec", "type").one_of(spec.type, _TYPES)
+    field.child("spec", "type").require_one_of(spec.type, _TYPES)
     _validate_port_uniqueness(spec, field.child("spec", "ports"))
     _validate_load_balancer_fields(service, field)
     _validate_load_balancer_class(spec, None, field.child("spec", "loadBalancerClass"))
@@ -93,28 +93,28 @@ def _validate_topology_annotations(service: v1.Service, field: Field) -> None:
 
 
 def _validate_external_name(spec: v1.ServiceSpec, field: Field) -> None:
-    for at, given in field.given(spec, "cluster_ips", "ip_families", "ip_family_policy"):
+    for at, given in field.non_null_members(spec, "cluster_ips", "ip_families", "ip_family_policy"):
         if given != ():
             at.forbidden("may not be set for ExternalName services")
     at, cname = field.child("externalName"), spec.external_name.removesuffix(".")
-    at.check_required(cname, names.dns1123_subdomain)
+    at.check_required(cname, names.check_dns1123_subdomain)
 
 
 def _validate_port(port: v1.ServicePort, require_name: bool, seen: set[str], field: Field) -> None:
     if require_name and not port.name:
         field.child("name").required()
     elif port.name:
-        field.child("name").check(port.name, names.dns1123_label)
-        field.child("name").unique(port.name, seen)
-    field.child("port").check(port.port, names.port_number)
-    field.child("protocol").one_of(port.protocol, PROTOCOLS)
+        field.child("name").check(port.name, names.check_dns1123_label)
+        field.child("name").check_unique(port.name, seen)
+    field.child("port").check(port.port, names.check_port_number)
+    field.child("protocol").require_one_of(port.protocol, PROTOCOLS)
     checks.validate_port_number_or_name(port.target_port, field.child("targetPort"))
-    field.check_members(port, app_protocol=names.label_key)
+    field.check_members(port, app_protocol=names.check_label_key)
 
 
 def _validate_affinity(spec: v1.ServiceSpec, field: Field) -> None:
     affinity, at = spec.session_affinity, field.child("sessionAffinityConfig")
-    field.child("sessionAffinity").one_of(affinity, _AFFINITIES)
+    field.child("sessionAffinity").require_one_of(affinity, _AFFINITIES)
     if affinity == "ClientIP":
         _validate_client_ip(spec.session_affinity_config, at)
     elif affinity == "None" and spec.session_affinity_config is not None:
@@ -137,16 +137,16 @@ def _validate_client_ip(config: v1.SessionAffinityConfig | None, field: Field) -
 
 def _validate_port_uniqueness(spec: v1.ServiceSpec, field: Field) -> None:
     if spec.type == CLUSTER_IP:
-        for at, port in field.each(spec.ports):
+        for at, port in field.iter_items(spec.ports):
             if port.node_port:
                 at.child("nodePort").forbidden("may not be used when `type` is 'ClusterIP'")
     node_ports: set[tuple[str, int]] = set()
-    for at, port in field.each(spec.ports):
+    for at, port in field.iter_items(spec.ports):
         if port.node_port and (port.protocol, port.node_port) in node_ports:
             at.child("nodePort").duplicate(port.node_port)
         node_ports.add((port.protocol, port.node_port))
     ports: set[tuple[str, int]] = set()
-    for at, port in field.each(spec.ports):
+    for at, port in field.iter_items(spec.ports):
         if (port.protocol, port.port) in ports:
             at.duplicate(_PortKey(protocol=port.protocol, port=port.port))
         ports.add((port.protocol, port.port))
@@ -160,14 +160,14 @@ def _validate_load_balancer_fields(service: v1.Service, field: Field) -> None:
         at = field.child("spec", "LoadBalancerSourceRanges")
         if not balanced:
             at.forbidden(_ONLY_LOAD_BALANCER)
-        for text_field, text in at.each(ranges):
-            text_field.check(text.strip(), checks.legacy_cidr(field))
+        for text_field, text in at.iter_items(ranges):
+            text_field.check(text.strip(), checks.legacy_cidr_validator(field))
     elif (annotation := service.metadata.annotations.get(_SOURCE_RANGES)) is not None:
         at = field.child("metadata", "annotations").key(_SOURCE_RANGES)
         if not balanced:
             at.forbidden(_ONLY_LOAD_BALANCER)
         for text in annotation.strip().split(",") if annotation.strip() else ():
-            at.check(text.strip(), checks.legacy_cidr(field))
+            at.check(text.strip(), checks.legacy_cidr_validator(field))
     if spec.allocate_load_balancer_node_ports is not None and not balanced:
         field.child("spec", "allocateLoadBalancerNodePorts").forbidden(_ONLY_LOAD_BALANCER)
     if spec.allocate_load_balancer_node_ports is None and balanced:
@@ -181,7 +181,7 @@ def _validate_load_balancer_class(spec: v1.ServiceSpec, old: v1.ServiceSpec | No
     if given is None:
         return
     if spec.type == LOAD_BALANCER:
-        field.check(given, names.label_key)
+        field.check(given, names.check_label_key)
     else:
         field.forbidden(_ONLY_LOAD_BALANCER)
 
@@ -190,12 +190,12 @@ def _validate_external_traffic(service: v1.Service, field: Field) -> None:
     spec = service.spec
     at, policy = field.child("externalTrafficPolicy"), spec.external_traffic_policy
     if is_externally_accessible(service):
-        at.one_of(policy, _TRAFFIC_POLICIES)
+        at.require_one_of(policy, _TRAFFIC_POLICIES)
     elif policy:
         at.invalid(policy, "may only be set for externally-accessible services")
     at, port = field.child("healthCheckNodePort"), spec.health_check_node_port
     if needs_health_check(service):
-        at.check_required(port, names.port_number)
+        at.check_required(port, names.check_port_number)
     elif port != 0:
         detail = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
         at.invalid(port, detail)
@@ -204,8 +204,8 @@ def _validate_external_traffic(service: v1.Service, field: Field) -> None:
 def _validate_internal_traffic(spec: v1.ServiceSpec, field: Field) -> None:
     if spec.internal_traffic_policy is None and spec.type in (NODE_PORT, LOAD_BALANCER, CLUSTER_IP):
         field.child("internalTrafficPolicy").required()
-    field.supported(spec, internal_traffic_policy=_TRAFFIC_POLICIES)
-    field.supported(
+    field.check_enum_members(spec, internal_traffic_policy=_TRAFFIC_POLICIES)
+    field.check_enum_members(
         spec,
         named=False,
         traffic_distribution=_DISTRIBUTIONS
@@ -236,7 +236,7 @@ def validate_service_status_update(new: v1.Service, old: v1.Service, field: Fiel
 
 
 def _validate_ingress(ingress: v1.LoadBalancerIngress, field: Field) -> None:
-    field.check_members(ingress, ip=checks.legacy_ip(field))
+    field.check_members(ingress, ip=checks.legacy_ip_validator(field))
     at, mode = field.child("ipMode"), ingress.ip_mode
     if mode is None:
         if ingress.ip:
@@ -251,6 +251,6 @@ def _validate_ingress(ingress: v1.LoadBalancerIngress, field: Field) -> None:
 
 def validate_hostname(hostname: str, field: Field) -> None:
     """Validates the hostname of a load balancer."""
-    field.check(hostname, names.dns1123_subdomain)
+    field.check(hostname, names.check_dns1123_subdomain)
     if checks.parse_ip(hostname) is not None:
         field.invalid(hostname, "must be a DNS name, not an IP address")

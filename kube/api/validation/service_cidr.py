@@ -14,28 +14,28 @@ from kube.apimachinery.names import Complaints
 
 
 def validate_ip_address(address: IPAddress, field: Field) -> None:
-    validate_object_meta(address.metadata, False, _name_is_address, field)
+    validate_object_meta(address.metadata, False, _ip_address_name_errors, field)
     if address.spec.parent_ref is None:
         field.child("spec", "parentRef").required()
     else:
         _validate_parent(address.spec.parent_ref, field.child("spec", "parentRef"))
 
 
-def _name_is_address(name: str, prefix: bool) -> Complaints:  # noqa: ARG001  # the signature of name checks
-    return checks.strict_ip_complaints(name)
+def _ip_address_name_errors(name: str, prefix: bool) -> Complaints:  # noqa: ARG001  # the signature of name checks
+    return checks.strict_ip_errors(name)
 
 
 def _validate_parent(parent: ParentReference, field: Field) -> None:
     """The group may be empty, because services belong to the core group."""
-    field.check_members(parent, group=names.dns1123_subdomain)
-    for at, value in field.members(parent, "resource", "name"):
-        at.check_required(value, names.path_segment_name)
-    field.check_members(parent, namespace=names.path_segment_name)
+    field.check_members(parent, group=names.check_dns1123_subdomain)
+    for at, value in field.iter_members(parent, "resource", "name"):
+        at.check_required(value, names.check_path_segment_name)
+    field.check_members(parent, namespace=names.check_path_segment_name)
 
 
 def validate_ip_address_update(new: IPAddress, old: IPAddress, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.child("spec").immutable(new.spec, old.spec, "parent_ref")
+    field.child("spec").check_immutable(new.spec, old.spec, "parent_ref")
 
 
 def validate_service_cidr(cidr: ServiceCIDR, field: Field) -> None:
@@ -51,7 +51,7 @@ def _validate_cidrs(cidr: ServiceCIDR, field: Field) -> None:
         field.invalid(cidr.spec, "may only hold up to 2 values")
     else:
         before = len(field.errors)
-        field.check_each(cidrs, checks.strict_cidr_complaints)
+        field.check_each(cidrs, checks.strict_cidr_errors)
         if len(cidrs) == 2 and len(field.errors) == before and not checks.is_dual_stack(cidrs):
             detail = (
                 "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"

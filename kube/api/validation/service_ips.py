@@ -9,12 +9,12 @@ from typing import Final
 
 from kube.api.helpers.services import CLUSTER_IP_NONE, EXTERNAL_NAME
 from kube.api.types.core_v1 import ServiceSpec
-from kube.api.validation.checks import is_dual_stack, is_ipv6, legacy_ip
+from kube.api.validation.checks import is_dual_stack, is_ipv6, legacy_ip_validator
 from kube.api.validation_base.field import Field
 
 _FAMILIES: Final = ("IPv4", "IPv6")
 _POLICIES: Final = ("PreferDualStack", "RequireDualStack", "SingleStack")
-_FIXED: Final = "may not change once set"
+_IMMUTABLE_ONCE_SET: Final = "may not change once set"
 
 
 def is_headless(spec: ServiceSpec) -> bool:
@@ -33,26 +33,26 @@ def validate_cluster_ips(spec: ServiceSpec, field: Field) -> None:
         at.invalid(ips, "must be empty when `clusterIP` is not specified")
     for i, family in enumerate(spec.ip_families):
         family_at = field.child("ipFamilies").index(i)
-        family_at.choice(family, _FAMILIES)
+        family_at.check_enum(family, _FAMILIES)
         if family in spec.ip_families[:i]:
             family_at.duplicate(family)
     policy = spec.ip_family_policy
-    field.child("ipFamilyPolicy").choice(policy, _POLICIES)
+    field.child("ipFamilyPolicy").check_enum(policy, _POLICIES)
     before = len(field.errors)
     for i, ip in enumerate(ips):
         if i == 0 and ip == CLUSTER_IP_NONE:
             if len(ips) > 1:
                 at.invalid(ips, "'None' must be the first and only value")
         else:
-            at.index(i).check(ip, legacy_ip(field))
+            at.index(i).check(ip, legacy_ip_validator(field))
     sound = len(field.errors) == before
     if len(ips) > 2:
         at.invalid(ips, "may only hold up to 2 values")
     if sound:
-        _validate_families_of(spec, at)
+        _validate_cluster_ip_families(spec, at)
 
 
-def _validate_families_of(spec: ServiceSpec, field: Field) -> None:
+def _validate_cluster_ip_families(spec: ServiceSpec, field: Field) -> None:
     ips = spec.cluster_ips
     if len(ips) > 1 and not is_dual_stack(ips):
         field.invalid(ips, "may specify no more than one IP for each IP family")
@@ -72,12 +72,12 @@ def validate_cluster_ips_update(new: ServiceSpec, old: ServiceSpec, field: Field
     if len(before) == len(after):
         for i, ip in enumerate(before):
             if ip != after[i]:
-                at.index(i).invalid(after, _FIXED)
+                at.index(i).invalid(after, _IMMUTABLE_ONCE_SET)
         return
     if before and not after:
         at.index(0).invalid(after, "primary clusterIP can not be unset")
     if before and after and after[0] != before[0]:
-        at.index(0).invalid(after, _FIXED)
+        at.index(0).invalid(after, _IMMUTABLE_ONCE_SET)
     if len(before) > len(after) == 1:
         _require_single_stack(new, field, "secondary clusterIP")
 
@@ -89,12 +89,12 @@ def validate_ip_families_update(new: ServiceSpec, old: ServiceSpec, field: Field
     if len(before) == len(after):
         for i, family in enumerate(before):
             if family != after[i]:
-                at.invalid(after, _FIXED)
+                at.invalid(after, _IMMUTABLE_ONCE_SET)
         return
     if len(before) > len(after) and not new.cluster_ips:
         at.invalid(after, "primary ipFamily can not be unset")
     if before and after and after[0] != before[0]:
-        at.invalid(new.cluster_ips, _FIXED)
+        at.invalid(new.cluster_ips, _IMMUTABLE_ONCE_SET)
     if len(before) > len(after) == 1:
         _require_single_stack(new, field, "secondary ipFamily")
 

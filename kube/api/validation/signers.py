@@ -25,22 +25,22 @@ def validate_signer_name(name: str, field: Field) -> None:
         field.invalid(name, "must be a fully qualified domain and path of the form 'example.com/signer-name'")
         return
     domain, signer = segments
-    field.max_bytes(domain, DNS1123_SUBDOMAIN_MAX)
+    field.check_max_bytes(domain, DNS1123_SUBDOMAIN_MAX)
     labels = domain.split(".")
     for label in labels:
-        if complaints := names.dns1123_label(label):
-            _report_label(field, domain, label, complaints)
+        if complaints := names.check_dns1123_label(label):
+            _report_label_errors(field, domain, label, complaints)
             break
     if len(labels) < 2:
         field.invalid(domain, "should be a domain with at least two segments separated by dots")
     for label in signer.split("."):
-        if complaints := names.dns1123_subdomain(label):
-            _report_label(field, signer, label, complaints)
+        if complaints := names.check_dns1123_subdomain(label):
+            _report_label_errors(field, signer, label, complaints)
             break
-    field.max_bytes(name, _SIGNER_MAX)
+    field.check_max_bytes(name, _SIGNER_MAX)
 
 
-def _report_label(field: Field, value: str, label: str, complaints: tuple[str, ...]) -> None:
+def _report_label_errors(field: Field, value: str, label: str, complaints: tuple[str, ...]) -> None:
     for complaint in complaints:
         field.invalid(value, f"validating label {quote(label)}: {complaint}")
 
@@ -50,7 +50,7 @@ def signer_of_bundle(name: str) -> str:
     return name.rpartition(":")[0].replace(":", "/")
 
 
-def trust_bundle_name_complaints(name: str, signer: str) -> tuple[str, ...]:
+def trust_bundle_name_errors(name: str, signer: str) -> tuple[str, ...]:
     """Returns the errors in a bundle's name, which must start with ``domain:signer:`` if the bundle has a signer."""
     if not signer:
         if ":" in name:

@@ -61,33 +61,35 @@ def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
     elif policy not in _POLICIES:
         at.invalid(policy, "must be 'OrderedReady' or 'Parallel'", named=True)
     _validate_strategy(spec.update_strategy, field.child("updateStrategy"))
-    for at, retention in field.given(spec, "persistent_volume_claim_retention_policy"):
-        at.supported(retention, when_deleted=_RETENTIONS, when_scaled=_RETENTIONS)
-    field.counters(spec, "replicas", "min_ready_seconds")
+    for at, retention in field.non_null_members(spec, "persistent_volume_claim_retention_policy"):
+        at.check_enum_members(retention, when_deleted=_RETENTIONS, when_scaled=_RETENTIONS)
+    field.check_non_negative_members(spec, "replicas", "min_ready_seconds")
     if spec.ordinals is not None:
-        field.child("ordinals.start").not_negative(spec.ordinals.start)
+        field.child("ordinals.start").check_non_negative(spec.ordinals.start)
     if old is None:
-        field.check_members(spec, service_name=names.dns1123_label)
+        field.check_members(spec, service_name=names.check_dns1123_label)
         claims = spec.volume_claim_templates if "1.34" in field.features else ()
-        for at, claim in field.child("volumeClaimTemplates").each(claims):
+        for at, claim in field.child("volumeClaimTemplates").iter_items(claims):
             validate_claim_spec(claim.spec, at.child("spec"))
     workload.validate_workload_selector(spec.selector, field.child("selector"), _EMPTY_SELECTOR)
-    _validate_pods(spec, old, field)
+    _validate_selector_and_template(spec, old, field)
 
 
-def _validate_pods(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec | None, field: Field) -> None:
-    selects = workload.parsed(spec.selector)
+def _validate_selector_and_template(
+    spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec | None, field: Field
+) -> None:
+    selects = workload.try_parse_selector(spec.selector)
     if selects is None:
         field.child("selector").invalid(spec.selector, "")
     else:
-        workload.validate_selected(spec.template, selects, field.child("template"))
+        workload.validate_template_labels(spec.template, selects, field.child("template"))
         if "1.34" in field.features:
-            accepted = None if old is None else with_claims(old)
-            workload.validate_template(with_claims(spec), accepted, field.child("template"))
-    workload.validate_long_running(spec.template, "StatefulSet", field.child("template"))
+            accepted = None if old is None else template_with_pvc_volumes(old)
+            workload.validate_template(template_with_pvc_volumes(spec), accepted, field.child("template"))
+    workload.validate_long_running_template(spec.template, "StatefulSet", field.child("template"))
 
 
-def with_claims(spec: apps_v1.StatefulSetSpec) -> PodTemplateSpec:
+def template_with_pvc_volumes(spec: apps_v1.StatefulSetSpec) -> PodTemplateSpec:
     """Returns the pod template with a volume added for each entry of ``volumeClaimTemplates``."""
     if not spec.volume_claim_templates:
         return spec.template
@@ -123,7 +125,7 @@ def _validate_strategy(strategy: apps_v1.StatefulSetUpdateStrategy, field: Field
 
 
 def _validate_rolling_update(rolling: apps_v1.RollingUpdateStatefulSetStrategy, field: Field) -> None:
-    field.child("partition").not_negative(rolling.partition or 0)
+    field.child("partition").check_non_negative(rolling.partition or 0)
     unavailable, at = rolling.max_unavailable, field.child("maxUnavailable")
     if unavailable is not None:
         int_or_percent.validate_positive_int_or_percent(unavailable, at)
@@ -137,15 +139,15 @@ def validate_stateful_set_status_update(
 ) -> None:
     status, at = new.status, field.child("status")
     shares = ("ready_replicas", "current_replicas", "updated_replicas", "available_replicas")
-    at.counters(status, "replicas", *shares, "observed_generation", "collision_count")
-    workload.validate_shares(status, at, *shares, ready="status.readyReplicas")
+    at.check_non_negative_members(status, "replicas", *shares, "observed_generation", "collision_count")
+    workload.validate_replica_counts(status, at, *shares, ready="status.readyReplicas")
     validate_object_meta_update(new.metadata, old.metadata, field)
     workload.validate_collision_count(status.collision_count, old.status.collision_count, at)
 
 
 def validate_controller_revision(revision: apps_v1.ControllerRevision, field: Field) -> None:
     validate_object_meta(revision.metadata, True, names.name_is_dns_subdomain, field)
-    field.child("revision").not_negative(revision.revision)
+    field.child("revision").check_non_negative(revision.revision)
 
 
 def validate_new_controller_revision(revision: apps_v1.ControllerRevision, field: Field) -> None:

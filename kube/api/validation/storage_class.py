@@ -26,19 +26,19 @@ def validate_storage_class(storage_class: StorageClass, field: Field) -> None:
     _validate_provisioner(storage_class.provisioner, field.child("provisioner"))
     _validate_parameters(storage_class.parameters, True, field.child("parameters"))
     policy = storage_class.reclaim_policy
-    field.child("reclaimPolicy").choice(policy or None, _RECLAIM_POLICIES)
-    field.supported(storage_class, volume_binding_mode=_BINDING_MODES)
+    field.child("reclaimPolicy").check_enum(policy or None, _RECLAIM_POLICIES)
+    field.check_enum_members(storage_class, volume_binding_mode=_BINDING_MODES)
     _validate_topologies(storage_class.allowed_topologies, field.child("allowedTopologies"))
 
 
 def validate_storage_class_update(new: StorageClass, old: StorageClass, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.immutable(new, old, "parameters", "provisioner", "reclaim_policy", "volume_binding_mode")
+    field.check_immutable(new, old, "parameters", "provisioner", "reclaim_policy", "volume_binding_mode")
 
 
 def _validate_provisioner(provisioner: str, field: Field) -> None:
     if provisioner:
-        field.check(provisioner.lower(), names.label_key)
+        field.check(provisioner.lower(), names.check_label_key)
     else:
         field.required()
 
@@ -61,10 +61,10 @@ def _validate_parameters(parameters: Mapping[str, str], may_be_empty: bool, fiel
 def _validate_topologies(terms: Sequence[TopologySelectorTerm], field: Field) -> None:
     # Upstream reports a term without expressions as a duplicate.
     seen: list[dict[str, frozenset[str]]] = [{}]
-    for term_field, term in field.each(terms):
+    for term_field, term in field.iter_items(terms):
         at = term_field.child("matchLabelExpressions")
         keys: dict[str, frozenset[str]] = {}
-        for requirement_field, requirement in at.each(term.match_label_expressions):
+        for requirement_field, requirement in at.iter_items(term.match_label_expressions):
             _validate_requirement(requirement, requirement_field)
             if requirement.key in keys:
                 requirement_field.child("key").duplicate(requirement.key)
@@ -81,7 +81,7 @@ def _validate_requirement(requirement: TopologySelectorLabelRequirement, field: 
     for i, value in enumerate(values):
         if value in values[:i]:
             at.index(i).duplicate(value)
-    field.child("key").check(requirement.key, names.label_key)
+    field.child("key").check(requirement.key, names.check_label_key)
 
 
 def validate_attributes_class(attributes: VolumeAttributesClass, field: Field) -> None:

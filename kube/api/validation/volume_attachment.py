@@ -54,12 +54,12 @@ def _validate_source(source: storage_v1.VolumeAttachmentSource, field: Field) ->
     elif name is not None and inline is not None:
         field.forbidden(_ONE_SOURCE)
     elif inline is not None:
-        _validate_inline(inline, field.child("inlineVolumeSpec"))
+        _validate_inline_volume(inline, field.child("inlineVolumeSpec"))
     elif not name:
         field.child("persistentVolumeName").required("must specify non empty persistentVolumeName")
 
 
-def _validate_inline(spec: PersistentVolumeSpec, field: Field) -> None:
+def _validate_inline_volume(spec: PersistentVolumeSpec, field: Field) -> None:
     """An inline volume must be a CSI volume, and may not set the fields used for binding to a PVC."""
     for name, given in (("claimRef", spec.claim_ref is not None), ("capacity", bool(spec.capacity))):
         if given:
@@ -82,13 +82,13 @@ def _validate_inline(spec: PersistentVolumeSpec, field: Field) -> None:
 
 def _validate_status(status: storage_v1.VolumeAttachmentStatus, field: Field) -> None:
     at = field.child("attachmentMetadata")
-    if _size(status.attachment_metadata) > MAX_METADATA_SIZE:
+    if _metadata_size(status.attachment_metadata) > MAX_METADATA_SIZE:
         at.too_long(MAX_METADATA_SIZE)
-    for at, error in field.given(status, "attach_error", "detach_error"):
-        at.child("message").max_bytes(error.message, _MESSAGE_MAX)
+    for at, error in field.non_null_members(status, "attach_error", "detach_error"):
+        at.child("message").check_max_bytes(error.message, _MESSAGE_MAX)
         if error.error_code is not None and error.error_code < 0:
-            at.child("errorCode").invalid(error.error_code, names.range_complaint(0, MAX_INT32))
+            at.child("errorCode").invalid(error.error_code, names.range_error(0, MAX_INT32))
 
 
-def _size(metadata: Mapping[str, str]) -> int:
+def _metadata_size(metadata: Mapping[str, str]) -> int:
     return sum(len(key.encode()) + len(value.encode()) for key, value in metadata.items())

@@ -45,7 +45,7 @@ def validate_volume_mounts(
         if mount.mount_propagation is not None:
             _validate_propagation(mount.mount_propagation, container.security_context, field)
         if mount.recursive_read_only is not None:
-            _validate_recursive(mount, mount.recursive_read_only, field.child("recursiveReadOnly"))
+            _validate_recursive_read_only(mount, mount.recursive_read_only, field.child("recursiveReadOnly"))
 
 
 def _validate_sub_path(mount: v1.VolumeMount, i: int, field: Field) -> None:
@@ -60,12 +60,12 @@ def _validate_sub_path(mount: v1.VolumeMount, i: int, field: Field) -> None:
 
 def _validate_propagation(propagation: str, context: v1.SecurityContext | None, field: Field) -> None:
     at = field.child("mountPropagation")
-    at.choice(propagation, _PROPAGATIONS)
+    at.check_enum(propagation, _PROPAGATIONS)
     if propagation == "Bidirectional" and not (context is not None and context.privileged):
         at.forbidden("Bidirectional mount propagation is available only to privileged containers")
 
 
-def _validate_recursive(mount: v1.VolumeMount, recursive: str, field: Field) -> None:
+def _validate_recursive_read_only(mount: v1.VolumeMount, recursive: str, field: Field) -> None:
     if recursive not in _RECURSIVE:
         field.not_supported(recursive, _RECURSIVE)
     elif recursive != "Disabled":
@@ -82,14 +82,14 @@ def validate_volume_devices(
     targets: set[str] = set()
     mount_names = {mount.name for mount in container.volume_mounts}
     mount_paths = {mount.mount_path for mount in container.volume_mounts}
-    for at, device in field.each(container.volume_devices):
+    for at, device in field.iter_items(container.volume_devices):
         at_name, at_path = at.child("name"), at.child("devicePath")
         name, target = device.name, device.device_path
         if not name:
             at_name.required()
         if name in names:
             at_name.invalid(name, "must be unique")
-        _validate_is_block(volumes.get(name), name, at_name)
+        _validate_block_volume(volumes.get(name), name, at_name)
         if not target:
             at_path.required()
         if target in targets:
@@ -106,7 +106,7 @@ def validate_volume_devices(
             names.add(name)
 
 
-def _validate_is_block(volume: v1.Volume | None, name: str, field: Field) -> None:
+def _validate_block_volume(volume: v1.Volume | None, name: str, field: Field) -> None:
     if volume is None:
         field.not_found(name)
     elif volume.persistent_volume_claim is None and volume.ephemeral is None:

@@ -42,7 +42,7 @@ _ISCSI_PORTAL: Final = (
 )
 
 
-def requiring(*attributes: str) -> checks.Validator:
+def required_fields_validator(*attributes: str) -> checks.Validator:
     """Returns a validator that only checks that the given fields are set."""
 
     def validate(source: Any, field: Field) -> None:
@@ -56,7 +56,7 @@ def validate_host_path(source: core_v1.HostPathVolumeSource, field: Field) -> No
         field.child("path").required()
         return
     checks.validate_no_backsteps(source.path, field.child("path"))
-    field.supported(source, type=_HOST_PATH_TYPES)
+    field.check_enum_members(source, type=_HOST_PATH_TYPES)
 
 
 def validate_git_repo(source: core_v1.GitRepoVolumeSource, field: Field) -> None:
@@ -82,7 +82,7 @@ def validate_aws_disk(source: core_v1.AWSElasticBlockStoreVolumeSource, field: F
 
 def _validate_partition(partition: int, field: Field) -> None:
     if not 0 <= partition <= 255:
-        field.child("partition").invalid(partition, names.range_complaint(1, 255))
+        field.child("partition").invalid(partition, names.range_error(1, 255))
 
 
 def validate_iscsi(
@@ -114,7 +114,7 @@ def _validate_initiator(name: str, field: Field, unknown: str) -> None:
 
 def _validate_lun(lun: int, field: Field) -> None:
     if not 0 <= lun <= 255:
-        field.child("lun").invalid(lun, names.range_complaint(0, 255))
+        field.child("lun").invalid(lun, names.range_error(0, 255))
 
 
 def validate_iscsi_portal(
@@ -201,10 +201,10 @@ _AZURE_BLOB: Final = ("https://{account-name}.blob.core.windows.net/{container-n
 
 def validate_azure_disk(source: core_v1.AzureDiskVolumeSource, field: Field) -> None:
     field.require(source, "disk_name", "disk_uri")
-    field.supported(source, caching_mode=_AZURE_CACHING)
+    field.check_enum_members(source, caching_mode=_AZURE_CACHING)
     if source.kind is None:
         return
-    field.supported(source, kind=_AZURE_KINDS)
+    field.check_enum_members(source, kind=_AZURE_KINDS)
     managed = source.kind == "Managed"
     if not source.disk_uri.startswith("/subscriptions/" if managed else "https://"):
         field.child("diskURI").not_supported(
@@ -216,20 +216,20 @@ def validate_cinder(
     source: core_v1.CinderVolumeSource | core_v1.CinderPersistentVolumeSource, field: Field
 ) -> None:
     field.require(source, "volume_id")
-    _validate_secret_parts(source.secret_ref, field)
+    _validate_secret_ref(source.secret_ref, field)
 
 
 def validate_storageos(
     source: core_v1.StorageOSVolumeSource | core_v1.StorageOSPersistentVolumeSource, field: Field
 ) -> None:
     name, namespace = source.volume_name, source.volume_namespace
-    field.child("volumeName").check_required(name, names.dns1123_label)
+    field.child("volumeName").check_required(name, names.check_dns1123_label)
     if namespace:
-        field.child("volumeNamespace").check(namespace, names.dns1123_label)
-    _validate_secret_parts(source.secret_ref, field)
+        field.child("volumeNamespace").check(namespace, names.check_dns1123_label)
+    _validate_secret_ref(source.secret_ref, field)
 
 
-def _validate_secret_parts(
+def _validate_secret_ref(
     reference: core_v1.LocalObjectReference | core_v1.SecretReference | core_v1.ObjectReference | None,
     field: Field,
 ) -> None:
@@ -252,8 +252,8 @@ def validate_csi_driver_name(name: str, field: Field) -> None:
         field.required()
         if "1.35" in field.features:
             return
-    field.max_bytes(name, _CSI_DRIVER_MAX)
-    field.invalid(name, *names.dns1123_subdomain(name.lower()))
+    field.check_max_bytes(name, _CSI_DRIVER_MAX)
+    field.invalid(name, *names.check_dns1123_subdomain(name.lower()))
 
 
 def validate_csi(source: core_v1.CSIVolumeSource, field: Field) -> None:
@@ -271,17 +271,17 @@ def validate_persistent_csi(source: core_v1.CSIPersistentVolumeSource, field: Fi
     validate_csi_driver_name(source.driver, field.child("driver"))
     field.require(source, "volume_handle")
     steps = ("controller_publish", "controller_expand", "node_publish", "node_expand")
-    for at, reference in field.given(source, *(f"{step}_secret_ref" for step in steps)):
-        at.child("name").check_required(reference.name, names.dns1123_subdomain)
-        at.child("namespace").check_required(reference.namespace, names.dns1123_label)
+    for at, reference in field.non_null_members(source, *(f"{step}_secret_ref" for step in steps)):
+        at.child("name").check_required(reference.name, names.check_dns1123_subdomain)
+        at.child("namespace").check_required(reference.namespace, names.check_dns1123_label)
 
 
-def is_root(host_path: str) -> bool:
+def is_root_path(host_path: str) -> bool:
     """Returns whether the path normalizes to ``/``."""
     return bool(host_path) and posixpath.normpath(host_path) in ("/", "//")
 
 
-SHARED: Final[Mapping[str, checks.Validator]] = {
+SHARED_VALIDATORS: Final[Mapping[str, checks.Validator]] = {
     "host_path": validate_host_path,
     "gce_persistent_disk": validate_gce_disk,
     "aws_elastic_block_store": validate_aws_disk,
@@ -289,18 +289,18 @@ SHARED: Final[Mapping[str, checks.Validator]] = {
     "iscsi": validate_iscsi,
     "glusterfs": validate_glusterfs,
     "flocker": validate_flocker,
-    "rbd": requiring("monitors", "image"),
+    "rbd": required_fields_validator("monitors", "image"),
     "cinder": validate_cinder,
-    "cephfs": requiring("monitors"),
+    "cephfs": required_fields_validator("monitors"),
     "quobyte": validate_quobyte,
     "fc": validate_fc,
     "flex_volume": validate_flex,
     "azure_file": validate_azure_file,
-    "vsphere_volume": requiring("volume_path"),
-    "photon_persistent_disk": requiring("pd_id"),
-    "portworx_volume": requiring("volume_id"),
+    "vsphere_volume": required_fields_validator("volume_path"),
+    "photon_persistent_disk": required_fields_validator("pd_id"),
+    "portworx_volume": required_fields_validator("volume_id"),
     "azure_disk": validate_azure_disk,
     "storageos": validate_storageos,
-    "scale_io": requiring("gateway", "system", "volume_name"),
+    "scale_io": required_fields_validator("gateway", "system", "volume_name"),
 }
 """Validators for the volume sources common to pods and PersistentVolumes, keyed by attribute name."""

@@ -38,15 +38,15 @@ def _validate_ephemeral(source: v1.EphemeralVolumeSource, field: Field) -> None:
 
 def _validate_image(source: v1.ImageVolumeSource, field: Field) -> None:
     field.require(source, "reference")
-    field.child("pullPolicy").one_of(source.pull_policy, PULL_POLICIES)
+    field.child("pullPolicy").require_one_of(source.pull_policy, PULL_POLICIES)
 
 
 _RULES: Final[Mapping[str, checks.Validator]] = {
-    **volume_sources.SHARED,
+    **volume_sources.SHARED_VALIDATORS,
     "empty_dir": _validate_empty_dir,
     "git_repo": volume_sources.validate_git_repo,
     "secret": projections.validate_secret,
-    "persistent_volume_claim": volume_sources.requiring("claim_name"),
+    "persistent_volume_claim": volume_sources.required_fields_validator("claim_name"),
     "downward_api": projections.validate_downward_api,
     "config_map": projections.validate_config_map,
     "projected": projections.validate_projected,
@@ -64,8 +64,8 @@ _ORDER: Final = (
 """The order matches upstream's, because only the first source that is set gets validated."""
 _SOURCES: Final = attrgetter(*_ORDER)
 _NAMES: Final = dict(zip(v1.Volume.__struct_fields__, v1.Volume.__struct_encode_fields__, strict=True))
-_AS_FIRST: Final = _NAMES | {"gce_persistent_disk": "persistentDisk"}
-_AS_SECOND: Final = _NAMES | {"cephfs": "cephFS", "downward_api": "downwarAPI"}
+_FIRST_SOURCE_NAMES: Final = _NAMES | {"gce_persistent_disk": "persistentDisk"}
+_EXTRA_SOURCE_NAMES: Final = _NAMES | {"cephfs": "cephFS", "downward_api": "downwarAPI"}
 """The source names that upstream uses in error paths, including its typos."""
 
 
@@ -74,12 +74,12 @@ def validate_volumes(
 ) -> dict[str, v1.Volume]:
     """Validates the volumes and returns the valid ones by name. ``meta`` is None for a pod template."""
     sound: dict[str, v1.Volume] = {}
-    claims = _created_claims(volumes, meta)
-    for at, volume in field.each(volumes):
+    claims = _ephemeral_pvc_names(volumes, meta)
+    for at, volume in field.iter_items(volumes):
         before = len(field.errors)
         _validate_source(volume, meta, at)
         name = volume.name
-        at.child("name").check_required(name, names.dns1123_label)
+        at.child("name").check_required(name, names.check_dns1123_label)
         if name in sound:
             at.child("name").duplicate(name)
         if len(field.errors) == before:
@@ -91,7 +91,7 @@ def validate_volumes(
     return sound
 
 
-def _created_claims(volumes: Sequence[v1.Volume], meta: ObjectMeta | None) -> frozenset[str]:
+def _ephemeral_pvc_names(volumes: Sequence[v1.Volume], meta: ObjectMeta | None) -> frozenset[str]:
     """Returns the names of the PVCs that will be created for the pod's ephemeral volumes."""
     if meta is None or not meta.name:
         return frozenset()
@@ -104,12 +104,12 @@ def _validate_source(volume: v1.Volume, meta: ObjectMeta | None, field: Field) -
         field.required("must specify a volume type")
         return
     first = given[0]
-    _RULES[first](getattr(volume, first), field.child(_AS_FIRST[first]))
+    _RULES[first](getattr(volume, first), field.child(_FIRST_SOURCE_NAMES[first]))
     if first == "ephemeral" and meta is not None and meta.name and volume.name:
         claim = f"{meta.name}-{volume.name}"
         for complaint in names.name_is_dns_subdomain(claim, False):
             field.child("name").invalid(volume.name, f"PVC name {quote(claim)}: {complaint}")
     for other in given[1:]:
-        field.child(_AS_SECOND[other]).forbidden(ONE_TYPE)
+        field.child(_EXTRA_SOURCE_NAMES[other]).forbidden(ONE_TYPE)
     if volume.iscsi is not None:
         volume_sources.validate_iscsi_portal(volume.iscsi, volume.name, field.child("name"), volume.name)

@@ -32,16 +32,16 @@ def validate_windows_options(options: v1.WindowsSecurityContextOptions | None, f
         return
     name, spec = options.gmsa_credential_spec_name, options.gmsa_credential_spec
     if name is not None:
-        field.child("gmsaCredentialSpecName").check(name, names.dns1123_subdomain)
+        field.child("gmsaCredentialSpecName").check(name, names.check_dns1123_subdomain)
     if spec == "":
         field.child("gmsaCredentialSpec").invalid(spec, "gmsaCredentialSpec cannot be an empty string")
     elif spec is not None and len(spec.encode()) > _SPEC_MAX_KIB * 1024:
         detail = f"gmsaCredentialSpec size must be under {_SPEC_MAX_KIB} KiB"
         field.child("gmsaCredentialSpec").invalid(spec, detail)
-    field.check_members(options, run_as_user_name=_user_name_complaints)
+    field.check_members(options, run_as_user_name=_user_name_errors)
 
 
-def _user_name_complaints(text: str) -> list[str]:
+def _user_name_errors(text: str) -> list[str]:
     r"""Returns the errors in a Windows user name, which may be prefixed with a NetBIOS or DNS domain."""
     parts = text.split("\\")
     if not text:
@@ -139,23 +139,23 @@ def validate_os(spec: v1.PodSpec, field: Field) -> None:
 def _validate_windows(spec: v1.PodSpec, field: Field) -> None:
     context, context_field = spec.security_context, field.child("securityContext")
     if context is not None:
-        _forbid(context, context_field, "app_armor_profile", "se_linux_options", "seccomp_profile")
-    _forbid(spec, field, "host_users")
-    for at, given in field.members(spec, "host_pid", "host_ipc"):
+        _forbid_on_windows(context, context_field, "app_armor_profile", "se_linux_options", "seccomp_profile")
+    _forbid_on_windows(spec, field, "host_users")
+    for at, given in field.iter_members(spec, "host_pid", "host_ipc"):
         if given:
             at.forbidden(_WINDOWS)
     if context is not None:
-        _forbid(context, context_field, "fs_group", "fs_group_change_policy", "sysctls")
-        _forbid(spec, field, "share_process_namespace")
-        _forbid(context, context_field, "run_as_user", "run_as_group", "supplemental_groups")
-        _forbid(context, context_field, "supplemental_groups_policy", "se_linux_change_policy")
+        _forbid_on_windows(context, context_field, "fs_group", "fs_group_change_policy", "sysctls")
+        _forbid_on_windows(spec, field, "share_process_namespace")
+        _forbid_on_windows(context, context_field, "run_as_user", "run_as_group", "supplemental_groups")
+        _forbid_on_windows(context, context_field, "supplemental_groups_policy", "se_linux_change_policy")
     for wire, i, container in containers(spec):
         if container.security_context is not None:
             at = field.child(wire).index(i).child("securityContext")
-            _forbid(container.security_context, at, *_NOT_ON_WINDOWS_CONTAINER)
+            _forbid_on_windows(container.security_context, at, *_NOT_ON_WINDOWS_CONTAINER)
 
 
-def _forbid(struct: object, field: Field, *attributes: str) -> None:
-    for at, value in field.members(struct, *attributes):
+def _forbid_on_windows(struct: object, field: Field, *attributes: str) -> None:
+    for at, value in field.iter_members(struct, *attributes):
         if value is not None and value != ():
             at.forbidden(_WINDOWS)

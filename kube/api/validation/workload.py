@@ -27,13 +27,13 @@ def validate_workload_selector(selector: LabelSelector | None, field: Field, emp
         field.invalid(selector, empty)
 
 
-def validate_selected(template: PodTemplateSpec, selector: labels.Selector, field: Field) -> None:
+def validate_template_labels(template: PodTemplateSpec, selector: labels.Selector, field: Field) -> None:
     """The selector must match the labels of the template, or be empty."""
     if not selector.empty and not selector.matches(template.metadata.labels):
         field.child("metadata", "labels").invalid(template.metadata.labels, MISMATCH)
 
 
-def parsed(selector: LabelSelector | None) -> labels.Selector | None:
+def try_parse_selector(selector: LabelSelector | None) -> labels.Selector | None:
     """Parses the selector. Returns None if it is malformed."""
     try:
         return labels.from_label_selector(selector)
@@ -47,7 +47,7 @@ def validate_template(template: PodTemplateSpec, accepted: PodTemplateSpec | Non
         validate_pod_template_spec(template, field)
 
 
-def validate_long_running(template: PodTemplateSpec, kind: str, field: Field) -> None:
+def validate_long_running_template(template: PodTemplateSpec, kind: str, field: Field) -> None:
     """Requires restartPolicy Always and forbids activeDeadlineSeconds."""
     policy = template.spec.restart_policy
     if policy != "Always":
@@ -57,9 +57,11 @@ def validate_long_running(template: PodTemplateSpec, kind: str, field: Field) ->
         at.forbidden(f"activeDeadlineSeconds in {kind} is not Supported")
 
 
-def validate_shares(status: Any, field: Field, *attributes: str, ready: str = "readyReplicas") -> None:
+def validate_replica_counts(
+    status: Any, field: Field, *attributes: str, ready: str = "readyReplicas"
+) -> None:
     """Checks that the given counts do not exceed ``replicas``, and that available does not exceed ready."""
-    for at, number in field.members(status, *attributes):
+    for at, number in field.iter_members(status, *attributes):
         if number > status.replicas:
             at.invalid(number, "cannot be greater than status.replicas")
     if status.available_replicas > status.ready_replicas:

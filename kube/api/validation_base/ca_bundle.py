@@ -5,7 +5,7 @@ from cryptography import x509
 from kube.base.wire.pem import BLOCK
 
 
-def ca_bundle_complaint(bundle: bytes) -> str:
+def ca_bundle_error(bundle: bytes) -> str:
     """Returns an error message, or "" if the bundle has a valid certificate or is empty (meaning the system CAs)."""
     if not bundle:
         return ""

@@ -21,11 +21,11 @@ from kube.apimachinery.serializer import is_same
 def _quantity_fields(cls: type[Struct]) -> Mapping[str, bool]:
     """Maps each field name to whether the field holds quantities, directly or in a list or map."""
     hints = get_type_hints(cls)
-    return {name: _mentions_quantity(hint) for name, hint in hints.items()}
+    return {name: _contains_quantity_type(hint) for name, hint in hints.items()}
 
 
-def _mentions_quantity(hint: object) -> bool:
-    return hint is Quantity or any(_mentions_quantity(argument) for argument in get_args(hint))
+def _contains_quantity_type(hint: object) -> bool:
+    return hint is Quantity or any(_contains_quantity_type(argument) for argument in get_args(hint))
 
 
 def semantic_equal(a: Any, b: Any) -> bool:

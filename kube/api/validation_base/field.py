@@ -3,7 +3,7 @@
 Every validator has the signature ``validate_x(value, field)`` and reports errors to ``field``, using
 upstream's messages. ``str(field)`` is the path that each message starts with. Warnings work the same way.
 
-Nearly all objects are valid, and paths are only needed for messages. So ``errors_of`` first runs the
+Nearly all objects are valid, and paths are only needed for messages. So ``collect_errors`` first runs the
 validator with a field that tracks no path and stops at the first error. Only after an error does it run again
 with paths.
 """
@@ -19,16 +19,16 @@ import msgspec
 
 from kube.api.releases.features import LATEST, Features
 from kube.api.validation_base.equality import semantic_equal
-from kube.api.validation_base.internal_form import shown
+from kube.api.validation_base.internal_form import to_message_value
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, NamedText, Path
-from kube.apimachinery.names import longer_than
-from kube.base.cost import Work, current_work, spend
+from kube.apimachinery.names import exceeds_bytes
+from kube.base.cost import WorkBudget, current_budget, spend
 
 T = TypeVar("T")
 
 IMMUTABLE: Final = "field is immutable"
-PART: Final = 100
+COST_PER_ITEM: Final = 100
 """The cost of validating one list item or map entry, in `kube.base.cost` units."""
 NEGATIVE: Final = "must be greater than or equal to 0"
 
@@ -51,30 +51,30 @@ class Field(Path, frozen=True, gc=False):
         return child.child(*more) if more else child
 
     def index(self, index: int) -> Field:
-        spend(PART)
+        spend(COST_PER_ITEM)
         return Field(index, self, self.errors, self.warnings, self.features)
 
     def key(self, key: str) -> Field:
-        spend(PART)
+        spend(COST_PER_ITEM)
         return Field((key,), self, self.errors, self.warnings, self.features)
 
-    def each(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
+    def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         """Returns a ``(field, item)`` pair for each list item."""
         return ((self.index(i), value) for i, value in enumerate(values))
 
-    def members(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
+    def iter_members(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given struct attributes."""
         names = _wire_names(struct.__class__)
         return ((self.child(names[attribute]), getattr(struct, attribute)) for attribute in attributes)
 
-    def given(self, struct: Any, *attributes: str) -> list[tuple[Field, Any]]:
+    def non_null_members(self, struct: Any, *attributes: str) -> list[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given attributes that is not None."""
-        return [(at, value) for at, value in self.members(struct, *attributes) if value is not None]
+        return [(at, value) for at, value in self.iter_members(struct, *attributes) if value is not None]
 
     def _report(self, error: Callable[..., FieldError], *arguments: Any) -> None:
-        self.errors.append(error(self, *map(shown, arguments)))
+        self.errors.append(error(self, *map(to_message_value, arguments)))
 
-    def add(self, error: FieldError) -> None:
+    def add_error(self, error: FieldError) -> None:
         """Records an existing FieldError."""
         self._report(lambda _: error)
 
@@ -117,7 +117,9 @@ class Field(Path, frozen=True, gc=False):
         self._report(field.internal_error, error)
 
     def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
-        """Records each error that ``complaints``, a function such as ``names.label_key``, returns for the value."""
+        """Records each error that ``complaints``, a function such as ``names.check_label_key``, returns for
+        the value.
+        """
         if found := complaints(value):
             self.invalid(value, *found)
 
@@ -128,11 +130,11 @@ class Field(Path, frozen=True, gc=False):
         return not found
 
     def check_each(self, values: Iterable[T], complaints: Callable[[T], Iterable[str]]) -> None:
-        for at, value in self.each(values):
+        for at, value in self.iter_items(values):
             at.check(value, complaints)
 
     def validate_each(self, values: Iterable[T], validate: Callable[[T, Field], None]) -> None:
-        for at, value in self.each(values):
+        for at, value in self.iter_items(values):
             validate(value, at)
 
     def check_required(self, value: T, complaints: Callable[[T], Iterable[str]], detail: str = "") -> None:
@@ -142,74 +144,74 @@ class Field(Path, frozen=True, gc=False):
         else:
             self.required(detail)
 
-    def one_of(self, value: str, supported: Sequence[str], *, named: bool = True) -> None:
+    def require_one_of(self, value: str, supported: Sequence[str], *, named: bool = True) -> None:
         if value not in supported:
             if value:
                 self.not_supported(value, supported, named=named)
             else:
                 self.required()
 
-    def choice(self, value: str | None, supported: Sequence[str], *, named: bool = True) -> None:
+    def check_enum(self, value: str | None, supported: Sequence[str], *, named: bool = True) -> None:
         """The value must be None, or one of ``supported``."""
         if value is not None and value not in supported:
             self.not_supported(value, supported, named=named)
 
-    def unique(self, value: T, seen: set[T]) -> None:
+    def check_unique(self, value: T, seen: set[T]) -> None:
         """Reports a duplicate if the value is in ``seen``, then adds it to ``seen``."""
         if value in seen:
             self.duplicate(value)
         seen.add(value)
 
-    def max_items(self, values: Sized, most: int) -> None:
+    def check_max_items(self, values: Sized, most: int) -> None:
         if len(values) > most:
             self.too_many(len(values), most)
 
-    def max_bytes(self, text: str, most: int) -> None:
-        if longer_than(text, most):
+    def check_max_bytes(self, text: str, most: int) -> None:
+        if exceeds_bytes(text, most):
             self.too_long(most)
 
-    def not_negative(self, number: int | None) -> None:
+    def check_non_negative(self, number: int | None) -> None:
         if number is not None and number < 0:
             self.invalid(number, NEGATIVE)
 
     # The following methods take a struct and the Python names of its attributes.
 
     def require(self, struct: Any, *attributes: str) -> None:
-        for at, value in self.members(struct, *attributes):
+        for at, value in self.iter_members(struct, *attributes):
             if not value:
                 at.required()
 
-    def supported(self, struct: Any, *, named: bool = True, **choices: Sequence[str]) -> None:
+    def check_enum_members(self, struct: Any, *, named: bool = True, **choices: Sequence[str]) -> None:
         """Report each attribute whose value is set, but is not among its choices."""
-        for (at, value), supported in zip(self.members(struct, *choices), choices.values(), strict=True):
-            at.choice(value, supported, named=named)
+        for (at, value), supported in zip(self.iter_members(struct, *choices), choices.values(), strict=True):
+            at.check_enum(value, supported, named=named)
 
     def check_members(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
         """Runs the given check on each attribute that differs from its default."""
-        empty = _empty(struct.__class__)
+        empty = _default_instance(struct.__class__)
         for (at, value), (attribute, check) in zip(
-            self.members(struct, *checks), checks.items(), strict=True
+            self.iter_members(struct, *checks), checks.items(), strict=True
         ):
             if value != getattr(empty, attribute):
                 at.check(value, check)
 
-    def counters(self, struct: Any, *attributes: str) -> None:
+    def check_non_negative_members(self, struct: Any, *attributes: str) -> None:
         """Reports each of the given attributes that is negative."""
-        for at, number in self.members(struct, *attributes):
-            at.not_negative(number)
+        for at, number in self.iter_members(struct, *attributes):
+            at.check_non_negative(number)
 
-    def immutable(self, new: object, old: object, *attributes: str) -> None:
+    def check_immutable(self, new: object, old: object, *attributes: str) -> None:
         """Reports an error if the value changed. If ``attributes`` are given, compares only those."""
         if not attributes:
             if not semantic_equal(new, old):
                 self.invalid(new, IMMUTABLE)
             return
-        for attribute, (at, value) in zip(attributes, self.members(new, *attributes), strict=True):
-            at.immutable(value, getattr(old, attribute))
+        for attribute, (at, value) in zip(attributes, self.iter_members(new, *attributes), strict=True):
+            at.check_immutable(value, getattr(old, attribute))
 
 
 @cache
-def _empty(cls: Any) -> Any:
+def _default_instance(cls: Any) -> Any:
     return cls()
 
 
@@ -218,68 +220,72 @@ def _wire_names(cls: Any) -> dict[str, str]:
     return dict(zip(cls.__struct_fields__, cls.__struct_encode_fields__, strict=True))
 
 
-class _FaultError(Exception):
+class _ValidationFailedError(Exception):
     """Aborts the fast validation pass at the first error."""
 
 
-class _Pathless(Field, frozen=True, gc=False):
-    """A single Field reused for a whole object to avoid allocations. It raises ``_FaultError`` at the first error."""
+class _FailFastField(Field, frozen=True, gc=False):
+    """A single Field reused for a whole object to avoid allocations. It raises ``_ValidationFailedError`` at
+    the first error.
+    """
 
-    work: Work = msgspec.field(default_factory=current_work)
+    work: WorkBudget = msgspec.field(default_factory=current_budget)
     """The current cost counter, kept here because that is faster than calling ``spend``."""
 
     def child(self, *_: str) -> Field:
         return self
 
     def index(self, _: int) -> Field:
-        self.work.spend(PART)
+        self.work.spend(COST_PER_ITEM)
         return self
 
     def key(self, _: str) -> Field:
-        self.work.spend(PART)
+        self.work.spend(COST_PER_ITEM)
         return self
 
-    def each(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
+    def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         if not values:
             return ()  # The zip below would be truthy even for empty input.
         if values.__class__ in _SIZED or isinstance(values, Sized):  # isinstance() on an ABC is slow
-            self.work.spend(PART * len(values))
+            self.work.spend(COST_PER_ITEM * len(values))
         return zip(repeat(self), values)
 
     def _report(self, *_: Any) -> None:
-        raise _FaultError
+        raise _ValidationFailedError
 
     def warn(self, *_: Any, **__: Any) -> None:
-        raise _FaultError
+        raise _ValidationFailedError
 
 
 _SIZED: Final = (tuple, list)
 
 
-def is_sound(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> bool:
+def passes_validation(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> bool:
     """Returns whether the validator reports no errors or warnings for the values."""
     try:
-        validator(*values, _Pathless(features=features))
-    except _FaultError:
+        validator(*values, _FailFastField(features=features))
+    except _ValidationFailedError:
         return False
     return True
 
 
-def errors_of(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> list[FieldError]:
+def collect_errors(
+    validator: Callable[..., None], *values: Any, features: Features = LATEST
+) -> list[FieldError]:
     """Runs the validator on top-level objects and returns its errors."""
     try:
-        validator(*values, _Pathless(features=features))
-    except _FaultError:
-        return _checked(validator, *values, features=features).errors
+        validator(*values, _FailFastField(features=features))
+    except _ValidationFailedError:
+        return _run_validator(validator, *values, features=features).errors
     return []
 
 
-def warnings_of(check: Callable[..., None], *values: Any) -> list[str]:
+def collect_warnings(check: Callable[..., None], *values: Any) -> list[str]:
     """Runs the check on top-level objects and returns its warnings."""
-    return [] if is_sound(check, *values) else _checked(check, *values).warnings
+    return [] if passes_validation(check, *values) else _run_validator(check, *values).warnings
 
 
-def _checked(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> Field:
+def _run_validator(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> Field:
     whole = Field(features=features)
     validator(*values, whole)
     return whole

@@ -22,60 +22,60 @@ from kube.apimachinery.time import ZERO_TIME
 _TABLE: Final = Path(__file__).parent.parent / "types" / "internal.tsv"
 
 
-def shown(value: object) -> object:
+def to_message_value(value: object) -> object:
     """Prepares a value for an error message by converting API structs, also in lists and maps, to the internal form."""
     one = value
     if isinstance(value, (tuple, Mapping)):
         if not value:
             return None  # Upstream prints an empty list or map as nil.
         one = next(iter(value.values() if isinstance(value, Mapping) else value))
-    return msgspec.Raw(msgspec.json.encode(internal_form(value))) if isinstance(one, ApiStruct) else value
+    return msgspec.Raw(msgspec.json.encode(to_internal_form(value))) if isinstance(one, ApiStruct) else value
 
 
-def internal_form(value: Any) -> Any:
+def to_internal_form(value: Any) -> Any:
     """Converts an API value to nested dicts with upstream's internal field names and order."""
     if isinstance(value, ApiStruct):
         package = type(value).__module__.rpartition(".")[2].rpartition("_")[0]
-        return _struct(value, package) if package else parse(encode(value))
+        return _convert_struct(value, package) if package else parse(encode(value))
     if isinstance(value, Mapping):
-        return {key: internal_form(value[key]) for key in sorted(value)} or None
+        return {key: to_internal_form(value[key]) for key in sorted(value)} or None
     if isinstance(value, tuple):
-        return [internal_form(each) for each in value] or None
+        return [to_internal_form(each) for each in value] or None
     if isinstance(value, float) and value.is_integer():
         return int(value)
     return None if value == b"" or value is NO_RAW or value is ZERO_TIME else value
 
 
-def _struct(value: ApiStruct, package: str) -> dict[str, Any]:
+def _convert_struct(value: ApiStruct, package: str) -> dict[str, Any]:
     if isinstance(value, PodSpec) and value.security_context is None:
         value = msgspec.structs.replace(value, security_context=PodSecurityContext())
     tree: dict[str, Any] = {}
-    for name, attribute in _fields(type(value), package):
+    for name, attribute in _internal_field_names(type(value), package):
         if name == "Metadata":
-            tree |= internal_form(getattr(value, attribute))
-        elif package == "apiextensions" and name in _CHOICES:
-            tree[name] = _choice(name, getattr(value, attribute))
+            tree |= to_internal_form(getattr(value, attribute))
+        elif package == "apiextensions" and name in _UNION_FIELDS:
+            tree[name] = _convert_schema_union(name, getattr(value, attribute))
         else:
-            tree[name] = internal_form(getattr(value, attribute))
+            tree[name] = to_internal_form(getattr(value, attribute))
     if isinstance(value, PodSpec):
-        tree["SecurityContext"] = _shared_namespaces(value) | tree["SecurityContext"]
+        tree["SecurityContext"] = _host_namespace_fields(value) | tree["SecurityContext"]
     return tree
 
 
-_CHOICES: Final = ("Items", "AdditionalProperties", "AdditionalItems")
+_UNION_FIELDS: Final = ("Items", "AdditionalProperties", "AdditionalItems")
 """Fields that hold either a schema or another type. Upstream represents each as a struct with two members."""
 
 
-def _choice(name: str, value: Any) -> dict[str, Any] | None:
+def _convert_schema_union(name: str, value: Any) -> dict[str, Any] | None:
     if value is None:
         return None
-    schema = internal_form(value) if isinstance(value, ApiStruct) else None
+    schema = to_internal_form(value) if isinstance(value, ApiStruct) else None
     if name == "Items":
-        return {"Schema": schema, "JSONSchemas": internal_form(value) if schema is None else None}
+        return {"Schema": schema, "JSONSchemas": to_internal_form(value) if schema is None else None}
     return {"Allows": value is not False, "Schema": schema}
 
 
-def _shared_namespaces(spec: PodSpec) -> dict[str, Any]:
+def _host_namespace_fields(spec: PodSpec) -> dict[str, Any]:
     """Returns the PodSpec fields that upstream's internal version keeps in the security context."""
     return {
         "HostNetwork": spec.host_network,
@@ -87,10 +87,10 @@ def _shared_namespaces(spec: PodSpec) -> dict[str, Any]:
 
 
 @cache
-def _fields(of: type[ApiStruct], package: str) -> tuple[tuple[str, str], ...]:
+def _internal_field_names(of: type[ApiStruct], package: str) -> tuple[tuple[str, str], ...]:
     """Returns the Go name and the Python attribute of each field, in upstream's order."""
     attributes = {field.encode_name: field.name for field in msgspec.structs.fields(of)}
-    listed = _listed().get((package, of.__name__))
+    listed = _load_field_table().get((package, of.__name__))
     if listed is None:
         return tuple((f"{name[:1].upper()}{name[1:]}", attribute) for name, attribute in attributes.items())
     lower = {name.lower(): attribute for name, attribute in attributes.items()}
@@ -102,6 +102,6 @@ def _fields(of: type[ApiStruct], package: str) -> tuple[tuple[str, str], ...]:
 
 
 @cache
-def _listed() -> dict[tuple[str, str], str]:
+def _load_field_table() -> dict[tuple[str, str], str]:
     rows = (line.split("\t") for line in _TABLE.read_text(encoding="utf-8").splitlines()[1:])
     return {(package, name): fields for package, name, fields in rows}

@@ -9,12 +9,12 @@ from collections.abc import Mapping, Sequence
 from operator import attrgetter
 from typing import Final
 
-from kube.api.validation_base.field import PART, Field, is_sound
+from kube.api.validation_base.field import COST_PER_ITEM, Field, passes_validation
 from kube.apimachinery import names
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta, OwnerReference
 from kube.apimachinery.names import NameCheck
-from kube.base.cache import memoize, once_for_equals
+from kube.base.cache import memoize, memoize_recent_calls
 from kube.base.cost import spend
 
 TOTAL_ANNOTATIONS_SIZE: Final = 256 * 1024
@@ -27,19 +27,19 @@ _STANDARD_FINALIZERS: Final = frozenset(("kubernetes", _ORPHAN, _FOREGROUND))
 
 
 def validate_labels(labels: Mapping[str, str], field: Field) -> None:
-    spend(PART * len(labels))
+    spend(COST_PER_ITEM * len(labels))
     for key, value in labels.items():
-        if complaints := names.label_key(key):
+        if complaints := names.check_label_key(key):
             field.invalid(key, *complaints)
-        if complaints := names.label_value(value):
+        if complaints := names.check_label_value(value):
             field.invalid(value, *complaints)
 
 
 def validate_annotations(annotations: Mapping[str, str], field: Field) -> None:
-    spend(PART * len(annotations))
+    spend(COST_PER_ITEM * len(annotations))
     size = 0
     for key, value in annotations.items():
-        if complaints := names.label_key(key.lower()):
+        if complaints := names.check_label_key(key.lower()):
             field.invalid(key, *complaints)
         size += len(key) + (len(value) if value.isascii() else len(value.encode(errors="surrogatepass")))
     if size > TOTAL_ANNOTATIONS_SIZE:
@@ -47,7 +47,7 @@ def validate_annotations(annotations: Mapping[str, str], field: Field) -> None:
 
 
 def validate_owner_references(references: Sequence[OwnerReference], field: Field) -> None:
-    spend(PART * len(references))
+    spend(COST_PER_ITEM * len(references))
     controller = ""
     for reference in references:
         _validate_owner_reference(reference, field)
@@ -79,7 +79,7 @@ def _validate_owner_reference(reference: OwnerReference, field: Field) -> None:
 
 def validate_finalizers(finalizers: Sequence[str], field: Field) -> None:
     for finalizer in finalizers:
-        if complaints := names.label_key(finalizer):
+        if complaints := names.check_label_key(finalizer):
             field.invalid(finalizer, *complaints)
     if _ORPHAN in finalizers and _FOREGROUND in finalizers:
         field.invalid(finalizers, f"finalizer {_ORPHAN} and {_FOREGROUND} cannot be both set")
@@ -92,25 +92,25 @@ def validate_kube_finalizer_name(finalizer: str, field: Field) -> None:
 
 
 def validate_managed_fields(entries: Sequence[ManagedFieldsEntry], field: Field) -> None:
-    for at, entry in field.each(entries):
+    for at, entry in field.iter_items(entries):
         if entry.operation not in ("Apply", "Update"):
             at.child("operation").invalid(entry.operation, "must be `Apply` or `Update`")
         if entry.fields_type and entry.fields_type != "FieldsV1":
             at.child("fieldsType").invalid(entry.fields_type, "must be `FieldsV1`")
         manager = entry.manager
-        if len(manager) > _FIELD_MANAGER_MAX or not _is_field_manager(manager):
+        if len(manager) > _FIELD_MANAGER_MAX or not _is_valid_field_manager(manager):
             validate_field_manager(entry.manager, at.child("manager"))
-        if entry.subresource and names.longer_than(entry.subresource, _SUBRESOURCE_MAX):
+        if entry.subresource and names.exceeds_bytes(entry.subresource, _SUBRESOURCE_MAX):
             at.child("subresource").too_long(_SUBRESOURCE_MAX)
 
 
 @memoize(1024)
-def _is_field_manager(manager: str) -> bool:
-    return manager.isprintable() and not names.longer_than(manager, _FIELD_MANAGER_MAX)
+def _is_valid_field_manager(manager: str) -> bool:
+    return manager.isprintable() and not names.exceeds_bytes(manager, _FIELD_MANAGER_MAX)
 
 
 def validate_field_manager(manager: str, field: Field) -> None:
-    if names.longer_than(manager, _FIELD_MANAGER_MAX):
+    if names.exceeds_bytes(manager, _FIELD_MANAGER_MAX):
         field.too_long(_FIELD_MANAGER_MAX)
     if manager.isprintable():
         return
@@ -123,27 +123,27 @@ def validate_field_manager(manager: str, field: Field) -> None:
 
 def _validate_labels_and_annotations(meta: ObjectMeta, field: Field) -> None:
     labels, annotations = meta.labels, meta.annotations
-    if not _are_sound_labels(labels, annotations):
+    if not _are_labels_valid(labels, annotations):
         validate_labels(labels, field.child("labels"))
         validate_annotations(annotations, field.child("annotations"))
 
 
-@once_for_equals
-def _are_sound_labels(labels: Mapping[str, str], annotations: Mapping[str, str]) -> bool:
+@memoize_recent_calls
+def _are_labels_valid(labels: Mapping[str, str], annotations: Mapping[str, str]) -> bool:
     """Memoized, because the pods of one template have equal labels."""
-    return is_sound(validate_labels, labels) and is_sound(validate_annotations, annotations)
+    return passes_validation(validate_labels, labels) and passes_validation(validate_annotations, annotations)
 
 
-def _validate_owners_and_tail(meta: ObjectMeta, any_finalizer: bool, field: Field) -> None:
+def _validate_metadata_lists(meta: ObjectMeta, any_finalizer: bool, field: Field) -> None:
     if meta.owner_references:
         validate_owner_references(meta.owner_references, field.child("ownerReferences"))
     if meta.finalizers:
         validate_finalizers(meta.finalizers, field.child("finalizers"))
-    _validate_tail(meta, any_finalizer, field)
+    _validate_managers_and_finalizers(meta, any_finalizer, field)
 
 
-@once_for_equals
-def _are_sound_owners(
+@memoize_recent_calls
+def _are_metadata_lists_valid(
     owners: tuple[OwnerReference, ...],
     finalizers: tuple[str, ...],
     managed_fields: tuple[ManagedFieldsEntry, ...],
@@ -151,14 +151,14 @@ def _are_sound_owners(
 ) -> bool:
     """Memoized, because objects that one client creates within a second often have equal values."""
     meta = ObjectMeta(owner_references=owners, finalizers=finalizers, managed_fields=managed_fields)
-    return is_sound(_validate_owners_and_tail, meta, any_finalizer)
+    return passes_validation(_validate_metadata_lists, meta, any_finalizer)
 
 
-def _validate_tail(meta: ObjectMeta, any_finalizer: bool, field: Field) -> None:
+def _validate_managers_and_finalizers(meta: ObjectMeta, any_finalizer: bool, field: Field) -> None:
     if meta.managed_fields:
         validate_managed_fields(meta.managed_fields, field.child("managedFields"))
     if meta.finalizers and not any_finalizer:
-        for at, finalizer in field.child("finalizers").each(meta.finalizers):
+        for at, finalizer in field.child("finalizers").iter_items(meta.finalizers):
             validate_kube_finalizer_name(finalizer, at)
 
 
@@ -190,11 +190,13 @@ def validate_object_meta(
     elif meta.namespace:
         field.child("namespace").forbidden("not allowed on this type")
     if meta.generation < 0:
-        field.child("generation").not_negative(meta.generation)
+        field.child("generation").check_non_negative(meta.generation)
     if meta.labels or meta.annotations:
         _validate_labels_and_annotations(meta, field)
-    if not _are_sound_owners(meta.owner_references, meta.finalizers, meta.managed_fields, any_finalizer):
-        _validate_owners_and_tail(meta, any_finalizer, field)
+    if not _are_metadata_lists_valid(
+        meta.owner_references, meta.finalizers, meta.managed_fields, any_finalizer
+    ):
+        _validate_metadata_lists(meta, any_finalizer, field)
 
 
 _IMMUTABLE_FIELDS: Final = {
@@ -225,12 +227,12 @@ def validate_object_meta_update(
     if values != before:
         for name, value, old_value in zip(_IMMUTABLE_FIELDS.values(), values, before, strict=True):
             if value != old_value:
-                field.child(name).immutable(value, old_value)
+                field.child(name).check_immutable(value, old_value)
     if new.labels or new.annotations:
         _validate_labels_and_annotations(new, field)
     if new.owner_references != old.owner_references:
         validate_owner_references(new.owner_references, field.child("ownerReferences"))
-    _validate_tail(new, any_finalizer, field)
+    _validate_managers_and_finalizers(new, any_finalizer, field)
 
 
 def _validate_no_new_finalizers(new: Sequence[str], old: Sequence[str], field: Field) -> None:
@@ -248,6 +250,6 @@ def validate_template_metadata(meta: ObjectMeta, field: Field, uid: str = "uID")
     validate_annotations(meta.annotations, field.child("annotations"))
     validate_labels(meta.labels, field.child("labels"))
     others = (name for name in meta.__struct_fields__ if name not in ("labels", "annotations"))
-    for at, value in field.members(meta, *others):
+    for at, value in field.iter_members(meta, *others):
         if value:
             (field.child(uid) if at.name == "uid" else at).forbidden("cannot be set")

@@ -10,39 +10,39 @@ from kube.apimachinery.gofmt import quote
 from kube.base.cache import memoize
 
 
-def _plain(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
+def _unmap_ipv4(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
     mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
     return address if mapped is None else mapped
 
 
-def odd_ip(text: str) -> str:
+def ip_warning(text: str) -> str:
     """Returns the warning for a non-canonical IP address, or an empty string."""
     if is_plain_ipv4(text):
         return ""
     address = parse_ip(text)
     if address is None:
         return ""
-    plain = str(_plain(address))
+    plain = str(_unmap_ipv4(address))
     if plain == text:
         return ""
-    if isinstance(_plain(address), IPv4Address):
+    if isinstance(_unmap_ipv4(address), IPv4Address):
         return f"non-standard IP address {quote(text)} is invalid: use {quote(plain)}"
     return f"IPv6 address {quote(text)} should be in RFC 5952 canonical format ({quote(plain)})"
 
 
-def warn_of_ip(text: str, field: Field) -> None:
-    if odd := odd_ip(text):
+def warn_about_ip(text: str, field: Field) -> None:
+    if odd := ip_warning(text):
         field.warn(odd)
 
 
 @memoize(4096)
-def _odd_cidr(text: str) -> tuple[str, ...]:
+def _cidr_warnings(text: str) -> tuple[str, ...]:
     prefix, _, length = text.partition("/")
     address = parse_ip(prefix)
     if address is None or not length.isdecimal():
         return ()
     bits = int(length)
-    plain = _plain(address)
+    plain = _unmap_ipv4(address)
     if plain is not address:
         bits -= 96
     if not 0 <= bits <= plain.max_prefixlen:
@@ -67,6 +67,6 @@ def _odd_cidr(text: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-def warn_of_cidr(text: str, field: Field) -> None:
-    for odd in _odd_cidr(text):
+def warn_about_cidr(text: str, field: Field) -> None:
+    for odd in _cidr_warnings(text):
         field.warn(odd)

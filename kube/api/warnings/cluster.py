@@ -9,27 +9,27 @@ from kube.api.types import core_v1 as v1
 from kube.api.types.node_v1 import RuntimeClass
 from kube.api.types.resource_v1 import ResourceSlice
 from kube.api.validation_base.field import Field
-from kube.api.warnings.addresses import warn_of_cidr
+from kube.api.warnings.addresses import warn_about_cidr
 from kube.api.warnings.common import DEPRECATED
-from kube.api.warnings.key_pair import key_pair_complaint
-from kube.api.warnings.kinds import Warnings, always, warns
+from kube.api.warnings.key_pair import key_pair_error
+from kube.api.warnings.kinds import Warnings, build_warnings, warn_on_create_and_update
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.quantity import compare
 
 _MOUNTABLE: Final = "kubernetes.io/enforce-mountable-secrets"
 
 
-def _node(obj: v1.Node, field: Field) -> None:
+def _check_node(obj: v1.Node, field: Field) -> None:
     spec = field.child("spec")
     if obj.spec.config_source is not None:
         spec.child("configSource").warn("the feature is removed")
     if obj.spec.external_id:
         spec.child("externalID").warn("this field is deprecated, and is unused by Kubernetes")
-    for at, cidr in spec.child("podCIDRs").each(obj.spec.pod_cidrs):
-        warn_of_cidr(cidr, at)
+    for at, cidr in spec.child("podCIDRs").iter_items(obj.spec.pod_cidrs):
+        warn_about_cidr(cidr, at)
 
 
-def _quota(obj: v1.ResourceQuota, field: Field) -> None:
+def _check_quota(obj: v1.ResourceQuota, field: Field) -> None:
     """The limits of a quota should not be below its requests."""
     hard = obj.spec.hard
     for name in ("cpu", "memory", "storage", "ephemeral-storage"):
@@ -41,31 +41,31 @@ def _quota(obj: v1.ResourceQuota, field: Field) -> None:
             field.warn(text, with_path=False)
 
 
-def _secret(obj: v1.Secret, field: Field) -> None:
+def _check_secret(obj: v1.Secret, field: Field) -> None:
     if obj.type == "kubernetes.io/tls":
-        complaint = key_pair_complaint(obj.data.get("tls.crt", b""), obj.data.get("tls.key", b""))
+        complaint = key_pair_error(obj.data.get("tls.crt", b""), obj.data.get("tls.key", b""))
         if complaint:
             field.warn(complaint, with_path=False)
 
 
-def _service_account(new: v1.ServiceAccount, field: Field) -> None:
+def _check_service_account(new: v1.ServiceAccount, field: Field) -> None:
     if _MOUNTABLE in new.metadata.annotations:
         at = field.child("metadata", "annotations").key(_MOUNTABLE)
         at.warn("deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets")
 
 
-def _service_account_update(new: v1.ServiceAccount, old: v1.ServiceAccount, field: Field) -> None:
+def _check_service_account_update(new: v1.ServiceAccount, old: v1.ServiceAccount, field: Field) -> None:
     if _MOUNTABLE not in old.metadata.annotations:
-        _service_account(new, field)
+        _check_service_account(new, field)
 
 
-def _runtime_class(obj: RuntimeClass, field: Field) -> None:
+def _check_runtime_class(obj: RuntimeClass, field: Field) -> None:
     for key in obj.scheduling.node_selector if obj.scheduling is not None else ():
         if key in DEPRECATED:
             field.child("scheduling", "nodeSelector").warn(DEPRECATED[key])
 
 
-def _resource_slice(obj: ResourceSlice, field: Field) -> None:
+def _check_resource_slice(obj: ResourceSlice, field: Field) -> None:
     driver = obj.spec.driver
     if driver != driver.lower():
         at = field.child("spec", "driver")
@@ -73,10 +73,10 @@ def _resource_slice(obj: ResourceSlice, field: Field) -> None:
 
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    v1.Node: always(_node),
-    v1.ResourceQuota: warns(_quota),
-    ResourceSlice: always(_resource_slice),
-    RuntimeClass: always(_runtime_class),
-    v1.Secret: always(_secret),
-    v1.ServiceAccount: warns(_service_account, _service_account_update),
+    v1.Node: warn_on_create_and_update(_check_node),
+    v1.ResourceQuota: build_warnings(_check_quota),
+    ResourceSlice: warn_on_create_and_update(_check_resource_slice),
+    RuntimeClass: warn_on_create_and_update(_check_runtime_class),
+    v1.Secret: warn_on_create_and_update(_check_secret),
+    v1.ServiceAccount: build_warnings(_check_service_account, _check_service_account_update),
 }

@@ -30,18 +30,18 @@ DEPRECATED: Final = {
 """Maps each deprecated node label to its warning (pkg/api/node)."""
 
 
-def warn_of_key(expression: Any, field: Field) -> None:
+def warn_about_deprecated_label(expression: Any, field: Field) -> None:
     """Warns if the selector requirement ``expression`` uses a deprecated node label."""
     if expression.key in DEPRECATED:
         field.child("key").warn(f"{expression.key} is {DEPRECATED[expression.key]}")
 
 
-def warn_of_term(term: NodeSelectorTerm, field: Field, *, preferred: bool = False) -> None:
+def warn_about_node_selector_term(term: NodeSelectorTerm, field: Field, *, preferred: bool = False) -> None:
     """Warns about deprecated labels, and about invalid label values in preferred terms, which validation accepts."""
-    for at, expression in field.child("matchExpressions").each(term.match_expressions):
-        warn_of_key(expression, at)
-        for value_field, value in at.child("values").each(expression.values if preferred else ()):
-            for complaint in names.label_value(value):
+    for at, expression in field.child("matchExpressions").iter_items(term.match_expressions):
+        warn_about_deprecated_label(expression, at)
+        for value_field, value in at.child("values").iter_items(expression.values if preferred else ()):
+            for complaint in names.check_label_value(value):
                 value_field.warn(f"{value} is invalid, {complaint}")
 
 
@@ -50,14 +50,14 @@ def is_fractional(quantity: Quantity) -> bool:
     return parse_quantity(quantity) % NANO != 0
 
 
-def warn_of_fraction(quantity: Quantity, field: Field) -> None:
+def warn_about_fractional_bytes(quantity: Quantity, field: Field) -> None:
     """Warns about a fractional byte count, which usually means that `m` was written instead of `M`."""
     if is_fractional(quantity):
         field.warn(f"fractional byte value {quote(quantity)} is invalid, must be an integer")
 
 
-def warn_of_storage(resources: Any, field: Field) -> None:
+def warn_about_storage_size(resources: Any, field: Field) -> None:
     """Warns about fractional storage sizes in the ``resources`` of a PVC."""
-    for at, amounts in field.members(resources, "requests", "limits"):
+    for at, amounts in field.iter_members(resources, "requests", "limits"):
         if "storage" in amounts:
-            warn_of_fraction(amounts["storage"], at.key("storage"))
+            warn_about_fractional_bytes(amounts["storage"], at.key("storage"))

@@ -9,7 +9,7 @@ from kube.api.helpers.reviews import REVIEWS
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition, JSONSchemaProps
 from kube.api.validation_base.field import Field
-from kube.api.warnings.kinds import Warnings, always, warns
+from kube.api.warnings.kinds import Warnings, build_warnings, warn_on_create_and_update
 from kube.apimachinery.gofmt import quote
 
 _FORMATS: Final[Mapping[str, frozenset[str]]] = {
@@ -28,16 +28,16 @@ _UNSUPPORTED_SET: Final = "x-kubernetes-list-type: set for items of type {} is n
 _STATIC: Final = ".static.k8s.io"
 
 
-def _add_schemas(schema: JSONSchemaProps, found: list[JSONSchemaProps]) -> None:
+def _collect_schemas(schema: JSONSchemaProps, found: list[JSONSchemaProps]) -> None:
     """Appends to ``found`` every nested schema, including this one, that has a format or a list type."""
     if schema.format or schema.x_kubernetes_list_type:
         found.append(schema)
     for schemas in (schema.all_of, schema.one_of, schema.any_of, schema.properties.values()):
         for part in schemas:
-            _add_schemas(part, found)
+            _collect_schemas(part, found)
     for other in (schema.items, schema.not_, schema.additional_properties):
         if isinstance(other, JSONSchemaProps):
-            _add_schemas(other, found)
+            _collect_schemas(other, found)
 
 
 def _has_unknown_format(schema: JSONSchemaProps) -> bool:
@@ -50,7 +50,7 @@ def _schema_warnings(obj: CustomResourceDefinition) -> list[str]:
     found: list[JSONSchemaProps] = []
     for version in obj.spec.versions:
         if version.schema is not None and version.schema.open_api_v3_schema is not None:
-            _add_schemas(version.schema.open_api_v3_schema, found)
+            _collect_schemas(version.schema.open_api_v3_schema, found)
     in_sets = {
         each.items.type
         for each in found
@@ -62,11 +62,11 @@ def _schema_warnings(obj: CustomResourceDefinition) -> list[str]:
     ]
 
 
-def _definition(new: CustomResourceDefinition, field: Field) -> None:
-    _definition_update(new, None, field)
+def _check_crd(new: CustomResourceDefinition, field: Field) -> None:
+    _check_crd_update(new, None, field)
 
 
-def _definition_update(
+def _check_crd_update(
     new: CustomResourceDefinition, old: CustomResourceDefinition | None, field: Field
 ) -> None:
     known = () if old is None else _schema_warnings(old)
@@ -75,16 +75,16 @@ def _definition_update(
             field.warn(text, with_path=False)
 
 
-def _name(obj: Any, field: Field) -> None:
+def _check_reserved_name(obj: Any, field: Field) -> None:
     if obj.metadata.name.endswith(_STATIC):
         text = "are reserved for static manifest-based configurations and cannot be managed via the API"
         field.child("metadata", "name").warn(f"names ending with {quote(_STATIC)} {text}")
 
 
-def _webhooks(obj: Any, field: Field) -> None:
-    _name(obj, field)
-    for webhook_field, webhook in field.child("webhooks").each(obj.webhooks):
-        for at, rule in webhook_field.child("rules").each(webhook.rules):
+def _check_webhooks(obj: Any, field: Field) -> None:
+    _check_reserved_name(obj, field)
+    for webhook_field, webhook in field.child("webhooks").iter_items(obj.webhooks):
+        for at, rule in webhook_field.child("rules").iter_items(webhook.rules):
             if "*" not in rule.api_groups and "*" not in rule.resources:
                 for group, plural in sorted(REVIEWS):
                     if group in rule.api_groups and plural in rule.resources:
@@ -93,14 +93,14 @@ def _webhooks(obj: Any, field: Field) -> None:
                         )
 
 
-_BY_NAME: Final = always(_name)
+_BY_NAME: Final = warn_on_create_and_update(_check_reserved_name)
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    CustomResourceDefinition: warns(_definition, _definition_update),
+    CustomResourceDefinition: build_warnings(_check_crd, _check_crd_update),
     admission.MutatingAdmissionPolicy: _BY_NAME,
     admission.MutatingAdmissionPolicyBinding: _BY_NAME,
-    admission.MutatingWebhookConfiguration: always(_webhooks),
+    admission.MutatingWebhookConfiguration: warn_on_create_and_update(_check_webhooks),
     admission.ValidatingAdmissionPolicy: _BY_NAME,
     admission.ValidatingAdmissionPolicyBinding: _BY_NAME,
-    admission.ValidatingWebhookConfiguration: always(_webhooks),
+    admission.ValidatingWebhookConfiguration: warn_on_create_and_update(_check_webhooks),
 }

@@ -8,13 +8,13 @@ from cryptography.hazmat.primitives import serialization
 from kube.base.wire.pem import BLOCK
 
 
-def _blocks(pem: bytes) -> list[tuple[str, bytes]]:
+def _find_pem_blocks(pem: bytes) -> list[tuple[str, bytes]]:
     return [(found[1].decode("ascii"), found[0]) for found in BLOCK.finditer(pem)]
 
 
-def key_pair_complaint(certificate: bytes, key: bytes) -> str:
+def key_pair_error(certificate: bytes, key: bytes) -> str:
     """Returns an error message, or an empty string if the key pair is valid."""
-    certificates, keys = _blocks(certificate), _blocks(key)
+    certificates, keys = _find_pem_blocks(certificate), _find_pem_blocks(key)
     chain = [block for kind, block in certificates if kind == "CERTIFICATE"]
     private = [block for kind, block in keys if kind.endswith("PRIVATE KEY")]
     if not chain:
@@ -24,22 +24,22 @@ def key_pair_complaint(certificate: bytes, key: bytes) -> str:
                 "tls: failed to find certificate PEM data in certificate input, but did find a private key; "
                 "PEM inputs may have been switched"
             )
-        return _missing('"CERTIFICATE" PEM block', "certificate", kinds)
+        return _missing_block_error('"CERTIFICATE" PEM block', "certificate", kinds)
     if not private:
         kinds = [kind for kind, _ in keys]
         if kinds == ["CERTIFICATE"]:
             return "tls: found a certificate rather than a key in the PEM for the private key"
-        return _missing('PEM block with type ending in "PRIVATE KEY"', "key", kinds)
-    return _mismatch(chain[0], private[0])
+        return _missing_block_error('PEM block with type ending in "PRIVATE KEY"', "key", kinds)
+    return _key_mismatch_error(chain[0], private[0])
 
 
-def _missing(what: str, where: str, kinds: list[str]) -> str:
+def _missing_block_error(what: str, where: str, kinds: list[str]) -> str:
     if not kinds:
         return f"tls: failed to find any PEM data in {where} input"
     return f"tls: failed to find {what} in {where} input after skipping PEM blocks of the following types: [{' '.join(kinds)}]"
 
 
-def _mismatch(certificate: bytes, key: bytes) -> str:
+def _key_mismatch_error(certificate: bytes, key: bytes) -> str:
 
     try:
         public = x509.load_pem_x509_certificate(certificate).public_key()

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.api.validation_base.field import Field, warnings_of
+from kube.api.validation_base.field import Field, collect_warnings
 
 Texts = list[str]
 Check = Callable[..., None]
@@ -23,17 +23,19 @@ class Warnings(Struct, frozen=True):
     status: Callable[[Any, Any], Texts] | None = None
 
 
-def warns(create: Check | None = None, update: Check | None = None, status: Check | None = None) -> Warnings:
+def build_warnings(
+    create: Check | None = None, update: Check | None = None, status: Check | None = None
+) -> Warnings:
     """Builds ``Warnings`` from the checks ``create(obj, field)``, ``update(new, old, field)`` and ``status``."""
-    return Warnings(*(check and partial(warnings_of, check) for check in (create, update, status)))
+    return Warnings(*(check and partial(collect_warnings, check) for check in (create, update, status)))
 
 
-def always(check: Callable[[Any, Field], None]) -> Warnings:
+def warn_on_create_and_update(check: Callable[[Any, Field], None]) -> Warnings:
     """Builds ``Warnings`` that run the same check on create and on update."""
-    return warns(check, lambda new, _, field: check(new, field))
+    return build_warnings(check, lambda new, _, field: check(new, field))
 
 
-HOMES: Final[Mapping[str, tuple[str, ...]]] = {
+KINDS_BY_MODULE: Final[Mapping[str, tuple[str, ...]]] = {
     "definitions": (
         "apiextensions_v1.CustomResourceDefinition",
         "admissionregistration_v1.MutatingAdmissionPolicy",
@@ -79,12 +81,12 @@ HOMES: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """Maps each module of this package to the kinds that it handles."""
 
-_MODULES: Final = {kind: module for module, kinds in HOMES.items() for kind in kinds}
+_MODULES: Final = {kind: module for module, kinds in KINDS_BY_MODULE.items() for kind in kinds}
 _NONE: Final = Warnings()
 
 
 @cache
-def warnings(cls: type) -> Warnings:
+def warnings_for_kind(cls: type) -> Warnings:
     """Returns the ``Warnings`` of a kind, importing its module on first use."""
     module = _MODULES.get(f"{cls.__module__.rpartition('.')[2]}.{cls.__name__}")
     if module is None:

@@ -8,14 +8,14 @@ from typing import Final
 from kube.api.types import core_v1 as v1
 from kube.api.validation.security_context import APPARMOR_PREFIX, SECCOMP_CONTAINER_PREFIX
 from kube.api.validation_base.field import Field
-from kube.api.warnings.common import is_fractional, warn_of_fraction
+from kube.api.warnings.common import is_fractional, warn_about_fractional_bytes
 from kube.apimachinery.gofmt import quote
 
 APP_ARMOR_DEPRECATED: Final = 'deprecated since v1.30; use the "appArmorProfile" field instead'
 _MAX_PROFILE: Final = 4095
-_MOST_COMPARED: Final = 100
+_MAX_PORT_COMPARISONS: Final = 100
 """Each port is compared with at most this many earlier definitions of the same port."""
-BYTES: Final = ("memory", "ephemeral-storage")
+BYTE_RESOURCES: Final = ("memory", "ephemeral-storage")
 
 
 def has_container_annotations(annotations: Mapping[str, str]) -> bool:
@@ -23,40 +23,40 @@ def has_container_annotations(annotations: Mapping[str, str]) -> bool:
     return "container." in "\n".join(annotations)
 
 
-def warn_of_containers(
+def warn_about_containers(
     spec: v1.PodSpec, annotations: Mapping[str, str], field: Field, *, is_pod: bool
 ) -> None:
     annotated = bool(annotations) and has_container_annotations(annotations)
     ports: list[tuple[Field, v1.ContainerPort]] = []
     for name, containers in (("initContainers", spec.init_containers), ("containers", spec.containers)):
-        for at, container in field.child("spec", name).each(containers) if containers else ():
+        for at, container in field.child("spec", name).iter_items(containers) if containers else ():
             if annotated:
                 annotations_field = field.child("metadata", "annotations")
-                _warn_of_annotations(container, spec, annotations, annotations_field, is_pod=is_pod)
+                _warn_about_annotations(container, spec, annotations, annotations_field, is_pod=is_pod)
             if container.resources.limits or container.resources.requests:
-                _warn_of_resources(container.resources, at)
+                _warn_about_resources(container.resources, at)
             if len(container.env) > 1 and len({variable.name for variable in container.env}) < len(
                 container.env
             ):
-                _warn_of_variables(container.env, at.child("env"))
+                _warn_about_duplicate_env(container.env, at.child("env"))
             if container.ports:
-                ports.extend(at.child("ports").each(container.ports))
+                ports.extend(at.child("ports").iter_items(container.ports))
     if len(ports) > 1 or (ports and ports[0][1].host_ip):
-        _warn_of_ports(ports)
+        _warn_about_ports(ports)
 
 
-def _warn_of_resources(resources: v1.ResourceRequirements, field: Field) -> None:
+def _warn_about_resources(resources: v1.ResourceRequirements, field: Field) -> None:
     lists = (("limits", resources.limits), ("requests", resources.requests))
-    for name in BYTES:
+    for name in BYTE_RESOURCES:
         for kind, amounts in lists:
             if name in amounts and is_fractional(amounts[name]):
-                warn_of_fraction(amounts[name], field.child("resources", kind).key(name))
+                warn_about_fractional_bytes(amounts[name], field.child("resources", kind).key(name))
 
 
-def _warn_of_variables(env: Sequence[v1.EnvVar], field: Field) -> None:
+def _warn_about_duplicate_env(env: Sequence[v1.EnvVar], field: Field) -> None:
     """Warns about duplicate environment variables, unless the later one references the earlier value."""
     seen: set[str] = set()
-    for at, variable in field.each(env):
+    for at, variable in field.iter_items(env):
         if variable.name not in seen:
             seen.add(variable.name)
             continue
@@ -67,7 +67,7 @@ def _warn_of_variables(env: Sequence[v1.EnvVar], field: Field) -> None:
             at.warn(f"{hidden}, which may be dropped when using apply")
 
 
-def _warn_of_annotations(
+def _warn_about_annotations(
     container: v1.Container, spec: v1.PodSpec, annotations: Mapping[str, str], field: Field, *, is_pod: bool
 ) -> None:
     context = container.security_context
@@ -94,14 +94,14 @@ def app_armor_profile(annotation: str) -> v1.AppArmorProfile | None:
     return None
 
 
-def _warn_of_ports(ports: Iterable[tuple[Field, v1.ContainerPort]]) -> None:
+def _warn_about_ports(ports: Iterable[tuple[Field, v1.ContainerPort]]) -> None:
     seen: dict[tuple[int, str], list[tuple[Field, v1.ContainerPort]]] = {}
     for at, port in ports:
         if port.host_ip and not port.host_port:
-            at.warn(f"hostIP set without hostPort: {_printed(port)}")
+            at.warn(f"hostIP set without hostPort: {_format_port(port)}")
         others = seen.setdefault((port.container_port, port.protocol), [])
-        for other_field, other in others[:_MOST_COMPARED]:
-            if kind := _clash(port, other):
+        for other_field, other in others[:_MAX_PORT_COMPARISONS]:
+            if kind := _classify_port_conflict(port, other):
                 at.warn(f"{kind} port definition with {other_field}")
         others.append((at, port))
     named: dict[str, Field] = {}
@@ -116,7 +116,7 @@ def _warn_of_ports(ports: Iterable[tuple[Field, v1.ContainerPort]]) -> None:
             named[port.name] = at
 
 
-def _clash(port: v1.ContainerPort, other: v1.ContainerPort) -> str:
+def _classify_port_conflict(port: v1.ContainerPort, other: v1.ContainerPort) -> str:
     """Returns the kind of conflict between two definitions of a container port, or an empty string."""
     if port.host_ip == other.host_ip and port.host_port == other.host_port:
         return "duplicate"
@@ -127,7 +127,7 @@ def _clash(port: v1.ContainerPort, other: v1.ContainerPort) -> str:
     return ""
 
 
-def _printed(port: v1.ContainerPort) -> str:
+def _format_port(port: v1.ContainerPort) -> str:
     """Formats the port as Go prints it."""
     return (
         f"{{Name:{port.name} HostPort:{port.host_port} ContainerPort:{port.container_port} "

@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 
 from kube.api.types import core_v1 as v1
 from kube.api.validation_base.field import Field
-from kube.api.warnings.common import warn_of_storage
+from kube.api.warnings.common import warn_about_storage_size
 from kube.apimachinery.gofmt import quote
 from kube.base.cache import memoize
 
-_GONE: Final = (
+_REMOVED_DRIVERS: Final = (
     ("photon_persistent_disk", "photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"),
     ("git_repo", "gitRepo", "deprecated in v1.11, and disabled by default in v1.33+"),
     ("scale_io", "scaleIO", "deprecated in v1.16, non-functional in v1.22+"),
@@ -25,14 +25,14 @@ _GONE: Final = (
 )
 """The removed volume drivers, as (attribute, name in field paths, warning)."""
 
-_MOST: Final = 200
+_MAX_OVERLAP_WARNINGS: Final = 200
 """The maximum number of overlap warnings per volume. More would not fit in a response."""
 
 File = tuple[str, str]
 """The path of a file in a volume, and its source."""
 
 
-def warn_of_volumes(volumes: Sequence[v1.Volume], field: Field) -> None:
+def warn_about_volumes(volumes: Sequence[v1.Volume], field: Field) -> None:
     for i, volume in enumerate(volumes):
         found: Sequence[str] = ()
         if volume.projected is not None:
@@ -45,18 +45,18 @@ def warn_of_volumes(volumes: Sequence[v1.Volume], field: Field) -> None:
             found = _item_warnings(volume.downward_api.items, "DownwardAPI")
         elif volume.empty_dir is None and volume.host_path is None and volume.persistent_volume_claim is None:
             at = field.index(i)
-            warn_of_drivers(volume, at)
+            warn_about_removed_drivers(volume, at)
             claim = volume.ephemeral.volume_claim_template if volume.ephemeral is not None else None
             if claim is not None:
-                warn_of_storage(
+                warn_about_storage_size(
                     claim.spec.resources, at.child("ephemeral", "volumeClaimTemplate", "spec", "resources")
                 )
         for text in found:
             field.warn(f"volume {quote(volume.name)} {text}", with_path=False)
 
 
-def warn_of_drivers(source: v1.Volume | v1.PersistentVolumeSpec, field: Field) -> None:
-    for attribute, name, text in _GONE:
+def warn_about_removed_drivers(source: v1.Volume | v1.PersistentVolumeSpec, field: Field) -> None:
+    for attribute, name, text in _REMOVED_DRIVERS:
         if getattr(source, attribute, None) is not None:
             field.child(name).warn(text)
 
@@ -67,7 +67,10 @@ def _item_warnings(
     if len(items) < 2:
         return []
     what = kind if name is None else f"{kind} {quote(name)}"
-    return [f"({what}): overlapping paths: {overlap}" for overlap in islice(_overlaps(_items(items)), _MOST)]
+    return [
+        f"({what}): overlapping paths: {overlap}"
+        for overlap in islice(_find_overlapping_paths(_item_files(items)), _MAX_OVERLAP_WARNINGS)
+    ]
 
 
 def _projected_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
@@ -80,30 +83,33 @@ def _projected_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
 
 def _find_projected_warnings(volume: v1.ProjectedVolumeSource) -> tuple[str, ...]:
     empty = ["(Projected) has no sources provided" for source in volume.sources if source == _NO_SOURCE]
-    files = (file for source in volume.sources for file in _projected(source))
+    files = (file for source in volume.sources for file in _projection_files(source))
     return (
         *empty,
-        *(f"(Projected): overlapping paths: {overlap}" for overlap in islice(_overlaps(files), _MOST)),
+        *(
+            f"(Projected): overlapping paths: {overlap}"
+            for overlap in islice(_find_overlapping_paths(files), _MAX_OVERLAP_WARNINGS)
+        ),
     )
 
 
 _known_projected_warnings = memoize(256)(_find_projected_warnings)
 
 
-def _items(items: Iterable[v1.KeyToPath | v1.DownwardAPIVolumeFile], source: str = "") -> list[File]:
+def _item_files(items: Iterable[v1.KeyToPath | v1.DownwardAPIVolumeFile], source: str = "") -> list[File]:
     return [(item.path, source) for item in items]
 
 
 _NO_SOURCE: Final = v1.VolumeProjection()
 
 
-def _projected(source: v1.VolumeProjection) -> list[File]:
+def _projection_files(source: v1.VolumeProjection) -> list[File]:
     if source.config_map is not None:
-        return _items(source.config_map.items, f"ConfigMap {quote(source.config_map.name)}")
+        return _item_files(source.config_map.items, f"ConfigMap {quote(source.config_map.name)}")
     if source.secret is not None:
-        return _items(source.secret.items, f"Secret {quote(source.secret.name)}")
+        return _item_files(source.secret.items, f"Secret {quote(source.secret.name)}")
     if source.downward_api is not None:
-        return _items(source.downward_api.items, "DownwardAPI")
+        return _item_files(source.downward_api.items, "DownwardAPI")
     if source.service_account_token is not None:
         return [(source.service_account_token.path, "ServiceAccountToken")]
     if (bundle := source.cluster_trust_bundle) is not None:
@@ -122,10 +128,10 @@ def _projected(source: v1.VolumeProjection) -> list[File]:
     return []
 
 
-def _overlaps(files: Iterable[File]) -> Iterator[str]:
+def _find_overlapping_paths(files: Iterable[File]) -> Iterator[str]:
     """Yields a message for each pair of files where one path equals the other or is a parent directory of it."""
     seen: list[File] = []
-    root = _Folder([], {})
+    root = _PathNode([], {})
     for name, source in files:
         path = name.rstrip("/")
         if not path:
@@ -134,27 +140,27 @@ def _overlaps(files: Iterable[File]) -> Iterator[str]:
         place = root
         for part in path.split("/"):
             if part not in place.parts:
-                place.parts[part] = _Folder([], {})
+                place.parts[part] = _PathNode([], {})
             place = place.parts[part]
             overlapping += place.files
         for below in place.parts.values():
-            overlapping += _within(below)
+            overlapping += _iter_subtree_files(below)
         for index in sorted(overlapping):
             other, origin = seen[index]
-            yield f"{_shown(path, source)} with {_shown(other, origin)}"
+            yield f"{_format_file(path, source)} with {_format_file(other, origin)}"
         place.files.append(len(seen))
         seen.append((path, source))
 
 
-class _Folder(NamedTuple):
+class _PathNode(NamedTuple):
     """A node in the tree of a volume's file paths."""
 
     files: list[int]
     """The indexes of the files with exactly this path."""
-    parts: dict[str, _Folder]
+    parts: dict[str, _PathNode]
 
 
-def _within(folder: _Folder) -> Iterator[int]:
+def _iter_subtree_files(folder: _PathNode) -> Iterator[int]:
     """Yields the indexes of the files at or below a node."""
     waiting = [folder]
     while waiting:
@@ -163,5 +169,5 @@ def _within(folder: _Folder) -> Iterator[int]:
         waiting += found.parts.values()
 
 
-def _shown(path: str, source: str) -> str:
+def _format_file(path: str, source: str) -> str:
     return f"{quote(path)} ({source})" if source else quote(path)

@@ -6,45 +6,51 @@ from collections.abc import Mapping
 from typing import Final
 
 from kube.api.types.core_v1 import Pod, PodSpec
-from kube.api.validation_base.field import Field, is_sound
-from kube.api.warnings.addresses import odd_ip, warn_of_ip
-from kube.api.warnings.kinds import Warnings, warns
-from kube.api.warnings.pod_spec import are_remarkable, warn_of_pod
+from kube.api.validation_base.field import Field, passes_validation
+from kube.api.warnings.addresses import ip_warning, warn_about_ip
+from kube.api.warnings.kinds import Warnings, build_warnings
+from kube.api.warnings.pod_spec import annotations_need_checking, warn_about_pod
 from kube.apimachinery import names
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.cache import once_for_equals
+from kube.base.cache import memoize_recent_calls
 
 _NO_METADATA: Final = ObjectMeta()
 
 
-def _pod(pod: Pod, field: Field) -> None:
+def _check_pod(pod: Pod, field: Field) -> None:
     name = pod.metadata.name  # already validated as a DNS subdomain
-    if ("." in name or len(name) > names.DNS1123_LABEL_MAX) and (complaints := names.dns1123_label(name)):
+    if ("." in name or len(name) > names.DNS1123_LABEL_MAX) and (
+        complaints := names.check_dns1123_label(name)
+    ):
         field.child("metadata", "name").warn(
             "this is used in the Pod's hostname, which can result in surprising behavior; "
             f"a DNS label is recommended: [{' '.join(complaints)}]"
         )
     spec, annotations = pod.spec, pod.metadata.annotations
-    if spec.node_name or (annotations and are_remarkable(annotations)) or not _is_sound(spec):
-        warn_of_pod(spec, pod.metadata, field)
+    if (
+        spec.node_name
+        or (annotations and annotations_need_checking(annotations))
+        or not _has_no_warnings(spec)
+    ):
+        warn_about_pod(spec, pod.metadata, field)
 
 
-@once_for_equals
-def _is_sound(spec: PodSpec) -> bool:
+@memoize_recent_calls
+def _has_no_warnings(spec: PodSpec) -> bool:
     """Returns whether the spec, without the metadata, causes no warnings."""
-    return is_sound(warn_of_pod, spec, _NO_METADATA)
+    return passes_validation(warn_about_pod, spec, _NO_METADATA)
 
 
-def _status(new: Pod, _: Pod, field: Field) -> None:
+def _check_pod_status(new: Pod, _: Pod, field: Field) -> None:
     """Warns about non-canonical IPs. Status updates are frequent, so a quick check comes first."""
     status = new.status
     addresses = [each.ip for each in status.pod_ips] + [each.ip for each in status.host_ips]
-    if not any(map(odd_ip, addresses)):
+    if not any(map(ip_warning, addresses)):
         return
-    for list_field, given in field.child("status").members(status, "pod_ips", "host_ips"):
-        for at, address in list_field.each(given):
-            warn_of_ip(address.ip, at.child("ip"))
+    for list_field, given in field.child("status").iter_members(status, "pod_ips", "host_ips"):
+        for at, address in list_field.iter_items(given):
+            warn_about_ip(address.ip, at.child("ip"))
 
 
-WARNINGS: Final[Mapping[type, Warnings]] = {Pod: warns(_pod, status=_status)}
+WARNINGS: Final[Mapping[type, Warnings]] = {Pod: build_warnings(_check_pod, status=_check_pod_status)}
 """Upstream does not warn about updates of pods, which are frequent and rarely made by people."""

@@ -9,36 +9,36 @@ from kube.api.types import apps_v1
 from kube.api.types.batch_v1 import CronJob, Job, JobSpec
 from kube.api.types.core_v1 import PodTemplate, ReplicationController
 from kube.api.validation_base.field import Field
-from kube.api.warnings.common import warn_of_storage
-from kube.api.warnings.kinds import Check, Warnings, warns
-from kube.api.warnings.pod_spec import warn_of_template
+from kube.api.warnings.common import warn_about_storage_size
+from kube.api.warnings.kinds import Check, Warnings, build_warnings
+from kube.api.warnings.pod_spec import warn_about_template
 from kube.apimachinery import names
 
 _MANY_COMPLETIONS: Final = 100_000
-_MANY_AT_ONCE: Final = 10_000
+_HIGH_PARALLELISM: Final = 10_000
 
 
-def _controller(check: Check, *, named: bool = False) -> Warnings:
+def _workload_warnings(check: Check, *, named: bool = False) -> Warnings:
     """Builds the ``Warnings`` of a workload kind. Set ``named`` if its pods are named after the workload.
 
     ``check`` is skipped for updates that do not change the spec, such as label changes.
     """
 
-    def create(obj: Any, field: Field) -> None:
-        complaints = names.dns1123_label(obj.metadata.name) if named else ()
+    def check_create(obj: Any, field: Field) -> None:
+        complaints = names.check_dns1123_label(obj.metadata.name) if named else ()
         if complaints:
             text = "this is used in Pod names and hostnames, which can result in surprising behavior"
             detail = f"{text}; a DNS label is recommended: [{' '.join(complaints)}]"
             field.child("metadata", "name").warn(detail)
         check(obj, field)
 
-    def update(new: Any, old: Any, field: Field) -> None:
+    def check_update(new: Any, old: Any, field: Field) -> None:
         if new.metadata.generation != old.metadata.generation:
             check(new, field)
         if isinstance(new, CronJob) and "TZ" in new.spec.schedule:
             field.warn(_ZONE_IN_SCHEDULE, with_path=False)
 
-    return warns(create, update)
+    return build_warnings(check_create, check_update)
 
 
 _ZONE_IN_SCHEDULE: Final = (
@@ -47,53 +47,53 @@ _ZONE_IN_SCHEDULE: Final = (
 )
 
 
-def _template(obj: Any, field: Field) -> None:
+def _check_workload_template(obj: Any, field: Field) -> None:
     if obj.spec.template is not None:
-        warn_of_template(obj.spec.template, field.child("spec", "template"))
+        warn_about_template(obj.spec.template, field.child("spec", "template"))
 
 
-def _stateful_set(obj: apps_v1.StatefulSet, field: Field) -> None:
-    _template(obj, field)
-    for at, claim in field.child("spec", "volumeClaimTemplates").each(obj.spec.volume_claim_templates):
-        warn_of_storage(claim.spec.resources, at.child("resources"))
+def _check_stateful_set(obj: apps_v1.StatefulSet, field: Field) -> None:
+    _check_workload_template(obj, field)
+    for at, claim in field.child("spec", "volumeClaimTemplates").iter_items(obj.spec.volume_claim_templates):
+        warn_about_storage_size(claim.spec.resources, at.child("resources"))
     limit = obj.spec.revision_history_limit
     if limit is not None and limit < 0:
         at = field.child("spec", "revisionHistoryLimit")
         at.warn("a negative value retains all historical revisions; a value >= 0 is recommended")
 
 
-def _job_spec(spec: JobSpec, field: Field) -> None:
+def _check_job_spec(spec: JobSpec, field: Field) -> None:
     if (
         spec.completion_mode == "Indexed"
         and (spec.completions or 0) > _MANY_COMPLETIONS
-        and (spec.parallelism or 0) > _MANY_AT_ONCE
+        and (spec.parallelism or 0) > _HIGH_PARALLELISM
     ):
         field.warn(
             "In Indexed Jobs with a number of completions higher than 10^5 and a parallelism higher than 10^4, "
             "Kubernetes might not be able to track completedIndexes when a big number of indexes fail"
         )
-    warn_of_template(spec.template, field.child("template"))
+    warn_about_template(spec.template, field.child("template"))
 
 
-def _job(obj: Job, field: Field) -> None:
-    _job_spec(obj.spec, field.child("spec"))
+def _check_job(obj: Job, field: Field) -> None:
+    _check_job_spec(obj.spec, field.child("spec"))
 
 
-def _cron_job(obj: CronJob, field: Field) -> None:
-    _job_spec(obj.spec.job_template.spec, field.child("spec", "jobTemplate", "spec"))
+def _check_cron_job(obj: CronJob, field: Field) -> None:
+    _check_job_spec(obj.spec.job_template.spec, field.child("spec", "jobTemplate", "spec"))
 
 
-def _pod_template(obj: PodTemplate, field: Field) -> None:
-    warn_of_template(obj.template, field.child("template"))
+def _check_pod_template(obj: PodTemplate, field: Field) -> None:
+    warn_about_template(obj.template, field.child("template"))
 
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    CronJob: _controller(_cron_job, named=True),
-    apps_v1.DaemonSet: _controller(_template),
-    apps_v1.Deployment: _controller(_template, named=True),
-    Job: _controller(_job, named=True),
-    PodTemplate: _controller(_pod_template),
-    apps_v1.ReplicaSet: _controller(_template, named=True),
-    ReplicationController: _controller(_template, named=True),
-    apps_v1.StatefulSet: _controller(_stateful_set),
+    CronJob: _workload_warnings(_check_cron_job, named=True),
+    apps_v1.DaemonSet: _workload_warnings(_check_workload_template),
+    apps_v1.Deployment: _workload_warnings(_check_workload_template, named=True),
+    Job: _workload_warnings(_check_job, named=True),
+    PodTemplate: _workload_warnings(_check_pod_template),
+    apps_v1.ReplicaSet: _workload_warnings(_check_workload_template, named=True),
+    ReplicationController: _workload_warnings(_check_workload_template, named=True),
+    apps_v1.StatefulSet: _workload_warnings(_check_stateful_set),
 }

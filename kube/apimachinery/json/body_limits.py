@@ -40,24 +40,24 @@ MAX_DEPTH: Final = 400
 Python's stack.
 """
 
-UNCOUNTED: Final = 200_000
+COUNT_THRESHOLD_BYTES: Final = 200_000
 """A body of up to this many bytes can only exceed the depth limit, so the other checks are skipped."""
 
 _STORABLE_NAMES: Final = 200_000
 """An upper bound on the distinct field names of any object that fits in the store."""
 
-_PORTION: Final = 20_000
+_SPLIT_BATCH_SIZE: Final = 20_000
 """The number of quotes to split at per call, which limits how long the GIL is held. It must be even."""
 
-_STEPS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
+_DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
 """Translates each bracket to its change in depth plus one, because a byte cannot be negative."""
-_BESIDE_BRACKETS: Final = bytes(set(range(256)) - set(b"[{]}"))
+_NON_BRACKET_BYTES: Final = bytes(set(range(256)) - set(b"[{]}"))
 
 _THREE_DIGITS: Final = re.compile(rb"[0-9]{3}")
 _LONG_INTEGER: Final = re.compile(rb"(?<![0-9.eE+-])-?[0-9]{309,}+(?![.eE])")
 
 
-def too_many_values() -> ApiError:
+def too_many_values_error() -> ApiError:
     return request_entity_too_large(f"limit is {MAX_VALUES} fields and list items")
 
 
@@ -67,9 +67,11 @@ def check_content(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b
     ``stored`` is the object that ``data`` replaces. If it already exceeds a limit, e.g. because of
     defaulting, it can still be updated as long as it doesn't grow.
     """
-    if len(data) > UNCOUNTED:
+    if len(data) > COUNT_THRESHOLD_BYTES:
         _check_counts(data, stored, max_objects)
-    if _brackets_beyond(data, MAX_DEPTH) and _too_deep(data) > _too_deep(stored):
+    if _count_brackets_deeper_than(data, MAX_DEPTH) and _count_too_deep_brackets(
+        data
+    ) > _count_too_deep_brackets(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
     # The decoder has no hook for integers. An integer that overflows float64 has over 300 digits, so sampling
     # every hundredth byte finds it.
@@ -79,16 +81,16 @@ def check_content(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b
 
 def check_growth(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None:
     """Checks the content limits on the result of a patch, if the patch made the object larger."""
-    if len(new) > min(len(old), UNCOUNTED):
+    if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
         check_content(new, max_objects, old)
 
 
-def most_values(stored: bytes) -> int:
+def max_value_count(stored: bytes) -> int:
     """Returns how many values a body that replaces ``stored`` may have before its conversion to JSON is aborted."""
-    return MAX_VALUES + _values(stored)
+    return MAX_VALUES + _estimate_value_count(stored)
 
 
-class _Object(msgspec.Struct):
+class _MetadataEnvelope(msgspec.Struct):
     metadata: msgspec.Raw = msgspec.Raw()
 
 
@@ -96,11 +98,11 @@ class _Metadata(msgspec.Struct, rename="camel"):
     managed_fields: msgspec.Raw = msgspec.Raw()
 
 
-_OBJECT: Final = msgspec.json.Decoder(_Object)
+_OBJECT: Final = msgspec.json.Decoder(_MetadataEnvelope)
 _METADATA: Final = msgspec.json.Decoder(_Metadata)
 
 
-def _metadata_of(data: bytes) -> tuple[bytes, bytes]:
+def _extract_raw_metadata(data: bytes) -> tuple[bytes, bytes]:
     """Returns the raw JSON of an object's metadata and of its managed fields, or empty bytes if there are none."""
     try:
         metadata = _OBJECT.decode(data).metadata
@@ -116,11 +118,11 @@ class _Counts(NamedTuple):
     objects: int
     names: Counter[bytes]
 
-    def without(self, part: "_Counts") -> "_Counts":
+    def subtract(self, part: "_Counts") -> "_Counts":
         return _Counts(self.values - part.values, self.objects - part.objects, self.names - part.names)
 
     @property
-    def different_names(self) -> int:
+    def distinct_names(self) -> int:
         """Counts ``name`` and ``f:name`` once, because an embedded object repeats its names in its managed fields."""
         managed = sum(name.startswith(b"f:") for name in self.names)
         return max(managed, len(self.names) - managed)
@@ -130,83 +132,91 @@ def _check_counts(data: bytes, stored: bytes, max_objects: int) -> None:
     if len(data) > MAX_BYTES:
         raise request_entity_too_large(f"limit is {MAX_BYTES}")
     spend(len(data))
-    if data.count(b":") <= MAX_NAMES and data.count(b"{") <= max_objects and _values(data) <= MAX_VALUES:
+    if (
+        data.count(b":") <= MAX_NAMES
+        and data.count(b"{") <= max_objects
+        and _estimate_value_count(data) <= MAX_VALUES
+    ):
         return
     # Managed fields have higher limits, because they need a named JSON object per field and per merged list
     # item.
     limits = ((max_objects, MAX_NAMES), (max_objects, MAX_NAMES), (MAX_VALUES, MAX_VALUES))
-    for new, old, (objects, names) in zip(_parts(data), _parts(stored), limits, strict=True):
+    for new, old, (objects, names) in zip(
+        _count_by_section(data), _count_by_section(stored), limits, strict=True
+    ):
         if new.values > max(MAX_VALUES, old.values):
-            raise too_many_values()
+            raise too_many_values_error()
         if new.objects > max(objects, old.objects):
             raise request_entity_too_large(f"limit is {objects} JSON objects")
-        if new.different_names > max(names, old.different_names):
-            raise _too_many_names(names)
+        if new.distinct_names > max(names, old.distinct_names):
+            raise _too_many_names_error(names)
 
 
-def _too_many_names(limit: int) -> ApiError:
+def _too_many_names_error(limit: int) -> ApiError:
     return request_entity_too_large(f"limit is {limit} distinct field names")
 
 
-def _parts(data: bytes) -> tuple[_Counts, _Counts, _Counts]:
+def _count_by_section(data: bytes) -> tuple[_Counts, _Counts, _Counts]:
     """Returns separate counts for the non-metadata fields, the metadata without managed fields, and the
     managed fields.
     """
-    whole, metadata, managed = map(_counted, (data, *_metadata_of(data)))
-    return whole.without(metadata), metadata.without(managed), managed
+    whole, metadata, managed = map(_count_content, (data, *_extract_raw_metadata(data)))
+    return whole.subtract(metadata), metadata.subtract(managed), managed
 
 
-def _counted(data: bytes) -> _Counts:
+def _count_content(data: bytes) -> _Counts:
     names: Counter[bytes] = Counter()
     values = objects = 0
-    rest = _without_escapes(data)
+    rest = _strip_escapes(data)
     while rest:
-        *parts, rest = rest.split(b'"', _PORTION)
-        if len(parts) < _PORTION:
+        *parts, rest = rest.split(b'"', _SPLIT_BATCH_SIZE)
+        if len(parts) < _SPLIT_BATCH_SIZE:
             parts, rest = [*parts, rest], b""
         strings, between = parts[1::2], parts[::2]
         outside = b'"'.join(between)
-        values += _values(outside) - outside.count(b"{}") - outside.count(b"[]")
+        values += _estimate_value_count(outside) - outside.count(b"{}") - outside.count(b"[]")
         objects += outside.count(b"{")
         behind = (*between[1:], rest[:1])
         names.update(name for name, after in zip(strings, behind, strict=False) if after.lstrip()[:1] == b":")
         if len(names) > _STORABLE_NAMES:
-            raise _too_many_names(MAX_NAMES)
+            raise _too_many_names_error(MAX_NAMES)
     return _Counts(values, objects, names)
 
 
-def _values(text: bytes) -> int:
+def _estimate_value_count(text: bytes) -> int:
     """Returns an upper bound on the number of JSON values, by counting all commas and opening brackets."""
     return text.count(b",") + text.count(b"{") + text.count(b"[")
 
 
-def _too_deep(data: bytes) -> int:
+def _count_too_deep_brackets(data: bytes) -> int:
     """Counts the brackets beyond the depth limit. Managed fields start at depth 2 and may be nested 3 levels deeper."""
-    _, managed = _metadata_of(data)
-    others = _brackets_beyond(data, MAX_DEPTH) - _brackets_beyond(managed, MAX_DEPTH - 2)
-    return others + _brackets_beyond(managed, MAX_DEPTH + 3)
+    _, managed = _extract_raw_metadata(data)
+    others = _count_brackets_deeper_than(data, MAX_DEPTH) - _count_brackets_deeper_than(
+        managed, MAX_DEPTH - 2
+    )
+    return others + _count_brackets_deeper_than(managed, MAX_DEPTH + 3)
 
 
-def _brackets_beyond(data: bytes, depth: int) -> int:
+def _count_brackets_deeper_than(data: bytes, depth: int) -> int:
     if data.count(b"{") + data.count(b"[") <= depth:
         return 0
-    steps = _outside_of_strings(data).translate(_STEPS, _BESIDE_BRACKETS)
+    steps = _strip_strings(data).translate(_DEPTH_DELTAS, _NON_BRACKET_BYTES)
     return sum(map(depth.__lt__, accumulate(steps, lambda level, step: level + step - 1, initial=0)))
 
 
 def _check_integers(data: bytes, stored: bytes) -> None:
     try:
-        for match in _LONG_INTEGER.finditer(_outside_of_strings(data)):
+        for match in _LONG_INTEGER.finditer(_strip_strings(data)):
             if match[0] not in stored:
                 check_range(match[0].decode())
     except JsonSyntaxError as error:
         raise bad_request(str(error)) from None
 
 
-def _outside_of_strings(data: bytes) -> bytes:
+def _strip_strings(data: bytes) -> bytes:
     spend(len(data))
-    return b"".join(_without_escapes(data).split(b'"')[::2])
+    return b"".join(_strip_escapes(data).split(b'"')[::2])
 
 
-def _without_escapes(data: bytes) -> bytes:
+def _strip_escapes(data: bytes) -> bytes:
     return data.replace(rb"\\", b"").replace(rb"\"", b"")

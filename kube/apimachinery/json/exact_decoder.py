@@ -10,25 +10,25 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kube.apimachinery.json import text as jsontext
-from kube.apimachinery.json.shapes import shape_of
-from kube.apimachinery.json.text import Pairs, kind_of
-from kube.apimachinery.json.walk import BadValueError, Walk
+from kube.apimachinery.json.shapes import shape_for_type
+from kube.apimachinery.json.text import Pairs, json_type_name
+from kube.apimachinery.json.walk import BadValueError, DecodeContext
 
 
-def clean(kind: type, data: bytes, walk: Walk) -> Any:
+def normalize_body(kind: type, data: bytes, walk: DecodeContext) -> Any:
     """Parses the body into a tree that msgspec accepts for ``kind``. Raises JsonSyntaxError or BadValueError."""
     tree = jsontext.parse_exact(data)
-    return shape_of(kind).clean(Pairs() if tree is None else tree, walk)
+    return shape_for_type(kind).normalize(Pairs() if tree is None else tree, walk)
 
 
-def repeated_fields(data: bytes) -> tuple[str, ...]:
+def find_duplicate_fields(data: bytes) -> tuple[str, ...]:
     """Returns a message for each duplicate field in an untyped body. Raises JsonSyntaxError."""
-    walk = Walk()
-    _report_repeated(jsontext.parse_exact(data), walk)
+    walk = DecodeContext()
+    _report_duplicate_keys(jsontext.parse_exact(data), walk)
     return tuple(walk.problems)
 
 
-def _report_repeated(value: Any, walk: Walk) -> None:
+def _report_duplicate_keys(value: Any, walk: DecodeContext) -> None:
     """Uses one stack frame per nesting level, so that the deepest allowed body does not overflow the stack."""
     is_object = isinstance(value, Pairs)
     members: Iterable[tuple[Any, Any]] = value if is_object else enumerate(value)
@@ -36,20 +36,20 @@ def _report_repeated(value: Any, walk: Walk) -> None:
     for step, each in members:
         if is_object:
             if step in seen:
-                walk.report("duplicate", step)
+                walk.report_field("duplicate", step)
             seen.add(step)
         if isinstance(each, list):
             walk.path.append(f".{step}" if is_object else f"[{step}]")
-            _report_repeated(each, walk)
+            _report_duplicate_keys(each, walk)
             walk.path.pop()
 
 
-def peek(data: bytes) -> tuple[str, str]:
+def peek_type_meta(data: bytes) -> tuple[str, str]:
     """Returns the apiVersion and kind of a body. Raises JsonSyntaxError or BadValueError."""
     tree = jsontext.parse_exact(data)
     if not isinstance(tree, Pairs):
-        raise Walk().mismatch(tree, _GO_TYPE_META)
-    return _text_or_nothing(dict(tree), "apiVersion"), _text_or_nothing(dict(tree), "kind")
+        raise DecodeContext().type_mismatch_error(tree, _GO_TYPE_META)
+    return _get_optional_string(dict(tree), "apiVersion"), _get_optional_string(dict(tree), "kind")
 
 
 _GO_TYPE_META: Final = (
@@ -57,10 +57,10 @@ _GO_TYPE_META: Final = (
 )
 
 
-def _text_or_nothing(tree: Mapping[str, Any], name: str) -> str:
+def _get_optional_string(tree: Mapping[str, Any], name: str) -> str:
     value = tree.get(name)
     if value is None or isinstance(value, str):
         return value or ""
     raise BadValueError(
-        f"json: cannot unmarshal {kind_of(value)} into Go struct field .{name} of type string"
+        f"json: cannot unmarshal {json_type_name(value)} into Go struct field .{name} of type string"
     )

@@ -7,8 +7,8 @@ import binascii
 import re
 from typing import Any, Final
 
-from kube.apimachinery.json.text import Number, check_numbers, is_int64, kind_of, plain
-from kube.apimachinery.json.walk import BadValueError, Shape, Walk, untyped
+from kube.apimachinery.json.text import Number, check_numbers, is_int64, json_type_name, to_plain_tree
+from kube.apimachinery.json.walk import BadValueError, DecodeContext, Shape, to_int64_or_float
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import is_zero
 
@@ -19,34 +19,34 @@ KEPT_ZERO: Final = ""
 class AnyShape(Shape):
     """The shape of free-form types such as RawExtension and JSON, which accept any value."""
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not walk.cuts_numbers:
             check_numbers(value)
-        return plain(value, verbatim=True)
+        return to_plain_tree(value, verbatim=True)
 
 
 class StringShape(Shape):
     go = "string"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return ""
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if isinstance(value, str):
             return value
-        raise walk.mismatch(value, self.go)
+        raise walk.type_mismatch_error(value, self.go)
 
 
 class BoolShape(Shape):
     go = "bool"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return False
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if isinstance(value, bool):
             return value
-        raise walk.mismatch(value, self.go)
+        raise walk.type_mismatch_error(value, self.go)
 
 
 class IntShape(Shape):
@@ -54,60 +54,60 @@ class IntShape(Shape):
         self.go = f"int{bits}"
         self._limit = 1 << (bits - 1)
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return 0
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if type(value) is int and -self._limit <= value < self._limit:
             return value
-        if walk.converts and kind_of(value) == "number":
-            number = untyped(value)
+        if walk.converts and json_type_name(value) == "number":
+            number = to_int64_or_float(value)
             if float(number).is_integer():
-                return self._wrapped(int(number))
-        raise walk.mismatch(value, self.go, literal=True)
+                return self._wrap_overflow(int(number))
+        raise walk.type_mismatch_error(value, self.go, literal=True)
 
-    def _wrapped(self, whole: int) -> int:
+    def _wrap_overflow(self, whole: int) -> int:
         """Truncates to the low bits, as Go does. On amd64, an out-of-range float64 converts to the minimum int64."""
         bits = whole if is_int64(whole) else 1 << 63
         return (bits + self._limit) % (2 * self._limit) - self._limit
 
-    def takes(self, kind: str) -> bool:
+    def accepts_json_type(self, kind: str) -> bool:
         return kind == "number"
 
 
 class FloatShape(Shape):
     go = "float64"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return 0
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if type(value) is int or isinstance(value, Number):
             return value
-        raise walk.mismatch(value, self.go)
+        raise walk.type_mismatch_error(value, self.go)
 
 
 class BytesShape(Shape):
     go = "[]uint8"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return ""
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not isinstance(value, str):
-            raise walk.mismatch(value, self.go)
+            raise walk.type_mismatch_error(value, self.go)
         text = value.replace("\r", "").replace("\n", "")
         try:
             base64.b64decode(text, validate=True)
         except (binascii.Error, ValueError):
-            raise BadValueError(f"illegal base64 data at input byte {_illegal_byte(text)}") from None
+            raise BadValueError(f"illegal base64 data at input byte {_base64_error_offset(text)}") from None
         return text
 
 
 _BASE64: Final = re.compile(r"[A-Za-z0-9+/]*", re.ASCII)
 
 
-def _illegal_byte(text: str) -> int:
+def _base64_error_offset(text: str) -> int:
     """Returns the offset that Go reports for invalid base64: a bad byte, bad padding, or an incomplete group."""
     end = len(_BASE64.match(text)[0])  # type: ignore[index]  # the pattern always matches
     padding = text[end : end + 2]
@@ -123,12 +123,12 @@ def _illegal_byte(text: str) -> int:
 class QuantityShape(Shape):
     go = "resource.Quantity"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return "0"
 
-    def clean(self, value: Any, walk: Walk) -> Any:  # noqa: ARG002  # required by the base class
-        value = plain(value)
-        return _checked(Quantity, value if isinstance(value, str | int | float) else "{}")
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:  # noqa: ARG002  # required by the base class
+        value = to_plain_tree(value)
+        return _parse_scalar(Quantity, value if isinstance(value, str | int | float) else "{}")
 
 
 class TimeShape(Shape):
@@ -139,17 +139,17 @@ class TimeShape(Shape):
         self._keeps_zero = keeps_zero
         self.go = f"v1.{kind.__name__}"
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if isinstance(value, str):
-            moment = _checked(self._kind, value)
+            moment = _parse_scalar(self._kind, value)
             return moment if not is_zero(moment) else KEPT_ZERO if self._keeps_zero else None
-        raise walk.mismatch(value, "string")
+        raise walk.type_mismatch_error(value, "string")
 
-    def keeping_zero(self) -> TimeShape:
+    def with_zero_preserved(self) -> TimeShape:
         return TimeShape(self._kind, keeps_zero=True)
 
 
-def _checked(kind: type[str], value: Any) -> str:
+def _parse_scalar(kind: type[str], value: Any) -> str:
     try:
         return kind(value)
     except ValueError as error:
@@ -159,14 +159,14 @@ def _checked(kind: type[str], value: Any) -> str:
 class IntOrStringShape(Shape):
     go = "intstr.IntOrString"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return 0
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if isinstance(value, str):
             return value
         if type(value) is int:
             nearest = min(max(value, -(2**31)), 2**31 - 1)
             if nearest == value or walk.cuts_numbers:
                 return nearest
-        raise walk.mismatch(value, "int32", literal=True, is_apart=True)
+        raise walk.type_mismatch_error(value, "int32", literal=True, is_apart=True)

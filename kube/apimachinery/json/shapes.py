@@ -1,6 +1,6 @@
 """Describes API types as Go's JSON decoder sees them, for bodies that msgspec rejects.
 
-``Shape.clean`` converts a tree from ``jsontext.parse_exact`` into one that msgspec accepts. It drops and
+``Shape.normalize`` converts a tree from ``jsontext.parse_exact`` into one that msgspec accepts. It drops and
 reports unknown fields, and replaces nulls with Go's zero values. Valid bodies skip this code, so speed is not
 a concern.
 
@@ -17,8 +17,8 @@ from typing import Annotated, Any, Final, Union, get_args, get_origin
 import msgspec
 
 from kube.apimachinery.json import scalar_shapes
-from kube.apimachinery.json.text import Pairs, kind_of
-from kube.apimachinery.json.walk import Shape, Walk
+from kube.apimachinery.json.text import Pairs, json_type_name
+from kube.apimachinery.json.walk import DecodeContext, Shape
 from kube.apimachinery.meta.struct import IntOrString
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Duration, MicroTime, Time
@@ -34,11 +34,11 @@ class UnionShape(Shape):
         self._members = members
         self.go = members[0].go
 
-    def clean(self, value: Any, walk: Walk) -> Any:
-        kind = kind_of(value)
-        shape = next((member for member in self._members if member.takes(kind)), self._members[0])
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
+        kind = json_type_name(value)
+        shape = next((member for member in self._members if member.accepts_json_type(kind)), self._members[0])
         problems = dict(walk.problems)
-        cleaned = shape.clean(value, walk)
+        cleaned = shape.normalize(value, walk)
         walk.problems = problems
         return cleaned
 
@@ -48,19 +48,19 @@ class ListShape(Shape):
         self._item = item
         self.go = f"[]{item.go}"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return []
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not isinstance(value, list) or isinstance(value, Pairs):
-            raise walk.mismatch(value, self.go)
+            raise walk.type_mismatch_error(value, self.go)
         item = self._item
         return [
-            item.zero() if each is None else walk.clean_element(index, item, each)
+            item.zero_value() if each is None else walk.normalize_list_item(index, item, each)
             for index, each in enumerate(value)
         ]
 
-    def takes(self, kind: str) -> bool:
+    def accepts_json_type(self, kind: str) -> bool:
         return kind == "array"
 
 
@@ -69,21 +69,21 @@ class MapShape(Shape):
         self._item = item
         self.go = f"map[string]{item.go}"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return {}
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not isinstance(value, Pairs):
-            raise walk.mismatch(value, self.go)
+            raise walk.type_mismatch_error(value, self.go)
         item = self._item
         cleaned: dict[str, Any] = {}
         for key, each in value:
             if key in cleaned:
-                walk.report("duplicate", key)
-            cleaned[key] = item.zero() if each is None else walk.clean_key(key, item, each)
+                walk.report_field("duplicate", key)
+            cleaned[key] = item.zero_value() if each is None else walk.normalize_map_value(key, item, each)
         return cleaned
 
-    def takes(self, kind: str) -> bool:
+    def accepts_json_type(self, kind: str) -> bool:
         return kind == "object"
 
 
@@ -105,27 +105,27 @@ class StructShape(Shape):
             }
         return self._fields
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         return {}
 
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not isinstance(value, Pairs):
-            raise walk.mismatch(value, self.go)
+            raise walk.type_mismatch_error(value, self.go)
         fields = self.fields
         cleaned: dict[str, Any] = {}
         seen: set[str] = set()
         for name, each in value:
             if (shape := fields.get(name)) is None:
-                walk.report("unknown", name)
+                walk.report_field("unknown", name)
                 continue
             if name in seen:
-                walk.report("duplicate", name)
+                walk.report_field("duplicate", name)
             seen.add(name)
             if each is not None:
-                cleaned[name] = walk.clean_field(self._struct, name, shape, each)
+                cleaned[name] = walk.normalize_field(self._struct, name, shape, each)
         return cleaned
 
-    def takes(self, kind: str) -> bool:
+    def accepts_json_type(self, kind: str) -> bool:
         return kind == "object"
 
 
@@ -147,29 +147,29 @@ _SCALARS: Final[dict[Any, Shape]] = {
 
 
 @cache
-def shape_of(annotation: Any) -> Shape:
+def shape_for_type(annotation: Any) -> Shape:
     if (scalar := _SCALARS.get(annotation)) is not None:
         return scalar
     if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
         return StructShape(annotation)
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
-        return _int_shape(annotation) if arguments[0] is int else shape_of(arguments[0])
+        return _int_shape(annotation) if arguments[0] is int else shape_for_type(arguments[0])
     if origin in (Union, UnionType):
         return _union_shape(tuple(member for member in arguments if member is not NoneType))
     if origin in (tuple, list):
-        return ListShape(shape_of(arguments[0]))
+        return ListShape(shape_for_type(arguments[0]))
     if isinstance(origin, type) and issubclass(origin, Mapping):
-        return MapShape(shape_of(arguments[1]))
+        return MapShape(shape_for_type(arguments[1]))
     raise TypeError(f"no JSON shape for {annotation!r}")
 
 
 def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldInfo) -> Shape:
-    shape = shape_of(field.type)
+    shape = shape_for_type(field.type)
     if isinstance(shape, scalar_shapes.TimeShape) and field.name != "creation_timestamp":
         is_pointer = field.default is None
         if is_pointer or struct.__name__ in _TIMES_BY_IDENTITY:
-            return shape.keeping_zero()
+            return shape.with_zero_preserved()
     return shape
 
 
@@ -186,7 +186,7 @@ def _int_shape(annotation: Any) -> Shape:
 
 def _union_shape(members: tuple[Any, ...]) -> Shape:
     if len(members) == 1:
-        return shape_of(members[0])
+        return shape_for_type(members[0])
     if members == get_args(IntOrString):
         return _SCALARS[IntOrString]
-    return UnionShape(tuple(map(shape_of, members)))
+    return UnionShape(tuple(map(shape_for_type, members)))

@@ -42,24 +42,24 @@ def check_range(text: str) -> None:
         raise JsonSyntaxError(f"json: cannot unmarshal number {text} into Go value of type float64")
 
 
-def _float(text: str) -> float:
+def _parse_float(text: str) -> float:
     """Parses a float, returning an int if it is whole, since Go encodes it that way. Raises JsonSyntaxError."""
     check_range(text)
     number = float(text)
     return int(number) if number.is_integer() and abs(number) < 1e21 else number
 
 
-def _number(text: str) -> Number:
+def _to_raw_number(text: str) -> Number:
     return Number(text.encode())
 
 
-def _number_in_range(text: str) -> Number:
+def _to_checked_raw_number(text: str) -> Number:
     check_range(text)
-    return _number(text)
+    return _to_raw_number(text)
 
 
-_TREE: Final = msgspec.json.Decoder(float_hook=_float)
-_VERBATIM: Final = msgspec.json.Decoder(float_hook=_number_in_range)
+_TREE: Final = msgspec.json.Decoder(float_hook=_parse_float)
+_VERBATIM: Final = msgspec.json.Decoder(float_hook=_to_checked_raw_number)
 _UNTYPED: Final = msgspec.json.Decoder()
 _ENCODE: Final = msgspec.json.Encoder().encode
 MAX_DEPTH_EXCEEDED: Final = "exceeded max depth"
@@ -80,10 +80,10 @@ def parse(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> Jso
         exact = parse_exact(data)
     if in_range:
         check_numbers(exact)
-    return plain(exact, verbatim=verbatim)
+    return to_plain_tree(exact, verbatim=verbatim)
 
 
-def in_one_line(data: bytes) -> bytes:
+def to_single_line(data: bytes) -> bytes:
     """Removes newlines, which free-form values may contain, because clients read a watch line by line."""
     return msgspec.json.format(data, indent=-1) if b"\n" in data else data
 
@@ -96,21 +96,21 @@ def parse_exact(data: bytes) -> JsonTree:
         _ENCODE(tree)  # raises on lone surrogates, which Go replaces
         return tree
     except json.JSONDecodeError as error:
-        raise JsonSyntaxError(_in_gos_words(_with_bytes(error, data))) from None
+        raise JsonSyntaxError(_to_go_error_message(_reparse_with_raw_bytes(error, data))) from None
     except RecursionError:
         raise JsonSyntaxError(MAX_DEPTH_EXCEEDED) from None
     except UnicodeEncodeError:
-        return _EXACT.decode(_LONE_SURROGATE.sub(_replaced, text))
+        return _EXACT.decode(_LONE_SURROGATE.sub(_replace_lone_surrogate, text))
 
 
-def plain(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
+def to_plain_tree(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
     """Converts a tree from ``parse_exact`` to plain dicts and numbers. ``verbatim`` keeps ``Number`` values."""
     if isinstance(tree, Pairs):
-        return {key: plain(value, verbatim=verbatim) for key, value in tree}
+        return {key: to_plain_tree(value, verbatim=verbatim) for key, value in tree}
     if isinstance(tree, list):
-        return [plain(value, verbatim=verbatim) for value in tree]
+        return [to_plain_tree(value, verbatim=verbatim) for value in tree]
     if isinstance(tree, Number) and not verbatim and math.isfinite(float(bytes(tree))):
-        return _float(bytes(tree).decode())
+        return _parse_float(bytes(tree).decode())
     return tree
 
 
@@ -125,7 +125,7 @@ def check_numbers(tree: JsonTree) -> None:
             check_range(bytes(value).decode())
 
 
-def kind_of(value: Any) -> str:
+def json_type_name(value: Any) -> str:
     """Returns Go's name for the type of a JSON value."""
     match value:
         case str():
@@ -142,7 +142,7 @@ def kind_of(value: Any) -> str:
             return "number"
 
 
-def is_regular(data: bytes) -> bool:
+def is_well_formed(data: bytes) -> bool:
     """Returns whether the data is valid JSON with valid Unicode and no float that overflows float64."""
     try:
         _UNTYPED.decode(data)
@@ -151,8 +151,9 @@ def is_regular(data: bytes) -> bool:
     return True
 
 
-def may_repeat_keys(data: bytes) -> bool:
-    r"""Returns whether the JSON may contain duplicate keys. False also guarantees that ``is_regular`` is true.
+def may_have_duplicate_keys(data: bytes) -> bool:
+    r"""Returns whether the JSON may contain duplicate keys. False also guarantees that ``is_well_formed`` is
+    true.
 
     A tree has each key once. If it is encoded again, only the colons of repeated keys are missing. Those that were
     escaped (`\u003a`) are not escaped any more.
@@ -167,17 +168,17 @@ def may_repeat_keys(data: bytes) -> bool:
         return True
 
 
-def _constant(name: str) -> Any:
+def _reject_constant(name: str) -> Any:
     if name.startswith("-"):
         raise JsonSyntaxError("invalid character 'I' in numeric literal")
     raise JsonSyntaxError(f"invalid character '{name[0]}' looking for beginning of value")
 
 
-def _integer(text: str) -> int | Number:
-    return int(text) if len(text) < 40 else _number(text)
+def _parse_int(text: str) -> int | Number:
+    return int(text) if len(text) < 40 else _to_raw_number(text)
 
 
-def _pairs(items: list[tuple[str, Any]]) -> Pairs:
+def _object_pairs_hook(items: list[tuple[str, Any]]) -> Pairs:
     """A Python function, unlike the class itself, lets other threads take the GIL while a long document is parsed."""
     return Pairs(items)
 
@@ -185,7 +186,10 @@ def _pairs(items: list[tuple[str, Any]]) -> Pairs:
 class _ExactDecoder(json.JSONDecoder):
     def __init__(self) -> None:
         super().__init__(
-            object_pairs_hook=_pairs, parse_float=_number, parse_int=_integer, parse_constant=_constant
+            object_pairs_hook=_object_pairs_hook,
+            parse_float=_to_raw_number,
+            parse_int=_parse_int,
+            parse_constant=_reject_constant,
         )
 
 
@@ -196,7 +200,7 @@ _LONE_SURROGATE: Final = re.compile(
 )
 
 
-def _replaced(match: re.Match[str]) -> str:
+def _replace_lone_surrogate(match: re.Match[str]) -> str:
     return match[1] or "\ufffd"
 
 
@@ -204,7 +208,7 @@ def _replaced(match: re.Match[str]) -> str:
 
 _TRUNCATED: Final = "unexpected end of JSON input"
 _LITERALS: Final = {"t": "true", "f": "false", "n": "null"}
-_PLACES: Final = {
+_GO_ERROR_CONTEXTS: Final = {
     "Expecting value": "looking for beginning of value",
     "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
     "Illegal trailing comma before end of object": "looking for beginning of object key string",
@@ -234,7 +238,7 @@ _HEX: Final = re.compile(r"[0-9a-fA-F]{0,4}")
 _STRING_OR_BRACKET: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]]', re.DOTALL)
 
 
-def _with_bytes(error: json.JSONDecodeError, data: bytes) -> json.JSONDecodeError:
+def _reparse_with_raw_bytes(error: json.JSONDecodeError, data: bytes) -> json.JSONDecodeError:
     """Returns the error from parsing again with each invalid UTF-8 byte preserved, e.g. for UTF-16 input."""
     if "\ufffd" not in error.doc:
         return error
@@ -245,7 +249,7 @@ def _with_bytes(error: json.JSONDecodeError, data: bytes) -> json.JSONDecodeErro
     return error
 
 
-def _in_gos_words(error: json.JSONDecodeError) -> str:
+def _to_go_error_message(error: json.JSONDecodeError) -> str:
     text, problem = error.doc, error.msg
     if problem.startswith("Unterminated string"):
         return _TRUNCATED
@@ -254,33 +258,33 @@ def _in_gos_words(error: json.JSONDecodeError) -> str:
         position = _SPACE.match(text, position).end()  # type: ignore[union-attr]  # always matches
     elif problem == "Invalid \\uXXXX escape":
         position = _HEX.match(text, position).end()  # type: ignore[union-attr]  # always matches
-    place = _PLACES.get(problem, "")
+    place = _GO_ERROR_CONTEXTS.get(problem, "")
     if problem in ("Expecting ',' delimiter", "Extra data"):
         if fraction := _FRACTION.match(text, position):
             position = fraction.end()
             place = _FRACTIONS[fraction[0][0]]
         elif not place:
-            place = f"after {'object key:value pair' if _inside(text, position) == '{' else 'array element'}"
+            place = f"after {'object key:value pair' if _enclosing_bracket(text, position) == '{' else 'array element'}"
     elif problem == "Expecting value" and position < len(text):
-        position, place = _bad_value(text, position)
+        position, place = _locate_bad_literal(text, position)
     if position >= len(text):
         return _TRUNCATED
-    return f"invalid character {_quoted(text[position])} {place}"
+    return f"invalid character {_quote_char(text[position])} {place}"
 
 
-def _bad_value(text: str, position: int) -> tuple[int, str]:
+def _locate_bad_literal(text: str, position: int) -> tuple[int, str]:
     """Returns the position of the bad character in a literal or number, and Go's description of the context."""
     literal = _LITERALS.get(text[position])
     if literal is not None:
         for offset, char in enumerate(literal):
             if text[position + offset : position + offset + 1] != char:
-                return position + offset, f"in literal {literal} (expecting {_quoted(char)})"
+                return position + offset, f"in literal {literal} (expecting {_quote_char(char)})"
     if text[position] == "-":
         return position + 1, "in numeric literal"
-    return position, _PLACES["Expecting value"]
+    return position, _GO_ERROR_CONTEXTS["Expecting value"]
 
 
-def _inside(text: str, position: int) -> str:
+def _enclosing_bracket(text: str, position: int) -> str:
     """Returns the innermost unclosed bracket at the position."""
     brackets: list[str] = []
     for match in _STRING_OR_BRACKET.finditer(text, 0, position):
@@ -291,7 +295,7 @@ def _inside(text: str, position: int) -> str:
     return brackets[-1] if brackets else "["
 
 
-def _quoted(char: str) -> str:
+def _quote_char(char: str) -> str:
     if char == "'":
         return "'\\''"
     if "\udc80" <= char <= "\udcff":

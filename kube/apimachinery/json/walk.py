@@ -12,13 +12,13 @@ from typing import Any, Final
 import msgspec
 
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.text import Number, is_int64, kind_of
+from kube.apimachinery.json.text import Number, is_int64, json_type_name
 
 MAX_PROBLEMS: Final = 100
 """The maximum number of unknown and duplicate fields to report."""
 
 
-class Mismatch(msgspec.Struct, frozen=True):
+class TypeMismatch(msgspec.Struct, frozen=True):
     """A value of the wrong type in a field of a Struct.
 
     ``wanted`` is the underlying Go type, such as ``string`` or ``[]string``. ``path`` has a (Struct, field
@@ -41,7 +41,7 @@ class Mismatch(msgspec.Struct, frozen=True):
 class BadValueError(ValueError):
     """Raised for a value that is invalid for its field. The message matches that of Go's decoder."""
 
-    def __init__(self, message: str, mismatch: Mismatch | None = None) -> None:
+    def __init__(self, message: str, mismatch: TypeMismatch | None = None) -> None:
         super().__init__(message)
         self.mismatch = mismatch
 
@@ -55,20 +55,20 @@ class Shape(ABC):
 
     go: str = "interface {}"
 
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         """Returns the value that Go uses for null in a list or a map."""
         return None
 
     @abstractmethod
-    def clean(self, value: Any, walk: Walk) -> Any:
+    def normalize(self, value: Any, walk: DecodeContext) -> Any:
         """Returns the value in a form that msgspec accepts. Raises BadValueError."""
 
-    def takes(self, kind: str) -> bool:
+    def accepts_json_type(self, kind: str) -> bool:
         """Returns whether this shape, as a union member, accepts values of the JSON type ``kind``."""
         return kind == self.go
 
 
-class Walk:
+class DecodeContext:
     """The current path in the body, and the problems that were found."""
 
     __slots__ = ("_fields", "converts", "cuts_numbers", "path", "problems")
@@ -87,56 +87,56 @@ class Walk:
         """The steps to the current value: ``.name`` or ``[0]``."""
         self._fields: list[tuple[type[msgspec.Struct], str]] = []
 
-    def report(self, what: str, name: str) -> None:
+    def report_field(self, what: str, name: str) -> None:
         """Records that the field `name` of the current object is `unknown` or `duplicate`, as given by `what`."""
         if len(self.problems) < MAX_PROBLEMS:
             path = "".join((*self.path, f".{name}")).removeprefix(".")
             self.problems[f"{what} field {quote(path)}"] = None
 
-    def clean_field(self, struct: type[msgspec.Struct], name: str, shape: Shape, value: Any) -> Any:
+    def normalize_field(self, struct: type[msgspec.Struct], name: str, shape: Shape, value: Any) -> Any:
         self._fields.append((struct, name))
-        cleaned = self.clean_key(name, shape, value)
+        cleaned = self.normalize_map_value(name, shape, value)
         self._fields.pop()
         return cleaned
 
-    def clean_key(self, key: str, shape: Shape, value: Any) -> Any:
-        return self._clean_at(f".{key}", shape, value)
+    def normalize_map_value(self, key: str, shape: Shape, value: Any) -> Any:
+        return self._normalize_at(f".{key}", shape, value)
 
-    def clean_element(self, index: int, shape: Shape, value: Any) -> Any:
-        return self._clean_at(f"[{index}]", shape, value)
+    def normalize_list_item(self, index: int, shape: Shape, value: Any) -> Any:
+        return self._normalize_at(f"[{index}]", shape, value)
 
-    def _clean_at(self, segment: str, shape: Shape, value: Any) -> Any:
+    def _normalize_at(self, segment: str, shape: Shape, value: Any) -> Any:
         self.path.append(segment)
-        cleaned = shape.clean(value, self)
+        cleaned = shape.normalize(value, self)
         self.path.pop()
         return cleaned
 
-    def mismatch(
+    def type_mismatch_error(
         self, value: Any, go_type: str, *, literal: bool = False, is_apart: bool = False
     ) -> BadValueError:
         """Returns the error for a value of the wrong type. With `literal`, an out-of-range number is included
         in the message.
         """
-        kind = shown = kind_of(value)
+        kind = shown = json_type_name(value)
         if literal and kind == "number":
-            shown = f"number {_as_json(untyped(value)) if self.converts else spelled(value)}"
+            shown = f"number {_format_json_number(to_int64_or_float(value)) if self.converts else number_literal(value)}"
         if not self._fields:
             return BadValueError(f"json: cannot unmarshal {shown} into Go value of type {go_type}")
         held = "float64" if isinstance(value, Number) else _GO_TYPES.get(kind, kind)
-        mismatch = Mismatch(held, shown, go_type, tuple(self._fields), is_apart)
+        mismatch = TypeMismatch(held, shown, go_type, tuple(self._fields), is_apart)
         names = ".".join(name for _, name in self._fields)
         return BadValueError(mismatch.message(f"{self._fields[-1][0].__name__}.{names}", go_type), mismatch)
 
 
-def spelled(value: int | Number) -> str:
+def number_literal(value: int | Number) -> str:
     return bytes(value).decode() if isinstance(value, Number) else str(value)
 
 
-def untyped(value: int | Number) -> int | float:
+def to_int64_or_float(value: int | Number) -> int | float:
     """Returns the number as upstream's unstructured objects store it: an int64 if it fits, otherwise a float64."""
-    return value if type(value) is int and is_int64(value) else float(spelled(value))
+    return value if type(value) is int and is_int64(value) else float(number_literal(value))
 
 
-def _as_json(number: float) -> str:
+def _format_json_number(number: float) -> str:
     """Formats a number like Go's JSON encoder, which uses no exponent below 1e21."""
     return format(Decimal(repr(number)), "f") if abs(number) < 1e21 else repr(number)

@@ -5,7 +5,13 @@ from __future__ import annotations
 import msgspec
 
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.managedfields.elements import ABSENT, PART, element_of, form_of, same
+from kube.apimachinery.managedfields.elements import (
+    ABSENT,
+    COST_PER_ITEM,
+    list_item_path_element,
+    resolve_value_form,
+    values_equal,
+)
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path
 from kube.apimachinery.managedfields.schema import DEDUCED, List, Map, Node
 from kube.base.cost import spend
@@ -21,17 +27,17 @@ class Comparison(msgspec.Struct, frozen=True):
 
 def compare(node: Node, old: JsonTree, new: JsonTree) -> Comparison:
     """Compares two valid trees of a type. Raises ElementError."""
-    walk = _Comparing()
+    walk = _CompareWalker()
     walk.visit(node, old, new, ())
-    return Comparison(_set_of(walk.added), _set_of(walk.modified), _set_of(walk.removed))
+    return Comparison(_to_field_set(walk.added), _to_field_set(walk.modified), _to_field_set(walk.removed))
 
 
-def _set_of(paths: list[Path]) -> FieldSet:
+def _to_field_set(paths: list[Path]) -> FieldSet:
     """Returns the paths as a set, without the empty root path, which has no owner."""
     return frozenset(filter(None, paths))
 
 
-class _Comparing:
+class _CompareWalker:
     """Walks two trees and collects the paths at which they differ."""
 
     def __init__(self) -> None:
@@ -41,16 +47,16 @@ class _Comparing:
 
     def visit(self, node: Node, old: JsonTree, new: JsonTree, path: Path) -> None:
         if old is ABSENT:
-            _all_fields(node, new, path, self.added)
+            _collect_all_paths(node, new, path, self.added)
         elif new is ABSENT:
-            _all_fields(node, old, path, self.removed)
-        elif not same(old, new):
-            before, after = form_of(node, old), form_of(node, new)
+            _collect_all_paths(node, old, path, self.removed)
+        elif not values_equal(old, new):
+            before, after = resolve_value_form(node, old), resolve_value_form(node, new)
             if before != after:
-                self._visit_form(node, before, old, new, path)
-            self._visit_form(node, after, old, new, path)
+                self._visit_unequal(node, before, old, new, path)
+            self._visit_unequal(node, after, old, new, path)
 
-    def _visit_form(self, node: Node, form: str, old: JsonTree, new: JsonTree, path: Path) -> None:
+    def _visit_unequal(self, node: Node, form: str, old: JsonTree, new: JsonTree, path: Path) -> None:
         """Compares two unequal values as a map, list or scalar (``form``). A value of another form counts as empty."""
         if form == "map":
             kind = node.map
@@ -69,7 +75,7 @@ class _Comparing:
         self.modified.append(path)
 
     def _visit_map(self, kind: Map, old: dict[str, JsonTree], new: dict[str, JsonTree], path: Path) -> None:
-        spend(PART * (len(old) + len(new)))
+        spend(COST_PER_ITEM * (len(old) + len(new)))
         fields, other = kind.fields, kind.element or DEDUCED
         for key, value in new.items():
             held = old.get(key, ABSENT)
@@ -77,18 +83,18 @@ class _Comparing:
                 self.visit(fields.get(key) or other, held, value, (*path, f"f:{key}"))
         for key, value in old.items():
             if key not in new:
-                _all_fields(fields.get(key) or other, value, (*path, f"f:{key}"), self.removed)
+                _collect_all_paths(fields.get(key) or other, value, (*path, f"f:{key}"), self.removed)
 
     def _visit_list(self, kind: List, old: list[JsonTree], new: list[JsonTree], path: Path) -> None:
         """List items with duplicate keys are compared together, as a single value."""
-        before, after = _grouped(kind, old), _grouped(kind, new)
+        before, after = _group_by_path_element(kind, old), _group_by_path_element(kind, new)
         for element in {**before, **after}:
             left, right = before.get(element, []), after.get(element, [])
             at = (*path, element)
             if len(left) <= 1 and len(right) <= 1:
                 self.visit(kind.element, left[0] if left else ABSENT, right[0] if right else ABSENT, at)
             elif len(left) > 1 and len(right) > 1:
-                if not same(left, right):
+                if not values_equal(left, right):
                     self.modified.append(at)
             elif len(left) > 1:
                 if right:
@@ -100,37 +106,37 @@ class _Comparing:
                 self.added.append(at)
 
 
-def _grouped(kind: List, items: list[JsonTree]) -> dict[str, list[JsonTree]]:
-    spend(PART * len(items))
+def _group_by_path_element(kind: List, items: list[JsonTree]) -> dict[str, list[JsonTree]]:
+    spend(COST_PER_ITEM * len(items))
     found: dict[str, list[JsonTree]] = {}
     for item in items:
-        found.setdefault(element_of(kind, item), []).append(item)
+        found.setdefault(list_item_path_element(kind, item), []).append(item)
     return found
 
 
-def _all_fields(node: Node, value: JsonTree, path: Path, found: list[Path]) -> None:
+def _collect_all_paths(node: Node, value: JsonTree, path: Path, found: list[Path]) -> None:
     """Appends the path of a field, and the paths of everything below it, to ``found``."""
     if value:
         if isinstance(value, dict):
             kind = node.map
             if kind is not None and not kind.atomic:
-                spend(PART * len(value) + len(path))
+                spend(COST_PER_ITEM * len(value) + len(path))
                 fields, other = kind.fields, kind.element or DEDUCED
                 for key, below in value.items():
                     at = (*path, f"f:{key}")
                     if below.__class__ is dict or below.__class__ is list:
-                        _all_fields(fields.get(key) or other, below, at, found)
+                        _collect_all_paths(fields.get(key) or other, below, at, found)
                     else:
                         found.append(at)
         elif isinstance(value, list):
             items = node.list
             if items is not None and items.relation != "atomic":
-                for element, group in _grouped(items, value).items():
+                for element, group in _group_by_path_element(items, value).items():
                     at = (*path, element)
                     if len(group) > 1:
                         found.append(at)
                     else:
-                        _all_fields(items.element, group[0], at, found)
+                        _collect_all_paths(items.element, group[0], at, found)
     found.append(path)
 
 
@@ -140,38 +146,38 @@ def field_set(node: Node, tree: JsonTree) -> FieldSet:
     Raises ElementError.
     """
     found: list[Path] = []
-    _set_fields(node, tree, (), found)
-    return _set_of(found)
+    _collect_applied_paths(node, tree, (), found)
+    return _to_field_set(found)
 
 
-def _set_fields(node: Node, value: JsonTree, path: Path, found: list[Path]) -> None:
-    form = form_of(node, value)
+def _collect_applied_paths(node: Node, value: JsonTree, path: Path, found: list[Path]) -> None:
+    form = resolve_value_form(node, value)
     if form == "map" and node.map is not None:
         if node.map.atomic:
             found.append(path)
         elif isinstance(value, dict):
-            _set_keys(node.map, value, path, found)
+            _collect_applied_map_paths(node.map, value, path, found)
     elif form == "list" and node.list is not None:
         if node.list.relation == "atomic":
             found.append(path)
         elif isinstance(value, list):
-            for element, group in _grouped(node.list, value).items():
+            for element, group in _group_by_path_element(node.list, value).items():
                 at = (*path, element)
                 if len(group) == 1:
-                    _set_fields(node.list.element, group[0], at, found)
+                    _collect_applied_paths(node.list.element, group[0], at, found)
                 found.append(at)
     else:
         found.append(path)
 
 
-def _set_keys(kind: Map, value: dict[str, JsonTree], path: Path, found: list[Path]) -> None:
+def _collect_applied_map_paths(kind: Map, value: dict[str, JsonTree], path: Path, found: list[Path]) -> None:
     """Collects the owned paths of a map: every undeclared key, and every declared field that is a leaf."""
-    spend(PART * len(value))
+    spend(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED
     for key, below in value.items():
         at = (*path, f"f:{key}")
         if below.__class__ is list or (below and below.__class__ is dict):
-            _set_fields(fields.get(key) or other, below, at, found)
+            _collect_applied_paths(fields.get(key) or other, below, at, found)
             if key not in fields:
                 found.append(at)
         else:

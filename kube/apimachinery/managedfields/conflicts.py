@@ -4,47 +4,49 @@ from collections.abc import Sequence
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.managedfields.fieldsets import message_order, show
+from kube.apimachinery.managedfields.fieldsets import format_path, path_sort_key
 from kube.apimachinery.managedfields.updater import Conflict, Manager
 from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
-from kube.base.cost import in_order
+from kube.base.cost import sort_in_chunks
 
 
-def apply_conflict(conflicts: Sequence[Conflict]) -> ApiError:
+def apply_conflict_error(conflicts: Sequence[Conflict]) -> ApiError:
     """Returns a 409 error with a cause for each conflicting field."""
-    ordered = in_order(conflicts, lambda each: (_order(each.manager), message_order(each.path)))
+    ordered = sort_in_chunks(
+        conflicts, lambda each: (_manager_sort_key(each.manager), path_sort_key(each.path))
+    )
     causes = tuple(
         StatusCause(
             reason="FieldManagerConflict",
-            message=f"conflict with {_name(each.manager)}",
-            field=show(each.path),
+            message=f"conflict with {_format_manager(each.manager)}",
+            field=format_path(each.path),
         )
         for each in ordered
     )
-    return ApiError(409, "Conflict", _message(ordered), StatusDetails(causes=causes))
+    return ApiError(409, "Conflict", _format_conflicts(ordered), StatusDetails(causes=causes))
 
 
-def _message(conflicts: Sequence[Conflict]) -> str:
+def _format_conflicts(conflicts: Sequence[Conflict]) -> str:
     if len(conflicts) == 1:
         only = conflicts[0]
-        return f"Apply failed with 1 conflict: conflict with {_name(only.manager)}: {show(only.path)}"
+        return f"Apply failed with 1 conflict: conflict with {_format_manager(only.manager)}: {format_path(only.path)}"
     lines = [f"Apply failed with {len(conflicts)} conflicts: "]
     last: Manager | None = None
     for each in conflicts:
         if each.manager != last:
-            lines.append(f"conflicts with {_name(each.manager)}:")
+            lines.append(f"conflicts with {_format_manager(each.manager)}:")
             last = each.manager
-        lines.append(f"- {show(each.path)}")
+        lines.append(f"- {format_path(each.path)}")
     return lines[0] + "\n".join(lines[1:])
 
 
-def _order(manager: Manager) -> tuple[str, str, str, bool, str]:
+def _manager_sort_key(manager: Manager) -> tuple[str, str, str, bool, str]:
     """Upstream sorts managers as JSON, so a subresource comes before the object itself."""
     subresource = manager.subresource
     return manager.name, manager.operation, manager.api_version, not subresource, subresource
 
 
-def _name(manager: Manager) -> str:
+def _format_manager(manager: Manager) -> str:
     text = quote(manager.name)
     if manager.subresource:
         text += f" with subresource {quote(manager.subresource)}"

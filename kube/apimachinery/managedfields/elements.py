@@ -10,7 +10,7 @@ from kube.apimachinery.managedfields.schema import List, Node
 from kube.apimachinery.patch.json_patch import equal
 from kube.apimachinery.serializer import encode
 
-PART: Final = 10
+COST_PER_ITEM: Final = 10
 """The cost of visiting one map entry or list item, as passed to ``spend``."""
 
 
@@ -26,10 +26,10 @@ class ElementError(ValueError):
     """Raised for an item that is not valid in an associative list."""
 
 
-def element_of(kind: List, item: JsonTree) -> str:
+def list_item_path_element(kind: List, item: JsonTree) -> str:
     """Returns the path element that identifies an item of an associative list. Raises ElementError."""
     if kind.relation == "set":
-        return _of_set(item)
+        return _set_item_path_element(item)
     if not isinstance(item, dict):
         why = "a null element" if item is None else "non-map elements"
         raise ElementError(f"associative list with keys may not have {why}")
@@ -47,7 +47,7 @@ def element_of(kind: List, item: JsonTree) -> str:
     return key_element(values)
 
 
-def _of_set(item: JsonTree) -> str:
+def _set_item_path_element(item: JsonTree) -> str:
     if isinstance(item, dict):
         raise ElementError("associative list without keys has an element that's a map type")
     if isinstance(item, list):
@@ -57,7 +57,7 @@ def _of_set(item: JsonTree) -> str:
     return value_element(item)
 
 
-def same(left: JsonTree, right: JsonTree) -> bool:
+def values_equal(left: JsonTree, right: JsonTree) -> bool:
     """Returns whether two JSON values are equal. Unlike in Python, true does not equal 1."""
     if left is right:
         return True
@@ -68,7 +68,7 @@ def same(left: JsonTree, right: JsonTree) -> bool:
     return encode(left) == encode(right) or equal(left, right)
 
 
-def form_of(node: Node, value: JsonTree) -> str:
+def resolve_value_form(node: Node, value: JsonTree) -> str:
     """Returns "map", "list" or "scalar". For null or a value of the wrong type, returns the first form that
     the schema allows.
     """

@@ -16,7 +16,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree
 from kube.apimachinery.serializer import encode
 from kube.base.cache import memoize
-from kube.base.cost import in_order, spend
+from kube.base.cost import sort_in_chunks, spend
 
 Path = tuple[str, ...]
 FieldSet = frozenset[Path]
@@ -40,15 +40,15 @@ def value_element(value: Any) -> str:
 
 
 @memoize(_CACHE_SIZE)
-def _decoded(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
+def _cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
     """Returns the cache slot for a ``fieldsV1``: a list that gets the field set when it is encoded or decoded."""
     return []
 
 
 @memoize(_CACHE_SIZE, 8 << 20, lambda text: _SET_BYTES * len(text))
-def to_fields(fields: FieldSet) -> msgspec.Raw:
-    data = _ENCODE(_in_order(_nested(fields)))
-    if not (known := _decoded(data)):
+def encode_fields_v1(fields: FieldSet) -> msgspec.Raw:
+    data = _ENCODE(_sort_tree(_to_nested_dicts(fields)))
+    if not (known := _cache_slot(data)):
         known.append(fields)
     return msgspec.Raw(data)
 
@@ -57,7 +57,7 @@ _ENCODE: Final = msgspec.json.Encoder().encode
 """This encoder preserves the order of keys."""
 
 
-def _nested(fields: Iterable[Path]) -> dict[str, Any]:
+def _to_nested_dicts(fields: Iterable[Path]) -> dict[str, Any]:
     """Converts the set to nested dicts, in which the key ``.`` marks a member that also has children."""
     root: dict[str, Any] = {}
     for path in fields:
@@ -76,33 +76,33 @@ _LEAF: Final[dict[str, Any]] = {}
 """The shared value for members without children."""
 
 
-def _in_order(tree: dict[str, Any]) -> dict[str, Any]:
+def _sort_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
-    keys = in_order(tuple(tree))
+    keys = sort_in_chunks(tuple(tree))
     if keys and not keys[-1].startswith("f"):  # `f:` keys alone are already in order
-        keys = in_order(keys, _order)
-    return {key: _in_order(below) if (below := tree[key]) else _LEAF for key in keys}
+        keys = sort_in_chunks(keys, _element_sort_key)
+    return {key: _sort_tree(below) if (below := tree[key]) else _LEAF for key in keys}
 
 
-def _order(element: str) -> tuple[Any, ...]:
+def _element_sort_key(element: str) -> tuple[Any, ...]:
     """Returns a sort key. It is flat because garbage collecting nested tuples would pause all threads."""
     if element == _SELF:
         return (-1,)
     kind, text = element[0], element[2:]
     if kind == "k":
         values = sorted(msgspec.json.decode(text).items())
-        return (1, *(part for name, value in values for part in (name, *_value_order(value))))
+        return (1, *(part for name, value in values for part in (name, *_value_sort_key(value))))
     if kind in "vi":
-        return (_RANKS[kind], *_value_order(msgspec.json.decode(text)))
+        return (_RANKS[kind], *_value_sort_key(msgspec.json.decode(text)))
     return (0, text)
 
 
-def message_order(path: Path) -> list[tuple[Any, ...]]:
+def path_sort_key(path: Path) -> list[tuple[Any, ...]]:
     """Returns the sort key for paths in messages, which puts an object's direct members before nested ones."""
-    return [(1, *_order(element)) for element in path[:-1]] + [(0, *_order(path[-1]))]
+    return [(1, *_element_sort_key(element)) for element in path[:-1]] + [(0, *_element_sort_key(path[-1]))]
 
 
-def _value_order(value: Any) -> tuple[int, Any]:
+def _value_sort_key(value: Any) -> tuple[int, Any]:
     """Numbers come before strings, and strings before booleans."""
     if isinstance(value, bool):
         return (2, value)
@@ -111,9 +111,9 @@ def _value_order(value: Any) -> tuple[int, Any]:
     return (1, value) if isinstance(value, str) else (3, encode(value))
 
 
-def from_fields(data: bytes) -> FieldSet:
+def decode_fields_v1(data: bytes) -> FieldSet:
     """Decodes a ``fieldsV1``, skipping elements with an unknown prefix. Raises ValueError."""
-    known = _decoded(data)
+    known = _cache_slot(data)
     if known:
         return known[0]
     spend(5 * len(data))
@@ -121,30 +121,30 @@ def from_fields(data: bytes) -> FieldSet:
     try:
         tree = msgspec.json.decode(data)
         if tree is not None:
-            _read(tree, (), found)
+            _collect_paths(tree, (), found)
     except RecursionError:
         raise ValueError(MAX_DEPTH_EXCEEDED) from None
     known.append(frozenset(found))
     return known[0]
 
 
-def _read(tree: JsonTree, path: Path, found: list[Path]) -> None:
+def _collect_paths(tree: JsonTree, path: Path, found: list[Path]) -> None:
     if not isinstance(tree, dict):
-        raise ValueError(f"expected an object at {show(path)}")  # noqa: TRY004  # bad data, not a bug
+        raise ValueError(f"expected an object at {format_path(path)}")  # noqa: TRY004  # bad data, not a bug
     for key, below in tree.items():
         if key == _SELF:
             continue
-        element = _canonical(key)
+        element = _canonicalize_element(key)
         if element is None:
             continue
         at = (*path, element)
-        _read(below, at, found)
+        _collect_paths(below, at, found)
         if not below or _SELF in below:
             found.append(at)
 
 
 @memoize(_CACHE_SIZE)
-def _canonical(element: str) -> str | None:
+def _canonicalize_element(element: str) -> str | None:
     """Returns the element in canonical form, or None if its prefix is unknown. Raises ValueError."""
     if len(element) < 2 or element[1] != ":":
         raise ValueError(f"missing colon: {element}")
@@ -159,12 +159,12 @@ def _canonical(element: str) -> str | None:
     return value_element(value) if kind == "v" else f"i:{value}"
 
 
-def show(path: Path) -> str:
+def format_path(path: Path) -> str:
     """Formats a path for messages: ``.spec.containers[name="a"].image``."""
-    return "".join(map(_show, path))
+    return "".join(map(_format_element, path))
 
 
-def _show(element: str) -> str:
+def _format_element(element: str) -> str:
     kind, text = element[0], element[2:]
     if kind == "f":
         return f".{text}"
@@ -172,15 +172,15 @@ def _show(element: str) -> str:
         return f"[{text}]"
     value = msgspec.json.decode(text)
     if kind == "v":
-        return f"[={_show_value(value)}]"
-    return f"[{','.join(f'{name}={_show_value(part)}' for name, part in value.items())}]"
+        return f"[={_format_value(value)}]"
+    return f"[{','.join(f'{name}={_format_value(part)}' for name, part in value.items())}]"
 
 
-def _show_value(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return quote(value) if isinstance(value, str) else encode(value).decode()
 
 
-def without(fields: FieldSet, excluded: FieldSet) -> FieldSet:
+def exclude_fields(fields: FieldSet, excluded: FieldSet) -> FieldSet:
     """Returns the set without the excluded fields and their descendants."""
     if not fields:
         return fields

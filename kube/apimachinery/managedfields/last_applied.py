@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kube.apimachinery.gofmt import json_text
+from kube.apimachinery.gofmt import escape_json_like_go
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.text import JsonSyntaxError, JsonTree
 from kube.apimachinery.managedfields.fieldsets import FieldSet
@@ -31,7 +31,7 @@ def allowed_conflicts(updater: Updater, live: JsonTree, api_version: str) -> Fie
         return None
     if not isinstance(applied, dict) or applied.get("apiVersion") != api_version:
         return None
-    return updater.unchanged(applied, live)
+    return updater.unchanged_fields(applied, live)
 
 
 def with_last_applied(tree: JsonTree, config: JsonTree) -> JsonTree:
@@ -44,7 +44,7 @@ def with_last_applied(tree: JsonTree, config: JsonTree) -> JsonTree:
         metadata["annotations"] = {
             key: value for key, value in metadata["annotations"].items() if key != ANNOTATION
         }
-    text = json_text(encode({**config, "metadata": metadata}).decode()) + "\n"
+    text = escape_json_like_go(encode({**config, "metadata": metadata}).decode()) + "\n"
     if text == held[ANNOTATION]:
         return tree
     annotations = {**held, ANNOTATION: text}

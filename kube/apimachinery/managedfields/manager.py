@@ -12,10 +12,17 @@ from typing import Final
 import msgspec
 
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.managedfields.conflicts import apply_conflict
-from kube.apimachinery.managedfields.fieldsets import FieldSet, from_fields, to_fields
+from kube.apimachinery.managedfields.conflicts import apply_conflict_error
+from kube.apimachinery.managedfields.fieldsets import FieldSet, decode_fields_v1, encode_fields_v1
 from kube.apimachinery.managedfields.last_applied import allowed_conflicts, with_last_applied
-from kube.apimachinery.managedfields.updater import ConflictsError, Manager, Owned, Owners, Trees, Updater
+from kube.apimachinery.managedfields.updater import (
+    ConflictsError,
+    Manager,
+    OwnedFields,
+    Owners,
+    Trees,
+    Updater,
+)
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
 from kube.apimachinery.time import Time
 
@@ -64,7 +71,7 @@ class ManagedFieldsError(ValueError):
     """Raised for managedFields entries that can't be decoded."""
 
 
-class State:
+class ManagedFieldsState:
     """The decoded managedFields of one object."""
 
     __slots__ = ("_sources", "owners", "times")
@@ -76,30 +83,30 @@ class State:
         """
         self.owners: Owners = {}
         self.times: dict[Manager, Time | None] = {}
-        self._sources: dict[Manager, tuple[Owned, ManagedFieldsEntry]] = {}
+        self._sources: dict[Manager, tuple[OwnedFields, ManagedFieldsEntry]] = {}
         for index, entry in enumerate(entries):
-            manager = _manager_of(entry, index)
+            manager = _parse_manager(entry, index)
             try:
-                fields = from_fields(bytes(entry.fields_v1) or b"{}")
+                fields = decode_fields_v1(bytes(entry.fields_v1) or b"{}")
             except ValueError as error:
                 raise ManagedFieldsError(f"error decoding set: {error}") from None
-            owned = Owned(fields, entry.api_version, entry.operation == APPLY)
+            owned = OwnedFields(fields, entry.api_version, entry.operation == APPLY)
             self.owners[manager] = owned
             self.times[manager] = entry.time
             if are_stored:
                 self._sources[manager] = owned, entry
 
-    def after(self, owners: Owners) -> State:
+    def with_owners(self, owners: Owners) -> ManagedFieldsState:
         """Returns a copy with the given owners, keeping the current timestamps."""
-        found = State()
+        found = ManagedFieldsState()
         found.owners, found.times, found._sources = owners, dict(self.times), self._sources
         return found
 
-    def entries(self) -> Entries:
+    def to_entries(self) -> Entries:
         """Returns the encoded entries, reusing the original entries that have not changed."""
-        return in_order([self._entry(*each) for each in self.owners.items()])
+        return sort_entries([self._build_entry(*each) for each in self.owners.items()])
 
-    def _entry(self, manager: Manager, owned: Owned) -> ManagedFieldsEntry:
+    def _build_entry(self, manager: Manager, owned: OwnedFields) -> ManagedFieldsEntry:
         time = self.times.get(manager)
         source, entry = self._sources.get(manager, (None, None))
         if entry is not None and source is owned and entry.time == time:
@@ -110,22 +117,22 @@ class State:
             api_version=owned.api_version,
             time=time,
             fields_type="FieldsV1",
-            fields_v1=to_fields(owned.fields),
+            fields_v1=encode_fields_v1(owned.fields),
             subresource=manager.subresource,
         )
 
 
-def in_order(entries: Iterable[ManagedFieldsEntry]) -> Entries:
+def sort_entries(entries: Iterable[ManagedFieldsEntry]) -> Entries:
     """Returns the entries sorted in upstream's order."""
     found = tuple(entries)
-    return found if len(found) < 2 else tuple(sorted(found, key=_order))
+    return found if len(found) < 2 else tuple(sorted(found, key=_entry_sort_key))
 
 
-def _order(entry: ManagedFieldsEntry) -> tuple[str, str, str, str, str]:
+def _entry_sort_key(entry: ManagedFieldsEntry) -> tuple[str, str, str, str, str]:
     return (entry.operation, entry.time or "", entry.manager, entry.api_version, entry.subresource)
 
 
-def _manager_of(entry: ManagedFieldsEntry, index: int) -> Manager:
+def _parse_manager(entry: ManagedFieldsEntry, index: int) -> Manager:
     """Validates the entry and returns its manager. Raises ManagedFieldsError."""
     if entry.operation not in (APPLY, UPDATE):
         raise ManagedFieldsError("operation must be `Apply` or `Update`")
@@ -147,7 +154,7 @@ class FieldManager:
         self._version = api_version
         self._subresource = subresource
 
-    def renewed(self, entries: Entries, changed: FieldSet, manager: str, now: Time) -> Entries | None:
+    def try_fast_update(self, entries: Entries, changed: FieldSet, manager: str, now: Time) -> Entries | None:
         """Returns the entries with the manager's timestamp updated, or None unless it solely owns all changed
         fields.
 
@@ -159,7 +166,7 @@ class FieldManager:
         own = (manager or "unknown", UPDATE, self._version, self._subresource)
         found = None
         for entry in entries:
-            fields = _fields_without_owner(bytes(entry.fields_v1))
+            fields = _decode_without_owner_uid(bytes(entry.fields_v1))
             if fields is None:
                 return None
             if entry.api_version != self._version:
@@ -175,23 +182,25 @@ class FieldManager:
         renewed = msgspec.structs.replace(found, time=now)
         if len(entries) == 1:
             return (renewed,)
-        return in_order([renewed if entry is found else entry for entry in entries])
+        return sort_entries([renewed if entry is found else entry for entry in entries])
 
-    def update(self, state: State, trees: Trees, manager: str, now: Time) -> State:
+    def update(self, state: ManagedFieldsState, trees: Trees, manager: str, now: Time) -> ManagedFieldsState:
         owner = Manager(manager or "unknown", UPDATE, self._version, self._subresource)
         owners = self._updater.update(state.owners, trees, _CURRENT)
         current = owners.pop(_CURRENT, None)
-        after = state.after(owners)
+        after = state.with_owners(owners)
         if current is not None and (fields := current.fields - _UNOWNED):
             held = owners.get(owner)
-            owners[owner] = Owned(fields if held is None else fields | held.fields, self._version, False)
+            owners[owner] = OwnedFields(
+                fields if held is None else fields | held.fields, self._version, False
+            )
             after.times[owner] = now
         _limit_updaters(after)
         return after
 
     def apply(
         self,
-        state: State,
+        state: ManagedFieldsState,
         live: JsonTree,
         config: JsonTree,
         manager: str,
@@ -199,7 +208,7 @@ class FieldManager:
         zero: JsonTree,
         now: Time,
         force: bool,
-    ) -> tuple[JsonTree, State]:
+    ) -> tuple[JsonTree, ManagedFieldsState]:
         """Returns the merged object and the new ownership state. The object is ``live`` itself if nothing
         changes.
 
@@ -217,14 +226,21 @@ class FieldManager:
                 conflicts = tuple(each for each in conflicts if each.path not in allowed)
                 if not conflicts:
                     return self._apply(state, live, config, manager, now=now, force=True)
-        raise apply_conflict(conflicts)
+        raise apply_conflict_error(conflicts)
 
     def _apply(
-        self, state: State, live: JsonTree, config: JsonTree, manager: str, *, now: Time, force: bool
-    ) -> tuple[JsonTree, State]:
+        self,
+        state: ManagedFieldsState,
+        live: JsonTree,
+        config: JsonTree,
+        manager: str,
+        *,
+        now: Time,
+        force: bool,
+    ) -> tuple[JsonTree, ManagedFieldsState]:
         owner = Manager(manager, APPLY, "", self._subresource)
         merged, owners = self._updater.apply(dict(state.owners), live, config, owner, force=force)
-        after = state.after(owners)
+        after = state.with_owners(owners)
         if owner in owners:
             owned = owners[owner]
             fields = owned.fields - _UNOWNED
@@ -239,32 +255,32 @@ class FieldManager:
         return merged, after
 
 
-def _fields_without_owner(text: bytes) -> FieldSet | None:
+def _decode_without_owner_uid(text: bytes) -> FieldSet | None:
     """Decodes a ``fieldsV1`` with the owner reference's UID removed. Returns None if it is malformed.
 
     Without the UID, the objects that thousands of nodes renew share one cached set. A change to an owner
     reference never matches this set, so it takes the slow path.
     """
     try:
-        return from_fields(_without_owner(text))
+        return decode_fields_v1(_strip_owner_uid(text))
     except ValueError:
         return None
 
 
-def _without_owner(fields: bytes) -> bytes:
+def _strip_owner_uid(fields: bytes) -> bytes:
     before, reference, after = fields.partition(_OWNER)
     rest = after[_UID_LENGTH:]
     return before + reference + rest if rest.startswith(_END) else fields
 
 
-def _limit_updaters(state: State) -> None:
+def _limit_updaters(state: ManagedFieldsState) -> None:
     """Merges the entries of the oldest updaters if there are too many."""
     owners, times = state.owners, state.times
     updaters = [manager for manager, owned in owners.items() if not owned.is_applied]
     surplus = len(updaters) - MAX_UPDATERS
     if surplus <= 0:
         return
-    updaters.sort(key=lambda manager: (times.get(manager) or "", _identifier(manager)))
+    updaters.sort(key=lambda manager: (times.get(manager) or "", _manager_identifier(manager)))
     first: dict[str, Manager] = {}
     for manager in updaters:
         if surplus <= 0:
@@ -277,13 +293,13 @@ def _limit_updaters(state: State) -> None:
         bucket = Manager(_ANCIENT, UPDATE, version)
         if bucket not in owners:
             owners[bucket] = owners.pop(first[version])
-        owners[bucket] = Owned(owned.fields | owners[bucket].fields, version, False)
+        owners[bucket] = OwnedFields(owned.fields | owners[bucket].fields, version, False)
         del owners[manager]
         times[bucket] = times.get(manager)
         surplus -= 1
 
 
-def _identifier(manager: Manager) -> bytes:
+def _manager_identifier(manager: Manager) -> bytes:
     """Returns the key by which upstream orders managers that have the same timestamp."""
     text = {"manager": manager.name, "operation": manager.operation, "apiVersion": manager.api_version}
     if manager.subresource:

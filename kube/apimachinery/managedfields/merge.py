@@ -10,7 +10,13 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.managedfields.elements import ABSENT, PART, element_of, form_of, same
+from kube.apimachinery.managedfields.elements import (
+    ABSENT,
+    COST_PER_ITEM,
+    list_item_path_element,
+    resolve_value_form,
+    values_equal,
+)
 from kube.apimachinery.managedfields.fieldsets import Path
 from kube.apimachinery.managedfields.schema import DEDUCED, List, Map, Node
 from kube.base.cost import spend
@@ -20,8 +26,8 @@ def merge(node: Node, live: JsonTree, applied: JsonTree) -> JsonTree:
     """Returns ``live`` with ``applied`` merged into it. Both must be valid under the schema ``node``."""
     if live is applied:
         return live
-    form = form_of(node, applied)
-    if applied is not None and form != form_of(node, live):
+    form = resolve_value_form(node, applied)
+    if applied is not None and form != resolve_value_form(node, live):
         return applied
     if form == "map" and node.map is not None and not node.map.atomic:
         held = live if isinstance(live, dict) else {}
@@ -31,15 +37,15 @@ def merge(node: Node, live: JsonTree, applied: JsonTree) -> JsonTree:
         items = live if isinstance(live, list) else []
         if items or applied:
             return _merge_list(node.list, items, applied or [])
-    return live if same(live, applied) else applied
+    return live if values_equal(live, applied) else applied
 
 
 def _merge_map(kind: Map, live: dict[str, JsonTree], applied: dict[str, JsonTree]) -> dict[str, JsonTree]:
-    spend(PART * len(applied))
+    spend(COST_PER_ITEM * len(applied))
     merged, fields, other = live, kind.fields, kind.element or DEDUCED
     for key, value in applied.items():
         held = live.get(key, ABSENT)
-        if value == held and (value.__class__ is str or same(value, held)):
+        if value == held and (value.__class__ is str or values_equal(value, held)):
             continue
         result = value if held is ABSENT else merge(fields.get(key) or other, held, value)
         if result is not held:
@@ -51,27 +57,29 @@ def _merge_map(kind: Map, live: dict[str, JsonTree], applied: dict[str, JsonTree
 
 def _merge_list(kind: List, live: list[JsonTree], applied: list[JsonTree]) -> list[JsonTree]:
     """Merges two associative lists. Applied items keep the order in which they were applied."""
-    spend(PART * (len(live) + len(applied)))
-    left = [element_of(kind, item) for item in live]
-    wanted = {element_of(kind, item): item for item in applied}
+    spend(COST_PER_ITEM * (len(live) + len(applied)))
+    left = [list_item_path_element(kind, item) for item in live]
+    wanted = {list_item_path_element(kind, item): item for item in applied}
     counts: dict[str, int] = {}
     for element in left:
         counts[element] = counts.get(element, 0) + 1
     held = {element: item for element, item in zip(left, live, strict=True) if counts[element] == 1}
 
-    def merged(element: str) -> JsonTree:
+    def merge_item(element: str) -> JsonTree:
         """Returns the merged item. Duplicates in the live list are replaced by the applied item."""
         value = wanted[element]
         return merge(kind.element, held[element], value) if element in held else value
 
-    order = _order(left, list(wanted), counts)
-    result = [merged(element) if place is None else live[place] for element, place in order]
+    order = _merged_list_order(left, list(wanted), counts)
+    result = [merge_item(element) if place is None else live[place] for element, place in order]
     if len(result) == len(live) and all(new is old for new, old in zip(result, live, strict=True)):
         return live
     return result
 
 
-def _order(left: list[str], right: list[str], counts: dict[str, int]) -> Iterator[tuple[str, int | None]]:
+def _merged_list_order(
+    left: list[str], right: list[str], counts: dict[str, int]
+) -> Iterator[tuple[str, int | None]]:
     """Yields the path elements of the merged list, each with its live index, or None if the item is applied.
 
     An item that is only in the live list keeps its position relative to the items in both lists.
@@ -106,22 +114,22 @@ def _order(left: list[str], right: list[str], counts: dict[str, int]) -> Iterato
                 following = next(shared, None)
 
 
-class Selection:
+class FieldTrie:
     """A set of fields stored as a trie, for traversal alongside an object."""
 
     __slots__ = ("below", "members")
 
     def __init__(self, paths: Iterable[Path] = ()) -> None:
         self.members: set[str] = set()
-        self.below: dict[str, Selection] = {}
+        self.below: dict[str, FieldTrie] = {}
         for path in paths:
             node = self
             for element in path[:-1]:
-                node = node.below.setdefault(element, Selection())
+                node = node.below.setdefault(element, FieldTrie())
             node.members.add(path[-1])
 
 
-def remove(node: Node, tree: JsonTree, fields: Selection) -> JsonTree:
+def remove_fields(node: Node, tree: JsonTree, fields: FieldTrie) -> JsonTree:
     """Returns the tree without the given fields. A list or object that becomes empty turns into null, as upstream."""
     if isinstance(tree, dict) and node.map is not None and not node.map.atomic:
         kept: dict[str, Any] = {}
@@ -129,14 +137,14 @@ def remove(node: Node, tree: JsonTree, fields: Selection) -> JsonTree:
             element = f"f:{key}"
             if element not in fields.members:
                 below = fields.below.get(element)
-                kept[key] = value if below is None else remove(node.map.child(key), value, below)
+                kept[key] = value if below is None else remove_fields(node.map.child(key), value, below)
         return kept or None
     if isinstance(tree, list) and node.list is not None and node.list.relation != "atomic":
         items = []
         for value in tree:
-            element = element_of(node.list, value)
+            element = list_item_path_element(node.list, value)
             if element not in fields.members:
                 below = fields.below.get(element)
-                items.append(value if below is None else remove(node.list.element, value, below))
+                items.append(value if below is None else remove_fields(node.list.element, value, below))
         return items or None
     return tree

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from kube.apimachinery.managedfields.fieldsets import Path
-from kube.apimachinery.managedfields.manager import Entries, State
-from kube.apimachinery.managedfields.updater import Owned
+from kube.apimachinery.managedfields.manager import Entries, ManagedFieldsState
+from kube.apimachinery.managedfields.updater import OwnedFields
 
 API_VERSION: Final = "autoscaling/v1"
 REPLICAS: Final[Path] = ("f:spec", "f:replicas")
@@ -20,23 +20,23 @@ Paths = Mapping[str, Path]
 """Maps each API version that has a scale subresource to the path of its replicas field."""
 
 
-def to_scale(entries: Entries, paths: Paths) -> Entries:
+def to_scale_entries(entries: Entries, paths: Paths) -> Entries:
     """Returns the managedFields for the object's Scale. Raises ManagedFieldsError."""
-    state, found = State(entries), State()
+    state, found = ManagedFieldsState(entries), ManagedFieldsState()
     for manager, owned in state.owners.items():
         if paths.get(owned.api_version) in owned.fields:
-            found.owners[manager] = Owned(frozenset((REPLICAS,)), API_VERSION, owned.is_applied)
+            found.owners[manager] = OwnedFields(frozenset((REPLICAS,)), API_VERSION, owned.is_applied)
             found.times[manager] = state.times[manager]
-    return found.entries()
+    return found.to_entries()
 
 
-def to_object(entries: Entries, scale: Entries, api_version: str, paths: Paths) -> Entries:
+def to_parent_entries(entries: Entries, scale: Entries, api_version: str, paths: Paths) -> Entries:
     """Returns the object's managedFields after its Scale was written in ``api_version``. Raises
     ManagedFieldsError.
 
     A manager that lost ownership of replicas in the Scale also loses it in the object.
     """
-    state, scaled, found = State(entries), State(scale).owners, State()
+    state, scaled, found = ManagedFieldsState(entries), ManagedFieldsState(scale).owners, ManagedFieldsState()
     for manager, owned in state.owners.items():
         path, kept = paths.get(owned.api_version), owned
         if path in owned.fields and scaled.pop(manager, None) is None:
@@ -47,6 +47,6 @@ def to_object(entries: Entries, scale: Entries, api_version: str, paths: Paths) 
     path = paths.get(api_version)
     for manager, owned in scaled.items():
         if REPLICAS in owned.fields and path is not None:
-            found.owners[manager] = Owned(frozenset((path,)), api_version, owned.is_applied)
+            found.owners[manager] = OwnedFields(frozenset((path,)), api_version, owned.is_applied)
             found.times[manager] = state.times.get(manager)
-    return found.entries()
+    return found.to_entries()

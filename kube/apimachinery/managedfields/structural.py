@@ -27,47 +27,51 @@ _PLAIN_STRINGS: Final = ("", "byte")
 """The string formats that only accept strings. Other formats also accept numbers."""
 
 
-def merge_schema(schema: JsonTree, metadata: Node, *, preserve_unknown_fields: bool = False) -> Node:
+def build_merge_schema(schema: JsonTree, metadata: Node, *, preserve_unknown_fields: bool = False) -> Node:
     """``schema`` is a structural ``openAPIV3Schema``, and ``metadata`` the schema of ObjectMeta."""
-    root = _node({**schema, _EMBEDDED: True}, preserve_unknown_fields, metadata)
+    root = _build_node({**schema, _EMBEDDED: True}, preserve_unknown_fields, metadata)
     return DEDUCED if root.map is None else Node(root.scalar, root.map)
 
 
-def _node(schema: JsonTree, preserve: bool, metadata: Node) -> Node:
+def _build_node(schema: JsonTree, preserve: bool, metadata: Node) -> Node:
     preserve = preserve or schema.get("x-kubernetes-preserve-unknown-fields") is True
     kind = schema.get("type", "")
     if kind == "object":
-        return Node(map=_map(schema, preserve, metadata))
+        return Node(map=_build_map_schema(schema, preserve, metadata))
     if kind == "array":
-        return Node(list=_list(schema, preserve, metadata))
+        return Node(list=_build_list_schema(schema, preserve, metadata))
     if kind == "string":
         return STRING if schema.get("format", "") in _PLAIN_STRINGS else SCALAR
     if kind in _SCALARS:
         return _SCALARS[kind]
-    return Node("untyped", _map(schema, preserve, metadata), _list(schema, preserve, metadata))
+    return Node(
+        "untyped",
+        _build_map_schema(schema, preserve, metadata),
+        _build_list_schema(schema, preserve, metadata),
+    )
 
 
-def _map(schema: JsonTree, preserve: bool, metadata: Node) -> Map:
+def _build_map_schema(schema: JsonTree, preserve: bool, metadata: Node) -> Map:
     properties: dict[str, Any] = schema.get("properties") or {}
     other = schema.get("additionalProperties")
     element: Node | None = None
     if isinstance(other, dict):
-        element = _node(other, preserve, metadata)
+        element = _build_node(other, preserve, metadata)
     elif other is True or (other is None and (preserve or not properties)):
         element = DEDUCED
     typed = {"apiVersion": STRING, "kind": STRING, "metadata": metadata} if schema.get(_EMBEDDED) else {}
     return Map(
-        lambda: {name: _node(below, preserve, metadata) for name, below in properties.items()} | typed,
+        lambda: {name: _build_node(below, preserve, metadata) for name, below in properties.items()} | typed,
         element,
         atomic=schema.get("x-kubernetes-map-type") == "atomic",
     )
 
 
-def _list(schema: JsonTree, preserve: bool, metadata: Node) -> List:
+def _build_list_schema(schema: JsonTree, preserve: bool, metadata: Node) -> List:
     items = schema.get("items")
     if items is None:
         return List(UNTYPED)
-    element = _node(items, preserve, metadata)
+    element = _build_node(items, preserve, metadata)
     relation = schema.get("x-kubernetes-list-type", "atomic")
     if relation != "map":
         return List(element, relation)

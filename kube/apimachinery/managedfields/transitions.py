@@ -15,36 +15,36 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from kube.apimachinery.managedfields.manager import MAX_UPDATERS, Entries, in_order
+from kube.apimachinery.managedfields.manager import MAX_UPDATERS, Entries, sort_entries
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
 from kube.apimachinery.time import Time, from_seconds
 from kube.base.cache import LruCache
 
-_OWN_TEXT: Final = (
+_VARYING_STRING: Final = (
     rb"([0-9](?:[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z|[0-9]*\.[0-9]+\.[0-9]+\.[0-9]+)"
     rb'|kube-api-access-[a-z0-9]{5}|[a-z-]++://[^"\\]+)'
 )
 """Matches a per-object string: a timestamp, an IP address, a token volume name or a container ID."""
 
-_OWN_VALUE: Final = re.compile(b':"' + _OWN_TEXT)
+_VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
 """Matches a per-object string that is a field's value. Items of sets are never substituted."""
 
 _KEY_VALUE: Final = b'\\":\\"'
-_OWN_KEY: Final = re.compile(re.escape(_KEY_VALUE) + _OWN_TEXT)
+_VARYING_KEY: Final = re.compile(re.escape(_KEY_VALUE) + _VARYING_STRING)
 """Matches a per-object string in the key of a list item, as encoded in ``fieldsV1``."""
 
-_NEVER: Final = from_seconds(253_402_300_799)
+_TIME_PLACEHOLDER: Final = from_seconds(253_402_300_799)
 """A placeholder for the time of the change."""
 
-_MOST_TEXTS: Final = 100
-_MOST_BYTES: Final = 8 * 1024
-_MOST_CHANGES: Final = 1024
+_MAX_STRINGS: Final = 100
+_MAX_BYTES: Final = 8 * 1024
+_CACHE_SIZE: Final = 1024
 
 
 _Key = tuple[str | bytes | int, ...]
 
 
-class _Outcome(NamedTuple):
+class _EntryTemplate(NamedTuple):
     """The cached recipe for one managedFields entry after a change."""
 
     same_as: int
@@ -58,13 +58,13 @@ class _Outcome(NamedTuple):
     """
 
 
-class Transitions:
+class TransitionCache:
     """Caches managedFields changes for one resource or subresource."""
 
     def __init__(self) -> None:
-        self._known: LruCache[_Key, tuple[_Outcome, ...]] = LruCache(_MOST_CHANGES)
+        self._known: LruCache[_Key, tuple[_EntryTemplate, ...]] = LruCache(_CACHE_SIZE)
 
-    def entries(
+    def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
         """Returns ``find(now)``, from the cache if possible. The result must depend only on this method's
@@ -72,44 +72,48 @@ class Transitions:
 
         ``change`` is the cache key for the update, so equal updates must have equal bytes.
         """
-        identities = b"\0".join([_name(entry).encode() + bytes(entry.fields_v1) for entry in held])
-        if len(change) + len(identities) > _MOST_BYTES or len(held) >= MAX_UPDATERS:
+        identities = b"\0".join([_entry_identity(entry).encode() + bytes(entry.fields_v1) for entry in held])
+        if len(change) + len(identities) > _MAX_BYTES or len(held) >= MAX_UPDATERS:
             return find(now)
         if _KEY_VALUE in change:  # JSON inside a name could be mistaken for the key of a list item
             return find(now)
         # The pieces at odd indexes are the per-object strings.
-        pieces: list[Any] = [*_OWN_VALUE.split(change), b"", *_OWN_KEY.split(identities)]
+        pieces: list[Any] = [*_VARYING_VALUE.split(change), b"", *_VARYING_KEY.split(identities)]
         texts = sorted(set(pieces[1::2]))
-        if len(texts) > _MOST_TEXTS:
+        if len(texts) > _MAX_STRINGS:
             return find(now)
         pieces[1::2] = map(texts.index, pieces[1::2])
         key: _Key = (manager, *pieces)
         known = self._known.get(key)
         if known is None:
-            known = tuple(_outcome_of(entry, held, texts) for entry in find(_NEVER))
+            known = tuple(_to_entry_template(entry, held, texts) for entry in find(_TIME_PLACEHOLDER))
             self._known[key] = known
-        return in_order([_entry_of(outcome, held, texts, now) for outcome in known])
+        return sort_entries([_instantiate_entry(outcome, held, texts, now) for outcome in known])
 
 
-def _name(entry: ManagedFieldsEntry) -> str:
+def _entry_identity(entry: ManagedFieldsEntry) -> str:
     return f"{entry.manager}\0{entry.operation}\0{entry.api_version}\0{entry.subresource}\0"
 
 
-def _outcome_of(entry: ManagedFieldsEntry, held: Entries, texts: list[bytes]) -> _Outcome:
+def _to_entry_template(entry: ManagedFieldsEntry, held: Entries, texts: list[bytes]) -> _EntryTemplate:
     same_as = next((place for place, each in enumerate(held) if each is entry), -1)
     time_of = -1
-    if entry.time != _NEVER:
-        time_of = next(place for place, each in enumerate(held) if _name(each) == _name(entry))
-    first, *others = _OWN_KEY.split(bytes(entry.fields_v1))
+    if entry.time != _TIME_PLACEHOLDER:
+        time_of = next(
+            place for place, each in enumerate(held) if _entry_identity(each) == _entry_identity(entry)
+        )
+    first, *others = _VARYING_KEY.split(bytes(entry.fields_v1))
     fields: list[bytes | int] = [first]
     for own, piece in zip(others[::2], others[1::2], strict=True):
         fields += _KEY_VALUE, texts.index(own) if own in texts else own, piece
     # Copy the `Raw`, which would otherwise keep the whole decoded document alive.
     entry = replace(entry, fields_v1=entry.fields_v1.copy())
-    return _Outcome(same_as, time_of, entry, tuple(fields) if others else ())
+    return _EntryTemplate(same_as, time_of, entry, tuple(fields) if others else ())
 
 
-def _entry_of(outcome: _Outcome, held: Entries, texts: list[bytes], now: Time) -> ManagedFieldsEntry:
+def _instantiate_entry(
+    outcome: _EntryTemplate, held: Entries, texts: list[bytes], now: Time
+) -> ManagedFieldsEntry:
     if outcome.same_as >= 0:
         return held[outcome.same_as]
     fields = outcome.entry.fields_v1

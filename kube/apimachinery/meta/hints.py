@@ -9,7 +9,7 @@ from typing import Any, Final, NoReturn
 
 from kube.apimachinery.meta.struct import ApiStruct
 
-_OF_OBJECTS: Final = {
+_OBJECT_HINTS: Final = {
     "annotations": ".metadata.annotations",
     "labels": ".metadata.labels",
     "name": ".metadata.name",
@@ -18,7 +18,7 @@ _OF_OBJECTS: Final = {
 }
 
 
-class _WrongName:
+class _AttributeHint:
     __slots__ = ("_name", "_right")
 
     def __init__(self, name: str, right: str) -> None:
@@ -29,7 +29,7 @@ class _WrongName:
         raise AttributeError(f"{cls.__name__!r} object has no attribute {self._name!r}: use {self._right}")
 
 
-def _refuse_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
+def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
     raise AttributeError(
         f"{type(obj).__name__} is immutable: change the object in the cluster with client.patch, "
         f"or make a copy with msgspec.structs.replace(obj, {name}=...)"
@@ -41,7 +41,7 @@ def add_hints(values: Iterable[Any]) -> None:
     for cls in values:
         if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:
             fields = cls.__struct_fields__
-            hints = dict(_OF_OBJECTS) if "metadata" in fields else {}
+            hints = dict(_OBJECT_HINTS) if "metadata" in fields else {}
             hints.update(zip(cls.__struct_encode_fields__, [f".{each}" for each in fields], strict=True))
             for name, right in hints.items():
                 # Annotations are resolved in the class first, so a hint named ``int`` would hide that type.
@@ -51,5 +51,5 @@ def add_hints(values: Iterable[Any]) -> None:
                     and name[0] != "_"
                     and not hasattr(builtins, name)
                 ):
-                    setattr(cls, name, _WrongName(name, right))
-            cls.__setattr__ = _refuse_assignment  # type: ignore[method-assign, assignment]  # see above
+                    setattr(cls, name, _AttributeHint(name, right))
+            cls.__setattr__ = _reject_assignment  # type: ignore[method-assign, assignment]  # see above

@@ -85,7 +85,7 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         if kind and (name := getattr(metadata, "name", "")):
             namespace = getattr(metadata, "namespace", "")
             return f"<{kind} {namespace}/{name}>" if namespace else f"<{kind} {name}>"
-        fields = (f"{name}={value!r}" for name, value in given_fields(self) if name != "managed_fields")
+        fields = (f"{name}={value!r}" for name, value in non_default_fields(self) if name != "managed_fields")
         return f"{type(self).__name__}({', '.join(fields)})"
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -114,7 +114,7 @@ def _rebuild(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:
     return cls(**fields)
 
 
-def given_fields(struct: Any) -> Iterator[tuple[str, Any]]:
+def non_default_fields(struct: Any) -> Iterator[tuple[str, Any]]:
     """Yields the name and value of each Struct attribute that differs from its default."""
     names = struct.__struct_fields__
     defaults = dict(zip(reversed(names), reversed(struct.__struct_defaults__), strict=False))

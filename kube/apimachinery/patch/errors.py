@@ -28,7 +28,7 @@ class PatchConflictError(PatchError):
     """A patch that does not apply to the object. As upstream, the response is a generic 422."""
 
     def to_api_error(self) -> ApiError:
-        return errors.generic(422, "", server_message=str(self))
+        return errors.generic_server_response(422, "", server_message=str(self))
 
 
 class PatchTestError(PatchConflictError):

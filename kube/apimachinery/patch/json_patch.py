@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree, Number, kind_of
+from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree, Number, json_type_name
 from kube.apimachinery.patch.errors import (
     PatchConflictError,
     PatchFormatError,
@@ -30,7 +30,7 @@ MAX_COPIED_BYTES: Final = 3 * 1024 * 1024
 _MISSING: Final = "missing value"
 _BAD_INDEX: Final = "invalid index referenced"
 _INDEX: Final = re.compile(r"[+-]?[0-9]{1,18}", re.ASCII)
-_NOWHERE: Final = object()
+_NO_PARENT: Final = object()
 _FIELDS: Final = frozenset({"op", "path", "from", "value"})
 
 
@@ -43,18 +43,18 @@ def apply(document: JsonTree, patch: JsonTree) -> JsonTree:
     if patch is None:
         return document
     if not isinstance(patch, list):
-        raise _not(patch, "jsonpatch.Patch")
+        raise _unmarshal_error(patch, "jsonpatch.Patch")
     if len(patch) > MAX_OPERATIONS:
         raise PatchTooLargeError(
             f"The allowed maximum operations in a JSON patch is {MAX_OPERATIONS}, got {len(patch)}"
         )
     for operation in patch:
         if not isinstance(operation, dict | None):
-            raise _not(operation, "jsonpatch.Operation")
-    run = _Run(document)
+            raise _unmarshal_error(operation, "jsonpatch.Operation")
+    run = _PatchApplier(document)
     try:
         for operation in patch:
-            run.step(operation or {})
+            run.apply_operation(operation or {})
     except RecursionError:
         raise PatchFormatError(MAX_DEPTH_EXCEEDED) from None
     return run.document
@@ -63,24 +63,24 @@ def apply(document: JsonTree, patch: JsonTree) -> JsonTree:
 def unknown_fields(patch: JsonTree) -> tuple[str, ...]:
     """Returns a message for each unknown field in the patch. Raises PatchFormatError for a malformed operation."""
     if not isinstance(patch, list | None):
-        raise _not(patch, "[]handlers.jsonPatchOp")
+        raise _unmarshal_error(patch, "[]handlers.jsonPatchOp")
     problems = []
     for index, operation in enumerate(patch or ()):
         if not isinstance(operation, dict | None):
-            raise _not(operation, "handlers.jsonPatchOp")
+            raise _unmarshal_error(operation, "handlers.jsonPatchOp")
         for name, value in (operation or {}).items():
             if name not in _FIELDS:
                 problems.append(f"unknown field {quote(f'[{index}].{name}')}")
             elif name != "value" and not isinstance(value, str | None):
-                held = "object" if isinstance(value, dict) else kind_of(value)
+                held = "object" if isinstance(value, dict) else json_type_name(value)
                 raise PatchFormatError(
                     f"json: cannot unmarshal {held} into Go struct field jsonPatchOp.{name} of type string"
                 )
     return tuple(problems)
 
 
-def _not(value: object, go_type: str) -> PatchFormatError:
-    held = "object" if isinstance(value, dict) else kind_of(value)
+def _unmarshal_error(value: object, go_type: str) -> PatchFormatError:
+    held = "object" if isinstance(value, dict) else json_type_name(value)
     return PatchFormatError(f"json: cannot unmarshal {held} into Go value of type {go_type}")
 
 
@@ -99,7 +99,7 @@ def equal(left: JsonTree, right: JsonTree) -> bool:
     return isinstance(left, bool) is isinstance(right, bool) and bool(left == right)
 
 
-def _tokens(pointer: str) -> list[str] | None:
+def _split_pointer(pointer: str) -> list[str] | None:
     """Splits a JSON pointer into tokens. Returns [] for the whole document, and None if it is malformed."""
     if not pointer:
         return []
@@ -107,7 +107,7 @@ def _tokens(pointer: str) -> list[str] | None:
     return [part.replace("~1", "/").replace("~0", "~") for part in parts] if parts else None
 
 
-def _index(token: str, length: int) -> int:
+def _parse_index(token: str, length: int) -> int:
     """Parses a list index and checks it against the length. Raises PatchConflictError."""
     if not _INDEX.fullmatch(token):
         raise PatchConflictError(f'strconv.Atoi: parsing "{token}": invalid syntax')
@@ -117,7 +117,7 @@ def _index(token: str, length: int) -> int:
     return index + length if index < 0 else index
 
 
-class _Run:
+class _PatchApplier:
     """Applies one JSON patch with copy-on-write: only containers that it has copied are changed in place."""
 
     def __init__(self, document: JsonTree) -> None:
@@ -130,10 +130,10 @@ class _Run:
             "replace": self._replace,
             "move": self._move,
             "copy": self._copy,
-            "test": self._test,
+            "test": self._apply_test,
         }
 
-    def step(self, operation: dict[str, Any]) -> None:
+    def apply_operation(self, operation: dict[str, Any]) -> None:
         kind = operation.get("op")
         known = self._steps.get(kind) if isinstance(kind, str) else None
         if known is None:
@@ -142,68 +142,70 @@ class _Run:
 
     # Pointer resolution
 
-    def _container(self, tokens: list[str] | None, *, change: bool) -> Any:
+    def _find_parent(self, tokens: list[str] | None, *, change: bool) -> Any:
         """Returns the parent container of the pointer's target, or None. `change` first copies the path to
         make it writable.
         """
         if not tokens:
             return None
         if change:
-            self.document = self._owned(self.document)
+            self.document = self._copy_on_write(self.document)
         node = self.document
         for token in tokens[:-1]:
-            key = self._key(node, token)
+            key = self._resolve_key(node, token)
             if key is None:
                 return None
             if change:
-                node[key] = self._owned(node[key])
+                node[key] = self._copy_on_write(node[key])
             node = node[key]
         return node if isinstance(node, dict | list) else None
 
-    def _key(self, node: Any, token: str) -> Any:
+    def _resolve_key(self, node: Any, token: str) -> Any:
         if isinstance(node, dict):
             return token if token in node else None
         if isinstance(node, list):
             try:
-                return _index(token, len(node))
+                return _parse_index(token, len(node))
             except PatchConflictError:
                 return None
         return None
 
-    def _owned(self, node: Any) -> Any:
+    def _copy_on_write(self, node: Any) -> Any:
         if not isinstance(node, dict | list) or id(node) in self._own:
             return node
         copy: Any = node.copy()
         self._own[id(copy)] = copy
         return copy
 
-    def _read(self, tokens: list[str] | None) -> Any:
-        """Returns the value at the pointer, None for an absent member, or ``_NOWHERE`` if the parent does not exist."""
-        container = self._container(tokens, change=False)
+    def _get_value(self, tokens: list[str] | None) -> Any:
+        """Returns the value at the pointer, None for an absent member, or ``_NO_PARENT`` if the parent does
+        not exist.
+        """
+        container = self._find_parent(tokens, change=False)
         if container is None or not tokens:
-            return _NOWHERE
+            return _NO_PARENT
         if isinstance(container, dict):
             return container.get(tokens[-1])
-        return container[_index(tokens[-1], len(container))]
+        return container[_parse_index(tokens[-1], len(container))]
 
     # Patch operations
 
-    def _path(self, operation: dict[str, Any], member: str = "path") -> str:
+    def _get_operation_path(self, operation: dict[str, Any], member: str = "path") -> str:
         path = operation.get(member)
         if not isinstance(path, str):
             kind = operation["op"]
             raise PatchConflictError(f"{kind} operation failed to decode {member}: {_MISSING}")
         return path
 
-    def _value(self, operation: dict[str, Any]) -> Any:
+    def _get_operation_value(self, operation: dict[str, Any]) -> Any:
         return operation.get("value")
 
     def _add(self, operation: dict[str, Any]) -> None:
-        self._insert("add", self._path(operation), self._value(operation))
+        self._insert("add", self._get_operation_path(operation), self._get_operation_value(operation))
 
     def _insert(self, kind: str, path: str, value: Any) -> None:
-        tokens = _tokens(path)
-        container = self._container(tokens, change=True)
+        tokens = _split_pointer(path)
+        container = self._find_parent(tokens, change=True)
         if container is None or not tokens:
             missing = f'path: "{path}"' if kind == "add" else f"destination path: {path}"
             raise PatchConflictError(f"{kind} operation does not apply: doc is missing {missing}: {_MISSING}")
@@ -213,21 +215,21 @@ class _Run:
             container.append(value)
         else:
             try:
-                container.insert(_index(tokens[-1], len(container) + 1), value)
+                container.insert(_parse_index(tokens[-1], len(container) + 1), value)
             except PatchConflictError as error:
                 raise PatchConflictError(f"error in {kind} for path: '{path}': {error}") from None
 
     def _remove(self, operation: dict[str, Any]) -> None:
-        path = self._path(operation)
-        tokens = _tokens(path)
-        container = self._container(tokens, change=True)
+        path = self._get_operation_path(operation)
+        tokens = _split_pointer(path)
+        container = self._find_parent(tokens, change=True)
         if container is None or not tokens:
             raise PatchConflictError(
                 f'remove operation does not apply: doc is missing path: "{path}": {_MISSING}'
             )
-        self._take("remove", path, container, tokens[-1])
+        self._pop_value("remove", path, container, tokens[-1])
 
-    def _take(self, kind: str, path: str, container: Any, token: str) -> Any:
+    def _pop_value(self, kind: str, path: str, container: Any, token: str) -> Any:
         if isinstance(container, dict):
             if token not in container:
                 raise PatchConflictError(
@@ -235,51 +237,51 @@ class _Run:
                 )
             return container.pop(token)
         try:
-            return container.pop(_index(token, len(container)))
+            return container.pop(_parse_index(token, len(container)))
         except PatchConflictError as error:
             raise PatchConflictError(f"error in {kind} for path: '{path}': {error}") from None
 
     def _replace(self, operation: dict[str, Any]) -> None:
-        path = self._path(operation)
-        tokens = _tokens(path)
+        path = self._get_operation_path(operation)
+        tokens = _split_pointer(path)
         if tokens == []:
-            self.document = self._value(operation)
+            self.document = self._get_operation_value(operation)
             return
-        container = self._container(tokens, change=True)
+        container = self._find_parent(tokens, change=True)
         if container is None or tokens is None:
             raise PatchConflictError(
                 f"replace operation does not apply: doc is missing path: {path}: {_MISSING}"
             )
-        key = tokens[-1] if isinstance(container, dict) else self._key(container, tokens[-1])
+        key = tokens[-1] if isinstance(container, dict) else self._resolve_key(container, tokens[-1])
         if key is None:
             raise PatchConflictError(
                 f"replace operation does not apply: doc is missing key: {path}: {_MISSING}"
             )
-        container[key] = self._value(operation)
+        container[key] = self._get_operation_value(operation)
 
     def _move(self, operation: dict[str, Any]) -> None:
-        source, path = self._path(operation, "from"), self._path(operation)
-        tokens = _tokens(source)
-        container = self._container(tokens, change=True)
+        source, path = self._get_operation_path(operation, "from"), self._get_operation_path(operation)
+        tokens = _split_pointer(source)
+        container = self._find_parent(tokens, change=True)
         if container is None or not tokens:
             raise PatchConflictError(
                 f"move operation does not apply: doc is missing from path: {source}: {_MISSING}"
             )
-        self._insert("move", path, self._take("move", tokens[-1], container, tokens[-1]))
+        self._insert("move", path, self._pop_value("move", tokens[-1], container, tokens[-1]))
 
     def _copy(self, operation: dict[str, Any]) -> None:
-        source, path = self._path(operation, "from"), self._path(operation)
+        source, path = self._get_operation_path(operation, "from"), self._get_operation_path(operation)
         try:
-            value = self._read(_tokens(source))
+            value = self._get_value(_split_pointer(source))
         except PatchConflictError as error:
             raise PatchConflictError(f"error in copy for from: '{source}': {error}") from None
-        if value is _NOWHERE:
+        if value is _NO_PARENT:
             raise PatchConflictError(
                 f"copy operation does not apply: doc is missing from path: {source}: {_MISSING}"
             )
-        self._insert("copy", path, self._duplicate(value))
+        self._insert("copy", path, self._deep_copy(value))
 
-    def _duplicate(self, value: Any) -> Any:
+    def _deep_copy(self, value: Any) -> Any:
         """Returns a deep copy. Raises PatchConflictError if all copies together exceed MAX_COPIED_BYTES."""
         text = msgspec.json.encode(value)
         self._copied += len(text)
@@ -290,13 +292,13 @@ class _Run:
             )
         return msgspec.json.decode(text)
 
-    def _test(self, operation: dict[str, Any]) -> None:
-        path = self._path(operation)
+    def _apply_test(self, operation: dict[str, Any]) -> None:
+        path = self._get_operation_path(operation)
         try:
-            held = self._read(_tokens(path)) if path else self.document
+            held = self._get_value(_split_pointer(path)) if path else self.document
         except PatchConflictError as error:
             raise PatchConflictError(f"error in test for path: '{path}': {error}") from None
-        if held is _NOWHERE:
+        if held is _NO_PARENT:
             raise PatchConflictError(f"test operation does not apply: is missing path: {path}: {_MISSING}")
-        if not equal(held, self._value(operation)):
+        if not equal(held, self._get_operation_value(operation)):
             raise PatchTestError(f"testing value {path} failed: test failed")

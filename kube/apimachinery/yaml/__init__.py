@@ -4,9 +4,9 @@ PyYAML is imported on first use, because the import takes 10 ms and most program
 """
 
 from kube.apimachinery.yaml.errors import YamlError
-from kube.base.cost import load
+from kube.base.cost import import_off_loop
 
-__all__ = ["YamlError", "warnings_of", "yaml_to_json"]
+__all__ = ["YamlError", "duplicate_key_warnings", "yaml_to_json"]
 
 
 def yaml_to_json(data: bytes, repeated: list[str] | None = None, *, max_values: int | None = None) -> bytes:
@@ -15,12 +15,12 @@ def yaml_to_json(data: bytes, repeated: list[str] | None = None, *, max_values: 
 
     If a key is duplicated, the last value wins, and a message is appended to `repeated` if that is given.
     """
-    load("kube.apimachinery.yaml.document")
+    import_off_loop("kube.apimachinery.yaml.document")
     from kube.apimachinery.yaml.document import convert  # noqa: PLC0415  # PyYAML is slow to import
 
     return convert(data, repeated, max_values)
 
 
-def warnings_of(repeated: str) -> list[str]:
+def duplicate_key_warnings(repeated: str) -> list[str]:
     """Splits the error message about duplicate keys into one warning per key."""
     return [line.strip() for line in repeated.split("\n")[1:]] or [repeated]

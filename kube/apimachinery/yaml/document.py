@@ -17,8 +17,8 @@ from typing import Any, Final, NamedTuple
 import msgspec
 import yaml
 
-from kube.apimachinery.gofmt import plain, quote
-from kube.apimachinery.json.body_limits import MAX_BYTES, too_many_values
+from kube.apimachinery.gofmt import format_value, quote
+from kube.apimachinery.json.body_limits import MAX_BYTES, too_many_values_error
 from kube.apimachinery.yaml.errors import EXCESSIVE_ALIASING, YamlError
 
 MAX_DEPTH: Final = 500
@@ -27,7 +27,7 @@ MAX_DEPTH: Final = 500
 MAX_ALIASED_NODES: Final = 10_000
 """The maximum number of nodes that aliases may add. The bytes they add are limited to the request body size."""
 
-_EVENTS_OF_A_VALUE: Final = 3
+_MAX_EVENTS_PER_VALUE: Final = 3
 """The maximum number of parser events per value: its key, and the start and end of a collection."""
 
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -36,16 +36,16 @@ _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 def convert(data: bytes, repeated: list[str] | None, max_values: int | None) -> bytes:
     """See `kube.apimachinery.yaml.yaml_to_json`."""
     builder = _Builder()
-    most = math.inf if max_values is None else _EVENTS_OF_A_VALUE * max_values
+    most = math.inf if max_values is None else _MAX_EVENTS_PER_VALUE * max_values
     try:
-        for number, event in enumerate(_events(data)):
+        for number, event in enumerate(_parse_events(data)):
             if number > most:
-                raise too_many_values()
-            builder.take(event)
+                raise too_many_values_error()
+            builder.handle_event(event)
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         where = f"line {mark.line + 1}: " if mark else ""
-        line, problem = _line_in_go(error), error.problem or error.context
+        line, problem = _go_error_line(error), error.problem or error.context
         raise YamlError(f"yaml: {where}{problem}", f"yaml: {line and f'line {line}: '}{problem}") from None
     except yaml.reader.ReaderError as error:
         raise YamlError(f"yaml: {error.reason}") from None
@@ -54,7 +54,7 @@ def convert(data: bytes, repeated: list[str] | None, max_values: int | None) -> 
     return msgspec.json.encode(builder.document)
 
 
-def _line_in_go(error: yaml.MarkedYAMLError) -> int | str:
+def _go_error_line(error: yaml.MarkedYAMLError) -> int | str:
     """Returns the line number that go-yaml reports, or "". It is zero-based except for scanner errors, and 0
     is omitted.
     """
@@ -62,7 +62,7 @@ def _line_in_go(error: yaml.MarkedYAMLError) -> int | str:
     return (at + isinstance(error, yaml.scanner.ScannerError) if at else around) or ""
 
 
-def _events(data: bytes) -> Iterator[yaml.Event]:
+def _parse_events(data: bytes) -> Iterator[yaml.Event]:
     yield from yaml.parse(data, Loader=_LOADER)
 
 
@@ -72,7 +72,7 @@ _MERGE: Final = object()
 _NO_KEY: Final = object()
 
 
-class _Anchored(NamedTuple):
+class _AnchoredValue(NamedTuple):
     """An anchored value, with the size that each alias of it adds to the document."""
 
     value: Any
@@ -103,13 +103,13 @@ class _Builder:
         self.document: Any = None
         self.repeated: list[str] = []
         self._stack: list[_Frame] = []
-        self._anchors: dict[str, _Anchored] = {}
+        self._anchors: dict[str, _AnchoredValue] = {}
         self._is_found = False
         self._aliased_nodes = self._aliased_bytes = 0
 
-    def take(self, event: yaml.Event) -> None:
+    def handle_event(self, event: yaml.Event) -> None:
         if not self._stack and isinstance(event, yaml.NodeEvent):
-            if _is_nothing(event):
+            if _is_empty_document(event):
                 return
             if self._is_found:
                 line = event.start_mark.line + 1 if event.start_mark else 0
@@ -120,18 +120,18 @@ class _Builder:
             self._is_found = True
         match event:
             case yaml.ScalarEvent():
-                self._add(_scalar(event), event.anchor, (1, len(event.value), 0), event)
+                self._add_value(_parse_scalar(event), event.anchor, (1, len(event.value), 0), event)
             case yaml.MappingStartEvent():
-                self._open({}, event)
+                self._start_collection({}, event)
             case yaml.SequenceStartEvent():
-                self._open([], event)
+                self._start_collection([], event)
             case yaml.MappingEndEvent() | yaml.SequenceEndEvent():
                 frame = self._stack.pop()
-                self._add(frame.items, frame.anchor, (frame.nodes, frame.length, frame.depth), event)
+                self._add_value(frame.items, frame.anchor, (frame.nodes, frame.length, frame.depth), event)
             case yaml.AliasEvent():
                 self._add_alias(event)
 
-    def _open(self, items: dict[str, Any] | list[Any], event: Any) -> None:
+    def _start_collection(self, items: dict[str, Any] | list[Any], event: Any) -> None:
         if len(self._stack) >= MAX_DEPTH:
             raise YamlError(f"yaml: exceeded max depth of {MAX_DEPTH}")
         if event.anchor is not None:
@@ -150,11 +150,13 @@ class _Builder:
             raise YamlError(EXCESSIVE_ALIASING)
         if len(self._stack) + depth > MAX_DEPTH:
             raise YamlError(f"yaml: exceeded max depth of {MAX_DEPTH}")
-        self._add(value, None, (nodes, length, depth), event)
+        self._add_value(value, None, (nodes, length, depth), event)
 
-    def _add(self, value: Any, anchor: str | None, size: tuple[int, int, int], event: yaml.Event) -> None:
+    def _add_value(
+        self, value: Any, anchor: str | None, size: tuple[int, int, int], event: yaml.Event
+    ) -> None:
         if anchor is not None:
-            self._anchors[anchor] = _Anchored(value, *size)
+            self._anchors[anchor] = _AnchoredValue(value, *size)
         if not self._stack:
             self.document = None if value is _MERGE else value
             return
@@ -167,13 +169,13 @@ class _Builder:
         if isinstance(frame.items, list):
             frame.items.append("<<" if value is _MERGE else value)
         elif frame.key is _NO_KEY:
-            frame.key = value if value is _MERGE else _key(value)
+            frame.key = value if value is _MERGE else _to_map_key(value)
             frame.line = event.start_mark.line + 1 if event.start_mark else 0
         else:
-            self._set(frame, frame.items, "<<" if value is _MERGE else value)
+            self._set_map_entry(frame, frame.items, "<<" if value is _MERGE else value)
             frame.key = _NO_KEY
 
-    def _set(self, frame: _Frame, items: dict[str, Any], value: Any) -> None:
+    def _set_map_entry(self, frame: _Frame, items: dict[str, Any], value: Any) -> None:
         if frame.key is _MERGE:
             for merged in reversed(value if isinstance(value, list) else [value]):
                 if not isinstance(merged, dict):
@@ -187,7 +189,7 @@ class _Builder:
         frame.merged.discard(frame.key)
 
 
-def _is_nothing(event: yaml.NodeEvent) -> bool:
+def _is_empty_document(event: yaml.NodeEvent) -> bool:
     """Returns whether the event is the placeholder scalar of an empty document."""
     start, end = event.start_mark, event.end_mark
     return (
@@ -198,12 +200,12 @@ def _is_nothing(event: yaml.NodeEvent) -> bool:
     )
 
 
-def _key(value: Any) -> str:
+def _to_map_key(value: Any) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, bool | int | float):
-        return plain(value)
-    raise YamlError(f"yaml: invalid map key: {plain(value)}")
+        return format_value(value)
+    raise YamlError(f"yaml: invalid map key: {format_value(value)}")
 
 
 _TAG: Final = "tag:yaml.org,2002:"
@@ -222,27 +224,27 @@ _INTEGER: Final = re.compile(
 _BASES: Final = (16, 2, 8, 10)
 _FLOAT: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?", re.ASCII)
 _FIRST: Final = frozenset("+-0123456789.")
-_LONGEST_NUMBER: Final = 400
+_MAX_NUMBER_LENGTH: Final = 400
 
 
-def _scalar(event: yaml.ScalarEvent) -> Any:
+def _parse_scalar(event: yaml.ScalarEvent) -> Any:
     text, tag = event.value, (event.tag or "").removeprefix(_TAG)
     if tag == "binary":
-        return _binary(text)
+        return _decode_binary(text)
     if tag in ("", "!") and event.implicit[0]:
-        value = _resolved(text)
+        value = _resolve_plain_scalar(text)
     elif tag in ("int", "float", "bool", "null"):
-        value = _tagged(text, tag)
+        value = _resolve_tagged_scalar(text, tag)
     else:
         return text
     return _json_number(value) if isinstance(value, float) else value
 
 
-def _resolved(text: str) -> Any:
+def _resolve_plain_scalar(text: str) -> Any:
     """Resolves an unquoted scalar to a bool, null, number or string."""
     if text in _WORDS:
         return _WORDS[text]
-    if text[0] not in _FIRST or len(text) > _LONGEST_NUMBER:
+    if text[0] not in _FIRST or len(text) > _MAX_NUMBER_LENGTH:
         return text
     digits = text.replace("_", "") if text[0] != "." else text
     if match := _INTEGER.fullmatch(digits):
@@ -261,11 +263,13 @@ def is_string(text: str) -> bool:
     """Returns whether all YAML parsers read this unquoted scalar as a string. If not, go-yaml quotes it on output."""
     if text in _WORDS:
         return text == "<<"
-    return text[0] not in _FIRST or (_resolved(text) is text and _DATE_OR_TIME.fullmatch(text) is None)
+    return text[0] not in _FIRST or (
+        _resolve_plain_scalar(text) is text and _DATE_OR_TIME.fullmatch(text) is None
+    )
 
 
-def _tagged(text: str, tag: str) -> Any:
-    value = _resolved(text)
+def _resolve_tagged_scalar(text: str, tag: str) -> Any:
+    value = _resolve_plain_scalar(text)
     if tag == "float" and type(value) is int:
         return float(value)
     kinds = {"int": int, "float": float, "bool": bool, "null": type(None)}
@@ -275,7 +279,7 @@ def _tagged(text: str, tag: str) -> Any:
     raise YamlError(f"yaml: cannot decode !!{found} `{text}` as a !!{tag}")
 
 
-def _binary(text: str) -> str:
+def _decode_binary(text: str) -> str:
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode("utf-8", "replace")
     except binascii.Error:

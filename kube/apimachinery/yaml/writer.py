@@ -20,19 +20,19 @@ class _Dumper(_BASE):  # type: ignore[misc]  # the C library's class has no type
     """PyYAML alone would write the strings ``y`` and ``1e3`` without quotes, which Go reads as other values."""
 
 
-def _string(dumper: Any, text: str) -> yaml.ScalarNode:
+def _represent_string(dumper: Any, text: str) -> yaml.ScalarNode:
     style = "|" if "\n" in text else None if is_string(text) else '"'
     node: yaml.ScalarNode = dumper.represent_scalar(_STRING, text, style)
     return node
 
 
-def _number(dumper: Any, number: Number) -> yaml.ScalarNode:
+def _represent_number(dumper: Any, number: Number) -> yaml.ScalarNode:
     """Writes a number that overflows float64 as a string, which is how YAML parsers read it."""
-    return _string(dumper, bytes(number).decode())
+    return _represent_string(dumper, bytes(number).decode())
 
 
-_Dumper.add_representer(str, _string)
-_Dumper.add_representer(Number, _number)
+_Dumper.add_representer(str, _represent_string)
+_Dumper.add_representer(Number, _represent_number)
 
 
 def write(tree: Any) -> str:

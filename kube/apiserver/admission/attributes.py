@@ -31,10 +31,10 @@ class Attributes(Struct, frozen=True):
 
     @property
     def kind(self) -> GVK:
-        return kind_of(self.resource, self.subresource)
+        return request_gvk(self.resource, self.subresource)
 
 
-def attributes(ctx: AdmissionContext) -> Attributes:
+def build_attributes(ctx: AdmissionContext) -> Attributes:
     resource = ctx.resource
     name = ctx.name
     if not name and ctx.operation == "CREATE":
@@ -49,14 +49,14 @@ def attributes(ctx: AdmissionContext) -> Attributes:
     )
 
 
-def body_of(resource: Resource, subresource: str) -> Resource | Subresource:
+def request_body_resource(resource: Resource, subresource: str) -> Resource | Subresource:
     """Returns the resource or subresource that defines the kind of the request body."""
     row = resource.subresource(subresource) if subresource else None
     return resource if row is None or row.kind == resource.kind else row
 
 
-def kind_of(resource: Resource, subresource: str) -> GVK:
-    body = body_of(resource, subresource)
+def request_gvk(resource: Resource, subresource: str) -> GVK:
+    body = request_body_resource(resource, subresource)
     return body.group, body.version, body.kind
 
 
@@ -65,36 +65,36 @@ def admission_request(ctx: AdmissionContext, attributes: Attributes, row: Resour
     that the rules matched.
     """
     return AdmissionRequest(
-        kind=_kind(kind_of(row, attributes.subresource)),
-        resource=_resource(row),
+        kind=_to_meta_gvk(request_gvk(row, attributes.subresource)),
+        resource=_to_meta_gvr(row),
         sub_resource=attributes.subresource,
-        request_kind=_kind(attributes.kind),
-        request_resource=_resource(attributes.resource),
+        request_kind=_to_meta_gvk(attributes.kind),
+        request_resource=_to_meta_gvr(attributes.resource),
         request_sub_resource=attributes.subresource,
         name=attributes.name,
         namespace=attributes.namespace,
         operation=attributes.operation,
         user_info=ctx.user,
         dry_run=ctx.dry_run,
-        options=raw(options_of(ctx)),
+        options=to_raw_json(build_request_options(ctx)),
     )
 
 
-def _kind(gvk: GVK) -> meta_v1.GroupVersionKind:
+def _to_meta_gvk(gvk: GVK) -> meta_v1.GroupVersionKind:
     group, version, kind = gvk
     return meta_v1.GroupVersionKind(group=group, version=version, kind=kind)
 
 
-def _resource(row: Resource) -> meta_v1.GroupVersionResource:
+def _to_meta_gvr(row: Resource) -> meta_v1.GroupVersionResource:
     return meta_v1.GroupVersionResource(group=row.group, version=row.version, resource=row.plural)
 
 
-def raw(obj: Any) -> Raw:
+def to_raw_json(obj: Any) -> Raw:
     """Encodes an object, or None, as raw JSON."""
     return NULL_RAW if obj is None else Raw(encode(obj))
 
 
-def options_of(ctx: AdmissionContext) -> Any:
+def build_request_options(ctx: AdmissionContext) -> Any:
     """Returns the request's options as upstream passes them to admission. A patch gets UpdateOptions."""
     asked = ctx.options
     if ctx.operation == "CONNECT":

@@ -4,9 +4,9 @@ from typing import Any
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.admission.attributes import Attributes
-from kube.apiserver.authentication.interface import service_account
+from kube.apiserver.authentication.interface import service_account_user
 from kube.apiserver.authorization import interface
-from kube.cel.library.authorizer import Authorizer, Decision, Question, ResourceCheck
+from kube.cel.library.authorizer import AuthorizationQuery, Authorizer, Decision, ResourceCheck
 
 
 def authorizer_values(
@@ -14,13 +14,13 @@ def authorizer_values(
 ) -> dict[str, Any]:
     """Returns the CEL authorizer variables. Their functions raise UndecidedError if a webhook must be called first."""
 
-    def decide(question: Question) -> Decision:
-        who = user if question.service_account is None else service_account(*question.service_account)
-        verdict = authorizer.authorize(_attributes(question, who))
+    def decide(question: AuthorizationQuery) -> Decision:
+        who = user if question.service_account is None else service_account_user(*question.service_account)
+        verdict = authorizer.authorize(_to_authorizer_attributes(question, who))
         return Decision(verdict.decision is interface.Decision.ALLOW, verdict.reason)
 
     resource = attributes.resource
-    requested = Question(
+    requested = AuthorizationQuery(
         group=resource.group,
         resource=resource.plural,
         subresource=attributes.subresource,
@@ -33,7 +33,7 @@ def authorizer_values(
     }
 
 
-def _attributes(question: Question, user: UserInfo) -> interface.Attributes:
+def _to_authorizer_attributes(question: AuthorizationQuery, user: UserInfo) -> interface.Attributes:
     if question.path:
         return interface.Attributes(user=user, verb=question.verb, path=question.path, resource_request=False)
     return interface.Attributes(

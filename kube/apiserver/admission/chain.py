@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.interface import Mutator, Validator
-from kube.apiserver.admission.metrics import Step, StepTimes
-from kube.apiserver.storage.interface import Presence
+from kube.apiserver.admission.metrics import Step, StepLatencyRecorder
+from kube.apiserver.storage.interface import EmptinessTracker
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
@@ -26,7 +26,7 @@ class _Plan(Struct, frozen=True):
     """The plugin methods to call in one admission step, for one operation on one resource."""
 
     calls: tuple[Callable[[AdmissionContext], Any], ...]
-    times: StepTimes
+    times: StepLatencyRecorder
 
 
 class Chain:
@@ -43,16 +43,16 @@ class Chain:
         self.mutators = tuple(mutators)
         self.validators = tuple(validators)
         self._plans: dict[Step, dict[_Key, _Plan]] = {"admit": {}, "validate": {}}
-        self._times = cache(partial(StepTimes, metrics or Metrics()))
+        self._times = cache(partial(StepLatencyRecorder, metrics or Metrics()))
         """Plans with the same plugins share a StepTimes, so that their number does not grow with the number
         of resources.
         """
         self._stopwatch = stopwatch
         for plugin in {*self.mutators, *self.validators}:
             if (presence := getattr(plugin, "configured_by", None)) is not None:
-                presence.readers.append(self._forget_plans)
+                presence.readers.append(self._clear_plans)
 
-    def _forget_plans(self) -> None:
+    def _clear_plans(self) -> None:
         for plans in self._plans.values():
             plans.clear()
 
@@ -71,7 +71,7 @@ class Chain:
         """``result`` is what a plugin returns if it changes nothing."""
         resource = ctx.resource
         key = ctx.operation, resource.group, resource.plural, ctx.subresource
-        plan = self._plans[step].get(key) or self._plan(step, key)
+        plan = self._plans[step].get(key) or self._build_plan(step, key)
         stopwatch = self._stopwatch
         readings = [stopwatch()]
         try:
@@ -88,12 +88,12 @@ class Chain:
                     break
                 ctx.reinvocation.is_second = True
         except BaseException:
-            plan.times.refused([*readings, stopwatch()])
+            plan.times.record_rejected([*readings, stopwatch()])
             raise
-        plan.times.passed(readings)
+        plan.times.record_admitted(readings)
         return result
 
-    def _plan(self, step: Step, key: _Key) -> _Plan:
+    def _build_plan(self, step: Step, key: _Key) -> _Plan:
         """Builds and caches the plan for an operation on a resource. Plugins without configuration objects
         are skipped, and the plan is rebuilt when the first such object is created.
         """
@@ -108,7 +108,7 @@ class Chain:
                 or subresource not in getattr(plugin, "subresources", (subresource,))
             ):
                 continue
-            presence: Presence | None = getattr(plugin, "configured_by", None)
+            presence: EmptinessTracker | None = getattr(plugin, "configured_by", None)
             if presence is not None and presence.is_empty:
                 idle.append(plugin.name)
             else:
@@ -116,6 +116,6 @@ class Chain:
                 calls.append(getattr(plugin, step))
         found = _Plan(tuple(calls), self._times(step, operation, tuple(called), tuple(idle)))
         if len(self._plans[step]) >= _MAX_PLANS:
-            self._forget_plans()
+            self._clear_plans()
         self._plans[step][key] = found
         return found

@@ -33,6 +33,8 @@ class AdmissionContext(Context, frozen=True):
     reinvocation: Reinvocation = field(default_factory=Reinvocation)
 
 
-def for_admission(ctx: Context, operation: Operation, new: Any, old: Any, undo: Undo) -> AdmissionContext:
+def new_admission_context(
+    ctx: Context, operation: Operation, new: Any, old: Any, undo: Undo
+) -> AdmissionContext:
     fields = (*astuple(ctx), operation, new, old, undo)
     return AdmissionContext(*fields)

@@ -13,7 +13,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import EVERY_OPERATION, Lookup, Stores
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 from kube.base.on_demand import cached_property
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 GROUP: Final = "admissionregistration.k8s.io"
 
 
-class Parts(Struct, frozen=True, kw_only=True):
+class AdmissionDependencies(Struct, frozen=True, kw_only=True):
     """The API server components that dynamic admission plugins depend on."""
 
     registry: Registry
@@ -33,10 +33,10 @@ class Parts(Struct, frozen=True, kw_only=True):
     client: "Callable[[], WebhookClient]"
     metrics: Metrics
     clock: Clock
-    chance: Chance
+    chance: SeededRandom
 
 
-class _Dynamic:
+class _DynamicPlugin:
     """A plugin that lazily imports the Dispatcher class of `module`, and passes it the objects of the
     resource `plural`.
     """
@@ -44,7 +44,7 @@ class _Dynamic:
     operations = EVERY_OPERATION
     resources = None
 
-    def __init__(self, name: str, plural: str, module: str, parts: Parts) -> None:
+    def __init__(self, name: str, plural: str, module: str, parts: AdmissionDependencies) -> None:
         self.name = name
         self._objects = Lookup(parts.stores[GROUP, plural])
         self.configured_by = parts.stores[GROUP, plural].storage.presence
@@ -56,20 +56,20 @@ class _Dynamic:
         return import_module(self._module).Dispatcher(self._parts)
 
 
-class _Mutator(_Dynamic):
+class _Mutator(_DynamicPlugin):
     async def admit(self, ctx: AdmissionContext) -> Any:
         objects = await self._objects.list()
         return await self._dispatcher.admit(ctx, objects) if objects else ctx.object
 
 
-class _Validator(_Dynamic):
+class _Validator(_DynamicPlugin):
     async def validate(self, ctx: AdmissionContext) -> None:
         objects = await self._objects.list()
         if objects:
             await self._dispatcher.validate(ctx, objects)
 
 
-def dynamic_plugins(parts: Parts) -> tuple[_Dynamic, ...]:
+def dynamic_plugins(parts: AdmissionDependencies) -> tuple[_DynamicPlugin, ...]:
     """Returns the webhook and policy plugins, in upstream's order."""
     return (
         _Mutator("MutatingAdmissionPolicy", "mutatingadmissionpolicies", "policies.mutating", parts),

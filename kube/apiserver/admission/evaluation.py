@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import field
-from kube.apiserver.authorization.interface import settled
+from kube.apiserver.authorization.interface import run_with_authz_webhooks
 from kube.base.offload import offload
 from kube.cel.errors import EvaluationError
 
@@ -22,7 +22,9 @@ BUDGET: Final = 10_000_000
 CONDITIONS_BUDGET: Final = 2_500_000
 """The CEL cost budget for the match conditions of one webhook or policy."""
 
-_SPENT: Final = "validation failed due to running out of cost budget, no further validation rules will be run"
+_BUDGET_EXHAUSTED: Final = (
+    "validation failed due to running out of cost budget, no further validation rules will be run"
+)
 
 
 class ExpressionError(Exception):
@@ -33,11 +35,11 @@ class BudgetError(Exception):
     """Raised if the cost budget is exhausted, after which no further expressions may run."""
 
 
-def runner(*, asks: bool) -> Runner:
+def choose_runner(*, asks: bool) -> Runner:
     """Returns the function that runs a request's expressions. Long ones run in a thread, unless they call
     authorizers (``asks``), whose state is only safe to read on the event loop.
     """
-    return settled if asks else offload
+    return run_with_authz_webhooks if asks else offload
 
 
 class Activation:
@@ -65,15 +67,15 @@ class Activation:
         try:
             value, cost = expression.program.evaluate(self._values)
         except EvaluationError as error:
-            self._spend(error.cost)
+            self._charge_cost(error.cost)
             raise
-        self._spend(cost)
+        self._charge_cost(cost)
         return value
 
-    def _spend(self, cost: int) -> None:
+    def _charge_cost(self, cost: int) -> None:
         self.budget -= cost
         if self.budget < 0:
-            raise BudgetError(_SPENT)
+            raise BudgetError(_BUDGET_EXHAUSTED)
 
 
 class _Variables(Mapping[str, Any]):
@@ -103,7 +105,7 @@ class _Variables(Mapping[str, Any]):
         return len(self._expressions)
 
 
-def meets(conditions: "Sequence[Expression]", activation: Activation, *, ignore: bool) -> bool:
+def meets_conditions(conditions: "Sequence[Expression]", activation: Activation, *, ignore: bool) -> bool:
     """Returns whether a request meets all match conditions. A false condition takes precedence over errors.
 
     Otherwise a failing condition raises ExpressionError, or counts as false with `ignore` (failurePolicy

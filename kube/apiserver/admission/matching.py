@@ -17,7 +17,7 @@ from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apiserver.admission.attributes import Attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.admission.versions import Versions
+from kube.apiserver.admission.versions import VersionConverter
 
 Rule = RuleWithOperations | NamedRuleWithOperations
 
@@ -31,7 +31,7 @@ EXEMPT: Final = frozenset(
 """Kinds that bypass webhooks and policies, so that a broken configuration can always be removed."""
 
 
-class Criteria(Struct, frozen=True):
+class MatchCriteria(Struct, frozen=True):
     """The conditions under which a webhook, a policy or a binding applies to a request."""
 
     rules: Sequence[Rule]
@@ -45,13 +45,13 @@ class Criteria(Struct, frozen=True):
     """The error of a malformed selector. It only fails requests that match all other criteria."""
 
 
-def criteria_of(
+def build_criteria(
     rules: Sequence[Rule],
     match_policy: str | None,
     namespaces: LabelSelector | None,
     objects: LabelSelector | None,
     excluded: Sequence[Rule] = (),
-) -> Criteria:
+) -> MatchCriteria:
     """An absent selector matches everything."""
     selectors, error = [EVERYTHING, EVERYTHING], ""
     for index, selector in enumerate((namespaces, objects)):
@@ -59,7 +59,7 @@ def criteria_of(
             selectors[index] = from_label_selector(selector or LabelSelector())
         except SelectorError as found:
             error = error or str(found)
-    return Criteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
+    return MatchCriteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
 
 
 def is_exempt(attributes: Attributes) -> bool:
@@ -69,34 +69,37 @@ def is_exempt(attributes: Attributes) -> bool:
     return (attributes.resource.group, attributes.resource.plural) in REVIEWS
 
 
-def matching_row(
-    criteria: Criteria, attributes: Attributes, equivalents: Callable[[Resource], Sequence[Resource]]
+def find_matching_resource(
+    criteria: MatchCriteria, attributes: Attributes, equivalents: Callable[[Resource], Sequence[Resource]]
 ) -> Resource | None:
     """Returns the resource in the version that the rules match, preferring the requested version, or None."""
 
-    def find(rules: Sequence[Rule]) -> Resource | None:
+    def find_match(rules: Sequence[Rule]) -> Resource | None:
         requested = attributes.resource
         if any(matches(rule, attributes, requested) for rule in rules):
             return requested
         others = equivalents(requested) if criteria.any_version and rules else ()
         return next((row for rule in rules for row in others if matches(rule, attributes, row)), None)
 
-    return None if find(criteria.excluded) is not None else find(criteria.rules)
+    return None if find_match(criteria.excluded) is not None else find_match(criteria.rules)
 
 
 def matches(rule: Rule, attributes: Attributes, resource: Resource) -> bool:
     """Returns whether the rule would match the request if it were made for ``resource``."""
     return (
-        _has(rule.operations, attributes.operation)
-        and _has(rule.api_groups, resource.group)
-        and _has(rule.api_versions, resource.version)
+        _contains_or_wildcard(rule.operations, attributes.operation)
+        and _contains_or_wildcard(rule.api_groups, resource.group)
+        and _contains_or_wildcard(rule.api_versions, resource.version)
         and _in_scope(rule.scope, resource.gvr == ("", "v1", "namespaces") or not attributes.namespace)
-        and any(_names(text, resource.plural, attributes.subresource) for text in rule.resources)
+        and any(
+            _matches_resource_pattern(text, resource.plural, attributes.subresource)
+            for text in rule.resources
+        )
         and (not (names := getattr(rule, "resource_names", ())) or attributes.name in names)
     )
 
 
-def _has(items: Sequence[str], wanted: str) -> bool:
+def _contains_or_wildcard(items: Sequence[str], wanted: str) -> bool:
     return wanted in items or "*" in items
 
 
@@ -106,25 +109,27 @@ def _in_scope(scope: str | None, cluster_wide: bool) -> bool:
     return scope == ("Cluster" if cluster_wide else "Namespaced")
 
 
-def _names(text: str, plural: str, subresource: str) -> bool:
+def _matches_resource_pattern(text: str, plural: str, subresource: str) -> bool:
     """Returns whether a pattern such as `pods`, `pods/status` or `*/scale` matches the resource and subresource."""
     resource, _, sub = text.partition("/")
     return resource in ("*", plural) and sub in ("*", subresource)
 
 
 class Matcher:
-    """Matches requests against ``Criteria``, looking up namespaces in the server's watch cache."""
+    """Matches requests against ``MatchCriteria``, looking up namespaces in the server's watch cache."""
 
-    def __init__(self, namespaces: Lookup, versions: Versions) -> None:
+    def __init__(self, namespaces: Lookup, versions: VersionConverter) -> None:
         self._namespaces = namespaces
         self._versions = versions
 
-    async def row(self, criteria: Criteria, ctx: AdmissionContext, attributes: Attributes) -> Resource | None:
+    async def match_resource(
+        self, criteria: MatchCriteria, ctx: AdmissionContext, attributes: Attributes
+    ) -> Resource | None:
         """Returns the version in which the webhook or policy gets the request, or None if it does not match.
 
         Raises ApiError (404) if the namespace does not exist, and (500) for a malformed selector.
         """
-        row = matching_row(criteria, attributes, self._versions.equivalents)
+        row = find_matching_resource(criteria, attributes, self._versions.equivalent_resources)
         if row is None or not matches_objects(criteria.object_selector, ctx.object, ctx.old_object):
             return None
         if not await self._matches_namespace(criteria.namespace_selector, ctx, attributes):
@@ -133,7 +138,7 @@ class Matcher:
             raise internal_error(criteria.error)
         return row
 
-    async def namespace(self, name: str) -> Any:
+    async def get_namespace(self, name: str) -> Any:
         """Returns the Namespace. Raises ApiError (404) if it does not exist."""
         return await self._namespaces.require("", name)
 
@@ -147,13 +152,13 @@ class Matcher:
         is_written = attributes.operation in ("CREATE", "UPDATE") and not attributes.subresource
         if (resource.group, resource.plural) == ("", "namespaces") and is_written:
             return selector.matches(ctx.object.metadata.labels)
-        return selector.matches((await self.namespace(attributes.namespace)).metadata.labels)
+        return selector.matches((await self.get_namespace(attributes.namespace)).metadata.labels)
 
 
 def matches_objects(selector: Selector, *objects: Any) -> bool:
-    return selector.empty or any(selector.matches(_labels(obj)) for obj in objects if obj is not None)
+    return selector.empty or any(selector.matches(_get_labels(obj)) for obj in objects if obj is not None)
 
 
-def _labels(obj: Any) -> Mapping[str, str]:
+def _get_labels(obj: Any) -> Mapping[str, str]:
     metadata = getattr(obj, "metadata", None)
     return {} if metadata is None else metadata.labels

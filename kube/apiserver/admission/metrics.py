@@ -4,14 +4,14 @@ from itertools import cycle, pairwise
 from operator import sub
 from typing import Final, Literal
 
-from kube.base.metrics import MOST_RECENT, Metrics
+from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Metrics
 
 Step = Literal["admit", "validate"]
 
 _SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
-class StepTimes:
+class StepLatencyRecorder:
     """Records the latency of an admission step and of each plugin in ``called``. Plugins in ``idle`` are
     recorded as taking no time.
 
@@ -40,18 +40,18 @@ class StepTimes:
         self._width = len(called) + 1
         self._recent: list[float] = []
         """The concatenated stopwatch readings of runs that have not been added to the histograms yet."""
-        metrics.collect(f"admission {step} {operation} {called} {idle}", self._settle)
+        metrics.collect(f"admission {step} {operation} {called} {idle}", self._flush)
 
-    def passed(self, readings: list[float]) -> None:
+    def record_admitted(self, readings: list[float]) -> None:
         """Records a run in which no plugin rejected the request."""
         if len(readings) != self._width:  # the plugins were reinvoked
             self._observe(readings, "false")
             return
         self._recent += readings
-        if len(self._recent) >= MOST_RECENT * self._width:
-            self._settle()
+        if len(self._recent) >= MAX_BUFFERED_OBSERVATIONS * self._width:
+            self._flush()
 
-    def refused(self, readings: list[float]) -> None:
+    def record_rejected(self, readings: list[float]) -> None:
         """Records a run whose last plugin rejected the request."""
         self._observe(readings, "true")
 
@@ -65,7 +65,7 @@ class StepTimes:
         for name in self._idle if rejected == "false" else ():
             self._plugins.child(name, *self._labels, "false").observe(0.0)
 
-    def _settle(self) -> None:
+    def _flush(self) -> None:
         """Adds the buffered runs to the histograms, one plugin at a time."""
         recent, self._recent = self._recent, []
         if not recent:

@@ -12,7 +12,7 @@ from kube.api.validation_base.equality import semantic_equal
 from kube.apiserver.admission.context import AdmissionContext, Reinvocation
 
 
-class Calls(Struct):
+class PluginCalls(Struct):
     """The webhook or policy calls that one admission plugin has made for a request, tracked by unique name."""
 
     reinvocation: Reinvocation
@@ -23,31 +23,31 @@ class Calls(Struct):
     due: set[str] = field(default_factory=set)
     """The webhooks or policies that must be reinvoked."""
 
-    def begin(self, obj: Any) -> None:
+    def begin_round(self, obj: Any) -> None:
         """Starts a round. In the second round, a change made by a built-in plugin also triggers reinvocation."""
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
-            self.require()
+            self.require_reinvocation()
 
-    def is_due(self, name: str) -> bool:
+    def should_call(self, name: str) -> bool:
         """Returns whether to call this webhook or policy. The second round only repeats calls from the first."""
         return not self.reinvocation.is_second or name in self.due
 
-    def made(self, name: str, *, changed: bool, again: bool) -> None:
+    def record_call(self, name: str, *, changed: bool, again: bool) -> None:
         """Records a call. `again` is true if the webhook or policy has reinvocationPolicy IfNeeded."""
         if changed:
-            self.require()
+            self.require_reinvocation()
             self.reinvocation.is_wanted = True
         if again:
             self.seen_by.add(name)
 
-    def require(self) -> None:
+    def require_reinvocation(self) -> None:
         self.due |= self.seen_by
         self.seen_by = set()
 
 
-def calls_of(ctx: AdmissionContext, plugin: str) -> Calls:
+def get_plugin_calls(ctx: AdmissionContext, plugin: str) -> PluginCalls:
     """Returns the plugin's call record for this request, creating it on first use."""
-    found: Calls | None = ctx.reinvocation.states.get(plugin)
+    found: PluginCalls | None = ctx.reinvocation.states.get(plugin)
     if found is None:
-        found = ctx.reinvocation.states[plugin] = Calls(ctx.reinvocation)
+        found = ctx.reinvocation.states[plugin] = PluginCalls(ctx.reinvocation)
     return found

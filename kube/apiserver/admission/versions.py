@@ -10,10 +10,15 @@ from typing import Any
 
 from msgspec import Raw, json
 
-from kube.api.resources import Objects, Resource
+from kube.api.resources import ObjectHandler, Resource
 from kube.api.types.admission_v1 import AdmissionRequest
-from kube.apimachinery.serializer import IGNORE, STRICT, DecodeError, encode, strict_failure
-from kube.apiserver.admission.attributes import Attributes, admission_request, body_of, raw
+from kube.apimachinery.serializer import IGNORE, STRICT, DecodeError, encode, strict_decoding_message
+from kube.apiserver.admission.attributes import (
+    Attributes,
+    admission_request,
+    request_body_resource,
+    to_raw_json,
+)
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
@@ -22,7 +27,7 @@ from kube.base.offload import offload
 from kube.base.on_demand import cached_property
 
 
-class Versions:
+class VersionConverter:
     """Finds equivalent resources (other versions of the same objects) and converts between them."""
 
     def __init__(self, registry: Registry, authorizer: Authorizer) -> None:
@@ -31,7 +36,7 @@ class Versions:
         self._equivalents: dict[tuple[str, str, str], tuple[Resource, ...]] = {}
         self._revision = -1
 
-    def equivalents(self, resource: Resource) -> Sequence[Resource]:
+    def equivalent_resources(self, resource: Resource) -> Sequence[Resource]:
         """Returns the other resources that share this resource's storage."""
         if self._revision != self._registry.revision:
             self._equivalents.clear()
@@ -46,12 +51,14 @@ class Versions:
             self._equivalents[resource.gvr] = found
         return found
 
-    async def of(self, ctx: AdmissionContext, attributes: Attributes, row: Resource) -> "Versioned":
+    async def convert_request(
+        self, ctx: AdmissionContext, attributes: Attributes, row: Resource
+    ) -> "VersionedRequest":
         """Converts the request to the version of `row`. Raises ApiError if a conversion webhook fails."""
         new, old = ctx.object, ctx.old_object
-        if body_of(row, attributes.subresource) is row:
+        if request_body_resource(row, attributes.subresource) is row:
             new, old = await self._convert(new, row), await self._convert(old, row)
-        return Versioned(ctx, attributes, row, (new, old), self._authorizer)
+        return VersionedRequest(ctx, attributes, row, (new, old), self._authorizer)
 
     async def _convert(self, obj: Any, row: Resource) -> Any:
         if obj is None or (obj.api_version == row.api_version and obj.kind == row.kind):
@@ -60,26 +67,28 @@ class Versions:
             return await self._registry.find(row).rest.storage.converted(obj)
         return row.objects.convert(obj)
 
-    async def changed(self, versioned: "Versioned", data: bytes, *, strict: bool = False) -> Any:
+    async def decode_mutated(
+        self, versioned: "VersionedRequest", data: bytes, *, strict: bool = False
+    ) -> Any:
         """Decodes an object mutated by a webhook or policy, applies defaults and converts it to the storage
         version.
 
         Raises DecodeError if the data is invalid. With `strict`, unknown fields are also an error.
         """
         row = versioned.row
-        body = body_of(row, versioned.attributes.subresource)
-        obj = await offload(partial(_decoded, body.objects, data, STRICT if strict else IGNORE))
+        body = request_body_resource(row, versioned.attributes.subresource)
+        obj = await offload(partial(_decode_with_defaults, body.objects, data, STRICT if strict else IGNORE))
         if body is not row:
             return obj
         return await self._convert(obj, self._registry.find(versioned.attributes.resource).resource)
 
 
-def _decoded(objects: Objects, data: bytes, mode: str) -> Any:
+def _decode_with_defaults(objects: ObjectHandler, data: bytes, mode: str) -> Any:
     """Decodes an object and applies its defaults. Raises DecodeError."""
     spend(2 * len(data))
     decoded = objects.decode_strict(data, mode)
     if decoded.problems:
-        raise DecodeError(strict_failure(decoded.problems))
+        raise DecodeError(strict_decoding_message(decoded.problems))
     obj, zero = decoded.object, objects.zero
     if (obj.api_version, obj.kind) != (zero.api_version, zero.kind):
         given, wanted = (f"({each.api_version.rpartition('/')[2]}.{each.kind})" for each in (obj, zero))
@@ -87,7 +96,7 @@ def _decoded(objects: Objects, data: bytes, mode: str) -> Any:
     return objects.default_merged(obj)
 
 
-class Versioned:
+class VersionedRequest:
     """An admission request converted to one API version. Its encoded forms are computed lazily."""
 
     def __init__(
@@ -111,21 +120,21 @@ class Versioned:
         return admission_request(self._ctx, self.attributes, self.row)
 
     @cached_property
-    def encoded(self) -> Raw:
-        return raw(self.object)
+    def encoded_object(self) -> Raw:
+        return to_raw_json(self.object)
 
     @cached_property
-    def old_encoded(self) -> Raw:
-        return raw(self.old_object)
+    def encoded_old_object(self) -> Raw:
+        return to_raw_json(self.old_object)
 
     @cached_property
-    def values(self) -> dict[str, Any]:
+    def cel_variables(self) -> dict[str, Any]:
         """The CEL variables that depend only on the request."""
         # Imported lazily because most webhooks have no CEL expressions.
         from kube.apiserver.admission.authorization import authorizer_values  # noqa: PLC0415
 
         return authorizer_values(self._authorizer, self._ctx.user, self.attributes) | {
-            "object": json.decode(self.encoded),
-            "oldObject": json.decode(self.old_encoded),
+            "object": json.decode(self.encoded_object),
+            "oldObject": json.decode(self.encoded_old_object),
             "request": json.decode(encode(self.request)),
         }

@@ -14,7 +14,7 @@ AUTOMANAGED: Final = "kube-aggregator.kubernetes.io/automanaged"
 OWN_GROUP: Final = "apiregistration.k8s.io"
 
 
-def local_services(table: ResourceTable, remote: Collection[tuple[str, str]]) -> Iterator[APIService]:
+def local_api_services(table: ResourceTable, remote: Collection[tuple[str, str]]) -> Iterator[APIService]:
     """Yields an APIService for each local group version. `remote` lists the group versions of extension servers."""
     for group, version in table.group_versions():
         if group == OWN_GROUP or (group, version) in remote:

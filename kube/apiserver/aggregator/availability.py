@@ -10,23 +10,23 @@ from kube.apimachinery.json.body_limits import check_content
 from kube.apimachinery.meta.v1 import APIResourceList
 from kube.apimachinery.serializer import DecodeError, decode
 from kube.apiserver.registry.api_services import Outcome
-from kube.apiserver.webhook.errors import OutgoingError
-from kube.apiserver.webhook.services import Objects, ready_endpoints, slices_of
-from kube.apiserver.webhook.target import Answer
+from kube.apiserver.webhook.errors import OutgoingRequestError
+from kube.apiserver.webhook.services import ObjectLookup, list_service_slices, ready_endpoints
+from kube.apiserver.webhook.target import WebhookResponse
 from kube.base.cost import spend
 from kube.base.offload import offload
 
 PASSED: Final = ("True", "Passed", "all checks passed")
 
-Discover = Callable[[APIService], Awaitable[Answer]]
+Discover = Callable[[APIService], Awaitable[WebhookResponse]]
 """Fetches the extension server's discovery document. Raises OutgoingError."""
 
 
-async def check(
-    service: APIService, services: Objects, slices: Objects, discover: Discover
+async def check_availability(
+    service: APIService, services: ObjectLookup, slices: ObjectLookup, discover: Discover
 ) -> tuple[Outcome, APIResourceList | None]:
     """Returns the Available condition and, if the server is available, its resource list."""
-    fault = await _fault_of_service(service, services, slices)
+    fault = await _check_service_endpoints(service, services, slices)
     if fault is not None:
         return ("False", *fault), None
     reference = service.spec.service
@@ -35,14 +35,14 @@ async def check(
     try:
         answer = await discover(service)
         if not 200 <= answer.status < 300:
-            raise OutgoingError(f"bad status from {url}: {answer.status}")
-        return PASSED, await offload(partial(_resources, answer.body))
-    except (ApiError, OutgoingError, DecodeError) as error:
+            raise OutgoingRequestError(f"bad status from {url}: {answer.status}")
+        return PASSED, await offload(partial(_decode_resource_list, answer.body))
+    except (ApiError, OutgoingRequestError, DecodeError) as error:
         why = f"failing or missing response from {url}: {error}"
         return ("False", "FailedDiscoveryCheck", why), None
 
 
-def _resources(body: bytes) -> APIResourceList:
+def _decode_resource_list(body: bytes) -> APIResourceList:
     """Raises ApiError (413), DecodeError."""
     spend(2 * len(body))
     check_content(body)
@@ -53,8 +53,8 @@ def discovery_path(service: APIService) -> str:
     return f"/apis/{service.spec.group}/{service.spec.version}"
 
 
-async def _fault_of_service(
-    service: APIService, services: Objects, slices: Objects
+async def _check_service_endpoints(
+    service: APIService, services: ObjectLookup, slices: ObjectLookup
 ) -> tuple[str, str] | None:
     """Returns a (reason, message) pair if the Service has no endpoint for the port, otherwise None."""
     reference = service.spec.service
@@ -68,7 +68,7 @@ async def _fault_of_service(
     port = next((port for port in found.spec.ports if port.port == reference.port), None)
     if port is None:
         return "ServicePortError", f"{shown} is not listening on port {reference.port}"
-    own = await slices_of(slices, reference.namespace, reference.name)
+    own = await list_service_slices(slices, reference.namespace, reference.name)
     if not own:
         return "EndpointsNotFound", f"cannot find endpointslices for {shown}"
     if not ready_endpoints(own, port.name, ""):

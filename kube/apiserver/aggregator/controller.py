@@ -10,18 +10,18 @@ from typing import TYPE_CHECKING, Final
 from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import APIResourceList
-from kube.apiserver.aggregator.api_services import AUTOMANAGED, local_services
+from kube.apiserver.aggregator.api_services import AUTOMANAGED, local_api_services
 from kube.apiserver.aggregator.rest import ExtensionRest
 from kube.apiserver.pki import KeyPair
-from kube.apiserver.registry.api_services import with_outcome
-from kube.apiserver.registry.rest import Registry, Resources
+from kube.apiserver.registry.api_services import with_available_condition
+from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.storage.interface import Storage, StoredEvent, WatchOptions
-from kube.apiserver.storage.resume import resume
-from kube.apiserver.webhook.services import Objects
+from kube.apiserver.storage.resume import restart_watch
+from kube.apiserver.webhook.services import ObjectLookup
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.on_demand import OnDemand, cached_property
+from kube.base.on_demand import LazyModule, cached_property
 from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
@@ -31,10 +31,10 @@ if TYPE_CHECKING:
     from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
     from kube.apiserver.webhook.client import WebhookClient
 else:
-    remote_resources = OnDemand("kube.api.remote_resources")
-    availability = OnDemand("kube.apiserver.aggregator.availability")
-    documents = OnDemand("kube.apiserver.aggregator.documents")
-    extension_server = OnDemand("kube.apiserver.aggregator.extension_server")
+    remote_resources = LazyModule("kube.api.remote_resources")
+    availability = LazyModule("kube.apiserver.aggregator.availability")
+    documents = LazyModule("kube.apiserver.aggregator.documents")
+    extension_server = LazyModule("kube.apiserver.aggregator.extension_server")
 
 CHECK_SECONDS: Final = 10.0
 """The interval between checks of an extension server that is available."""
@@ -56,16 +56,16 @@ class Aggregator:
         add: Callable[[APIService], Awaitable[object]],
         outgoing: Callable[[], WebhookClient],
         identity: Callable[[], KeyPair],
-        lookups: tuple[Objects, Objects],
+        lookups: tuple[ObjectLookup, ObjectLookup],
         clock: Clock,
-        substitutes: Iterable[Resources] = (),
+        substitutes: Iterable[ResourceHandlers] = (),
     ) -> None:
         """`add` stores a valid APIService, and `lookups` finds Services and EndpointSlices. `outgoing`
         returns the HTTP client and `identity` the current client certificate; both are only called once an
         extension server exists. `substitutes` are served unless an extension server provides their group.
         """
         self._services = services
-        self._unfollowed = [services, definitions]
+        self._unwatched = [services, definitions]
         self._registry = registry
         self._table = registry.table
         self._client = client
@@ -79,7 +79,7 @@ class Aggregator:
         self._checks: dict[GroupVersion, asyncio.Task[None]] = {}
         self._tasks = TaskOwner("aggregator")
         self._log = get_logger(__name__)
-        self._substitutes: dict[GroupVersion, list[Resources]] = {}
+        self._substitutes: dict[GroupVersion, list[ResourceHandlers]] = {}
         for each in substitutes:
             self._substitutes.setdefault(each.resource.group_version, []).append(each)
         self._substituted: set[GroupVersion] = set()
@@ -87,9 +87,9 @@ class Aggregator:
 
     async def start(self) -> None:
         """Returns once the APIServices for local groups are stored. May be retried if it raises ApiError."""
-        while self._unfollowed:
-            await self._follow(self._unfollowed[0])
-            del self._unfollowed[0]
+        while self._unwatched:
+            await self._watch_storage(self._unwatched[0])
+            del self._unwatched[0]
         await self._sync(is_start=True)
         self._tasks.start(self._run(), name="api services")
 
@@ -100,14 +100,16 @@ class Aggregator:
     def documents(self) -> documents.ExtensionDocuments:
         return documents.ExtensionDocuments(self._servers)
 
-    def server(self, group: str, version: str) -> ExtensionServer | None:
+    def get_extension_server(self, group: str, version: str) -> ExtensionServer | None:
         """Returns the extension server for a group version, or None if it is served locally."""
         return self._servers.get((group, version))
 
-    async def _follow(self, storage: Storage) -> None:
+    async def _watch_storage(self, storage: Storage) -> None:
         """Raises ApiError."""
-        again = partial(resume, "apiservices", partial(self._follow, storage), self._tasks, self._clock)
-        await storage.watch(WatchOptions(), _Signal(self._changed.set, again))
+        again = partial(
+            restart_watch, "apiservices", partial(self._watch_storage, storage), self._tasks, self._clock
+        )
+        await storage.watch(WatchOptions(), _NotifyingSink(self._changed.set, again))
 
     async def _run(self) -> None:
         attempt = 0
@@ -136,22 +138,22 @@ class Aggregator:
             for service in stored.values()
             if service.spec.service is not None
         }
-        self._follow_servers(remote)
+        self._sync_extension_servers(remote)
         # Substitutes get no APIService, because it would conflict with installing the real extension server.
         others = remote.keys() | self._substitutes.keys()
-        wanted = {service.metadata.name: service for service in local_services(self._table, others)}
+        wanted = {service.metadata.name: service for service in local_api_services(self._table, others)}
         new = (
             service
             for name, service in wanted.items()
             if name not in stored and (is_start or service.metadata.labels[AUTOMANAGED] == "true")
         )
-        await asyncio.gather(*(self._write(partial(self._add, service)) for service in new))
+        await asyncio.gather(*(self._write_idempotently(partial(self._add, service)) for service in new))
         for name, service in stored.items():
             if name not in wanted and service.metadata.labels.get(AUTOMANAGED) == "true":
-                await self._write(partial(self._client.delete, APIService, name))
+                await self._write_idempotently(partial(self._client.delete, APIService, name))
 
     @staticmethod
-    async def _write(call: Callable[[], Awaitable[object]]) -> None:
+    async def _write_idempotently(call: Callable[[], Awaitable[object]]) -> None:
         """Performs a write, tolerating that another API server has already done it. Raises ApiError."""
         try:
             await call()
@@ -161,14 +163,14 @@ class Aggregator:
 
     # -- extension servers
 
-    def _follow_servers(self, remote: Mapping[GroupVersion, APIService]) -> None:
+    def _sync_extension_servers(self, remote: Mapping[GroupVersion, APIService]) -> None:
         for group_version in self._servers.keys() - remote.keys():
             self._checks.pop(group_version).cancel()
             del self._servers[group_version]
-            self._table.withdraw(*group_version)
-            self._serve(group_version, None)
+            self._table.unregister_group_version(*group_version)
+            self._update_discovery(group_version, None)
         groups = {group for group, _ in remote}
-        self._withdraw_substitutes(groups)
+        self._remove_substitutes(groups)
         self._install_substitutes(groups)
         for group_version, service in remote.items():
             known = self._servers.get(group_version)
@@ -178,7 +180,7 @@ class Aggregator:
             if known is not None:
                 self._checks[group_version].cancel()
             spec = service.spec
-            self._table.announce(
+            self._table.register_group_version(
                 *group_version,
                 group_priority=spec.group_priority_minimum,
                 version_priority=spec.version_priority,
@@ -187,7 +189,7 @@ class Aggregator:
                 service, self._outgoing(), self._identity()
             )
             self._checks[group_version] = self._tasks.start(
-                self._check(server), name=f"check {service.metadata.name}"
+                self._monitor_availability(server), name=f"check {service.metadata.name}"
             )
 
     def _install_substitutes(self, remote_groups: Collection[str]) -> None:
@@ -198,25 +200,31 @@ class Aggregator:
                     self._registry.install(each)
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
-    def _withdraw_substitutes(self, remote_groups: Collection[str]) -> None:
+    def _remove_substitutes(self, remote_groups: Collection[str]) -> None:
         """Removes every version of the group. Otherwise clients could prefer a newer one to the extension server's."""
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] in remote_groups and group_version in self._substituted:
                 self._substituted.remove(group_version)
                 for each in substitutes:
                     self._table.remove(*each.resource.gvr)
-                    self._registry.install(Resources(resource=each.resource, rest=ExtensionRest(self.server)))
+                    self._registry.install(
+                        ResourceHandlers(
+                            resource=each.resource, rest=ExtensionRest(self.get_extension_server)
+                        )
+                    )
 
-    async def _check(self, server: ExtensionServer) -> None:
+    async def _monitor_availability(self, server: ExtensionServer) -> None:
         """Keeps the Available condition up to date for as long as the APIService exists."""
         attempt = 0
         while True:
-            server.identify(self._identity())
-            outcome, found = await availability.check(server.service, *self._lookups, server.discover)
+            server.set_client_certificate(self._identity())
+            outcome, found = await availability.check_availability(
+                server.service, *self._lookups, server.discover
+            )
             if found is not None:
-                self._serve(server.group_version, found)
+                self._update_discovery(server.group_version, found)
                 await self.documents.refresh(server)
-            service = with_outcome(server.service, outcome, self._clock.now())
+            service = with_available_condition(server.service, outcome, self._clock.now())
             if service is not server.service:
                 try:
                     server.service = await self._client.update_status(service)
@@ -228,24 +236,26 @@ class Aggregator:
             attempt = 0 if found is not None else attempt + 1
             await self._clock.sleep(_BACKOFF.delay(attempt) if attempt else CHECK_SECONDS)
 
-    def _serve(self, group_version: GroupVersion, found: APIResourceList | None) -> None:
+    def _update_discovery(self, group_version: GroupVersion, found: APIResourceList | None) -> None:
         """Makes discovery list exactly the resources in `found` for this group version. None removes them all."""
         table = self._table
         rows = (
             {}
             if found is None
-            else {row.plural: row for row in remote_resources.remote_rows(*group_version, found)}
+            else {row.plural: row for row in remote_resources.resources_from_discovery(*group_version, found)}
         )
         for row in table.in_group_version(*group_version):
             if isinstance(row, remote_resources.RemoteResource) and rows.get(row.plural) != row:
                 table.remove(*row.gvr)
         for row in rows.values():
-            self._registry.install(Resources(resource=row, rest=ExtensionRest(self.server)))
+            self._registry.install(
+                ResourceHandlers(resource=row, rest=ExtensionRest(self.get_extension_server))
+            )
             if row.gvr not in table:
                 table.add(row)
 
 
-class _Signal:
+class _NotifyingSink:
     """A watch sink that calls back on every change and ignores the events' contents."""
 
     def __init__(self, changed: Callable[[], None], ended: Callable[[], None]) -> None:

@@ -11,31 +11,31 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from kube.api.helpers.api_services import is_available
-from kube.api.openapi.foreign import ForeignDocument
+from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.json.body_limits import MAX_BYTES
-from kube.apimachinery.serializer import prepared
-from kube.apiserver.http.messages import HttpResponse, text
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apimachinery.serializer import ensure_decoder
+from kube.apiserver.http.messages import HttpResponse, text_response
+from kube.apiserver.webhook.errors import OutgoingRequestError
 
 if TYPE_CHECKING:
     from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
 
 _READER: Final = UserInfo(username="system:aggregator")
-_PASSED_ON: Final = ("Cache-Control", "ETag", "Location", "Vary")
+_FORWARDED_HEADERS: Final = ("Cache-Control", "ETag", "Location", "Vary")
 
 
-class _Entry(msgspec.Struct):
+class _OpenApiIndexEntry(msgspec.Struct):
     url: str = msgspec.field(name="serverRelativeURL")
 
 
-class _Index(msgspec.Struct):
+class _OpenApiIndex(msgspec.Struct):
     """The response body of ``/openapi/v3``."""
 
-    paths: dict[str, _Entry]
+    paths: dict[str, _OpenApiIndexEntry]
 
 
-class _Documents:
+class _ServerDocuments:
     """The OpenAPI documents that an extension server provides for one group version."""
 
     def __init__(self, server: "ExtensionServer") -> None:
@@ -43,79 +43,83 @@ class _Documents:
         self.path = "apis/{}/{}".format(*server.group_version)
         self.url = ""
         """The URL of the v3 document, or "" while it is not known."""
-        self._v2: ForeignDocument | None = None
+        self._v2: ExtensionServerDocument | None = None
         self._has_v3 = True
 
     async def refresh(self) -> None:
         """Refreshes the URL of the server's OpenAPI v3 document."""
         try:
-            answer = await self.server.ask("GET", "/openapi/v3", _READER)
+            answer = await self.server.request("GET", "/openapi/v3", _READER)
             self._has_v3 = answer.status != 404
             if self._has_v3:
-                entry = msgspec.json.decode(answer.body, type=prepared(_Index)).paths.get(self.path)
+                entry = msgspec.json.decode(answer.body, type=ensure_decoder(_OpenApiIndex)).paths.get(
+                    self.path
+                )
                 self.url = "" if entry is None else entry.url
                 return
-        except (OutgoingError, msgspec.DecodeError):
+        except (OutgoingRequestError, msgspec.DecodeError):
             return
-        document = await self.v2()
+        document = await self.fetch_v2()
         self.url = "" if document is None else f"/openapi/v3/{self.path}?hash={document.hash}"
 
-    async def v2(self) -> ForeignDocument | None:
+    async def fetch_v2(self) -> ExtensionServerDocument | None:
         """Returns the current OpenAPI v2 document, or the cached one if it cannot be fetched."""
         known = self._v2
         if not is_available(self.server.service):
             return known
         headers = () if known is None else (("If-None-Match", known.etag),)
         try:
-            answer = await self.server.ask("GET", "/openapi/v2", _READER, headers=headers, limit=MAX_BYTES)
-        except OutgoingError:
+            answer = await self.server.request(
+                "GET", "/openapi/v2", _READER, headers=headers, limit=MAX_BYTES
+            )
+        except OutgoingRequestError:
             return known
         if answer.status == 200:
             etag = answer.headers.get("ETag") or sha512(answer.body).hexdigest()
-            self._v2 = ForeignDocument(*self.server.group_version, answer.body, etag)
+            self._v2 = ExtensionServerDocument(*self.server.group_version, answer.body, etag)
         return self._v2
 
-    async def v3(self, target: str) -> HttpResponse:
+    async def fetch_v3(self, target: str) -> HttpResponse:
         """Fetches the OpenAPI v3 document at `target`. For servers without v3, converts their v2 document."""
         if not self._has_v3 and self._v2 is not None:
             return HttpResponse(200, await asyncio.to_thread(self._v2.as_v3))
         try:
-            answer = await self.server.ask("GET", target, _READER, limit=MAX_BYTES)
-        except OutgoingError as error:
-            return text(503, f"error trying to reach service: {error}\n")
-        headers = [(name, answer.headers[name]) for name in _PASSED_ON if name in answer.headers]
+            answer = await self.server.request("GET", target, _READER, limit=MAX_BYTES)
+        except OutgoingRequestError as error:
+            return text_response(503, f"error trying to reach service: {error}\n")
+        headers = [(name, answer.headers[name]) for name in _FORWARDED_HEADERS if name in answer.headers]
         return HttpResponse(answer.status, answer.body, answer.headers.get("Content-Type", ""), headers)
 
 
 class ExtensionDocuments:
-    """Implements ``endpoints.openapi.Extensions``."""
+    """Implements ``endpoints.openapi.ExtensionOpenAPISource``."""
 
     def __init__(self, servers: "Mapping[GroupVersion, ExtensionServer]") -> None:
         self._servers = servers
-        self._known: dict[GroupVersion, _Documents] = {}
+        self._known: dict[GroupVersion, _ServerDocuments] = {}
 
-    def _documents(self) -> "Mapping[GroupVersion, _Documents]":
+    def _sync_documents(self) -> "Mapping[GroupVersion, _ServerDocuments]":
         before = self._known
         self._known = {
             group_version: before[group_version]
             if group_version in before and before[group_version].server is server
-            else _Documents(server)
+            else _ServerDocuments(server)
             for group_version, server in self._servers.items()
         }
         return self._known
 
     async def refresh(self, server: "ExtensionServer") -> None:
         """Refreshes the OpenAPI document URL of an extension server."""
-        found = self._documents().get(server.group_version)
+        found = self._sync_documents().get(server.group_version)
         if found is not None:
             await found.refresh()
 
     def v3_urls(self) -> Mapping[str, str]:
-        return {each.path: each.url for each in self._documents().values() if each.url}
+        return {each.path: each.url for each in self._sync_documents().values() if each.url}
 
-    async def v3(self, path: str, target: str) -> HttpResponse:
-        return await next(each for each in self._known.values() if each.path == path).v3(target)
+    async def fetch_v3(self, path: str, target: str) -> HttpResponse:
+        return await next(each for each in self._known.values() if each.path == path).fetch_v3(target)
 
-    async def v2(self) -> "Sequence[ForeignDocument]":
-        found = await asyncio.gather(*(each.v2() for each in self._documents().values()))
+    async def fetch_v2(self) -> "Sequence[ExtensionServerDocument]":
+        found = await asyncio.gather(*(each.fetch_v2() for each in self._sync_documents().values()))
         return [document for document in found if document is not None]

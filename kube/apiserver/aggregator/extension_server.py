@@ -12,13 +12,13 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.aggregator.availability import discovery_path
 from kube.apiserver.authentication.interface import MASTERS
 from kube.apiserver.http.forward import forward
-from kube.apiserver.http.messages import Answer, HttpRequest, text
+from kube.apiserver.http.messages import Answer, HttpRequest, text_response
 from kube.apiserver.pki import KeyPair
-from kube.apiserver.webhook.client import MAX_ANSWER_BYTES, WebhookClient
-from kube.apiserver.webhook.errors import OutgoingError
-from kube.apiserver.webhook.target import Answer as WholeAnswer
+from kube.apiserver.webhook.client import MAX_RESPONSE_BYTES, WebhookClient
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import Headers, ServiceReference, Target
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.target import WebhookResponse as WholeAnswer
+from kube.apiserver.webhook.tls import TlsConfig
 
 GroupVersion = tuple[str, str]
 
@@ -39,20 +39,20 @@ class ExtensionServer:
         self._client = client
         self._target = Target(
             service=ServiceReference(reference.namespace, reference.name, reference.port or 443),
-            trust=Trust(ca=spec.ca_bundle, insecure=spec.insecure_skip_tls_verify),
+            trust=TlsConfig(ca=spec.ca_bundle, insecure=spec.insecure_skip_tls_verify),
         )
-        self.identify(identity)
+        self.set_client_certificate(identity)
 
-    def identify(self, identity: KeyPair) -> None:
+    def set_client_certificate(self, identity: KeyPair) -> None:
         """Uses this client certificate for future connections."""
         trust = replace(self._target.trust, certificate=identity.certificate, key=identity.key)
         self._target = replace(self._target, trust=trust)
 
     async def discover(self, service: APIService) -> WholeAnswer:
         """Fetches the discovery document. Raises OutgoingError."""
-        return await self.ask("GET", discovery_path(service), _AGGREGATOR)
+        return await self.request("GET", discovery_path(service), _AGGREGATOR)
 
-    async def ask(
+    async def request(
         self,
         method: str,
         path: str,
@@ -60,7 +60,7 @@ class ExtensionServer:
         *,
         headers: Headers = (),
         body: bytes = b"",
-        limit: int = MAX_ANSWER_BYTES,
+        limit: int = MAX_RESPONSE_BYTES,
     ) -> WholeAnswer:
         """Raises OutgoingError."""
         sent = [("Accept", _JSON), *user_headers(user), *headers]
@@ -73,13 +73,13 @@ class ExtensionServer:
     async def forward(self, request: HttpRequest, user: UserInfo) -> Answer:
         """Raises ApiError if the body is too long."""
         if not is_available(self.service):
-            return text(503, "service unavailable\n")
+            return text_response(503, "service unavailable\n")
         try:
             return await forward(
                 request, lambda: self._client.connect(self._target), request.target, user_headers(user)
             )
-        except (OutgoingError, ConnectionError) as error:
-            return text(503, f"error trying to reach service: {error}\n")
+        except (OutgoingRequestError, ConnectionError) as error:
+            return text_response(503, f"error trying to reach service: {error}\n")
 
 
 def user_headers(user: UserInfo) -> Iterator[tuple[str, str]]:

@@ -7,12 +7,12 @@ from urllib.parse import quote, urlencode
 from kube.api.discovery import Discovery
 from kube.api.helpers.api_services import is_available
 from kube.api.resources import ResourceTable
-from kube.apimachinery.errors import generic
+from kube.apimachinery.errors import generic_server_response
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import Entry, ListOptions, ListResult
-from kube.apiserver.webhook.errors import OutgoingError, unsuccessful
+from kube.apiserver.webhook.errors import OutgoingRequestError, error_from_response
 from kube.client.http import codec as http_codec
 from kube.client.interface import Request, Verb
 
@@ -31,33 +31,35 @@ class ExtensionRest:
         self._find = find
 
     async def list(self, ctx: Context, _: ListOptions) -> ListResult:
-        return _list_result(await self._ask(ctx, "list"))
+        return _to_list_result(await self._send_request(ctx, "list"))
 
     async def delete(self, ctx: Context, _: DeleteOptions) -> tuple[ObjectResult, bool]:
-        return ObjectResult(await self._ask(ctx, "delete")), True
+        return ObjectResult(await self._send_request(ctx, "delete")), True
 
     async def delete_collection(self, ctx: Context, _: DeleteOptions, __: ListOptions) -> ListResult:
-        return _list_result(await self._ask(ctx, "deletecollection"))
+        return _to_list_result(await self._send_request(ctx, "deletecollection"))
 
-    async def _ask(self, ctx: Context, verb: Verb) -> Any:
+    async def _send_request(self, ctx: Context, verb: Verb) -> Any:
         """Sends the request to the extension server and returns the decoded response. Raises ApiError."""
         server = self._find(*ctx.resource.group_version)
         if server is None:
-            raise generic(404, "")
+            raise generic_server_response(404, "")
         if not is_available(server.service):
-            raise generic(503, "", server_message="service unavailable")
+            raise generic_server_response(503, "", server_message="service unavailable")
         request = Request(
             verb=verb, resource=ctx.resource, namespace=ctx.namespace, name=ctx.name, options=ctx.options
         )
         sent = http_codec.encode_request(request)
         path = f"{quote(sent.path)}?{urlencode(sent.query)}"
         try:
-            answer = await server.ask(sent.method, path, ctx.user, body=sent.body)
-        except OutgoingError as error:
-            raise generic(503, "", server_message=f"error trying to reach service: {error}") from error
+            answer = await server.request(sent.method, path, ctx.user, body=sent.body)
+        except OutgoingRequestError as error:
+            raise generic_server_response(
+                503, "", server_message=f"error trying to reach service: {error}"
+            ) from error
         if answer.status not in _OK:
-            raise unsuccessful(answer.status, sent.method, answer.headers, answer.body)
-        return http_codec.decode_answer(request, answer.body)
+            raise error_from_response(answer.status, sent.method, answer.headers, answer.body)
+        return http_codec.decode_response(request, answer.body)
 
 
 class DiscoveryRest:
@@ -69,9 +71,9 @@ class DiscoveryRest:
     async def get(self, ctx: Context) -> ObjectResult:
         found = self._discovery.resource_list(ctx.namespace, ctx.name)
         if found is None:
-            raise generic(404, "")
+            raise generic_server_response(404, "")
         return ObjectResult(found)
 
 
-def _list_result(found: Any) -> ListResult:
+def _to_list_result(found: Any) -> ListResult:
     return ListResult(entries=[Entry(b"", 0, item) for item in found.items], resource_version="")

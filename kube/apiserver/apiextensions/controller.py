@@ -18,26 +18,26 @@ from kube.api.types.apiextensions_v1 import (
 from kube.apimachinery.errors import ApiError, is_conflict, is_not_found
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import DeleteOptions
-from kube.apiserver.authentication.interface import loopback
+from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.registry.context import Context
 from kube.apiserver.storage.interface import ListOptions, Storage, StoredEvent, WatchOptions
-from kube.apiserver.storage.resume import resume
+from kube.apiserver.storage.resume import restart_watch
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
 if TYPE_CHECKING:
-    from kube.apiserver.apiextensions.serving import Serving
+    from kube.apiserver.apiextensions.serving import CrdInstaller
 
 _BACKOFF: Final = Backoff(initial=0.02, cap=5.0)
 _CLEANUP_SECONDS: Final = 60.0
 """After this timeout, the status of a terminating CRD reports that objects remain."""
 
 
-class DefinitionController:
+class CrdController:
     """Serves CRDs and updates their status. ``storage`` holds the CRDs, and ``client`` is the loopback
     client. ``serving`` is not called until the first CRD appears.
     """
@@ -45,17 +45,17 @@ class DefinitionController:
     def __init__(
         self,
         storage: Storage,
-        serving: "Callable[[], Serving]",
+        serving: "Callable[[], CrdInstaller]",
         client: TypedClient,
         *,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
     ) -> None:
         self._storage = storage
         self._serving = serving
         self._client = client
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         self._tasks = TaskOwner("custom resources")
         self._log = get_logger(__name__)
         self._definitions: dict[str, CustomResourceDefinition] = {}
@@ -74,7 +74,7 @@ class DefinitionController:
         stored = {entry.object.metadata.name for entry in self._storage.peek_all()}
         for name in tuple(self._definitions):  # drop CRDs deleted while the watch was down
             if name not in stored:
-                self._forget(name)
+                self._on_crd_deleted(name)
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
@@ -85,55 +85,55 @@ class DefinitionController:
         for event in events:
             definition: CustomResourceDefinition = event.entry.object
             if event.type == "DELETED":
-                self._forget(definition.metadata.name)
+                self._on_crd_deleted(definition.metadata.name)
             else:
-                self._take(definition)
+                self._on_crd_changed(definition)
         return True
 
     def closed(self, _: ApiError | None) -> None:
-        resume("customresourcedefinitions", self.start, self._tasks, self._clock)
+        restart_watch("customresourcedefinitions", self.start, self._tasks, self._clock)
 
-    def _take(self, definition: CustomResourceDefinition) -> None:
+    def _on_crd_changed(self, definition: CustomResourceDefinition) -> None:
         name = definition.metadata.name
         self._definitions[name] = definition
-        if not (self._is_started or conditions.is_true(definition, conditions.ESTABLISHED)):
+        if not (self._is_started or conditions.is_condition_true(definition, conditions.ESTABLISHED)):
             self._unchecked.add(name)
         try:
             self._serving().put(definition)
         except Exception as error:  # noqa: BLE001  # one broken CRD must not stop the rest from being served
             self._log.error("custom resource cannot be served", definition=name, exc_info=error)
-        self._check_group(definition.spec.group)
+        self._sync_group(definition.spec.group)
 
-    def _forget(self, name: str) -> None:
+    def _on_crd_deleted(self, name: str) -> None:
         definition = self._definitions.pop(name)
         self._unchecked.discard(name)
         self._serving().remove(name)
-        self._check_group(definition.spec.group)
+        self._sync_group(definition.spec.group)
 
     # -- status
 
-    def _group(self, group: str) -> list[CustomResourceDefinition]:
+    def _crds_in_group(self, group: str) -> list[CustomResourceDefinition]:
         return [each for each in self._definitions.values() if each.spec.group == group]
 
-    def _status(self, definition: CustomResourceDefinition) -> CustomResourceDefinitionStatus:
+    def _compute_status(self, definition: CustomResourceDefinition) -> CustomResourceDefinitionStatus:
         now = self._clock.now()
-        status = conditions.next_status(definition, self._group(definition.spec.group), now)
+        status = conditions.next_status(definition, self._crds_in_group(definition.spec.group), now)
         name = definition.metadata.name
-        if name in self._unchecked or conditions.is_true(definition, conditions.NON_STRUCTURAL):
-            status = conditions.with_structure(definition, status, now)
+        if name in self._unchecked or conditions.is_condition_true(definition, conditions.NON_STRUCTURAL):
+            status = conditions.with_structural_condition(definition, status, now)
             if find_condition(status.conditions, conditions.NON_STRUCTURAL) is None:
                 self._unchecked.discard(name)
         return status
 
-    def _check_group(self, group: str) -> None:
+    def _sync_group(self, group: str) -> None:
         """Rechecks every CRD in the group, because changing one CRD can free a name that another is waiting for."""
-        for definition in self._group(group):
+        for definition in self._crds_in_group(group):
             name = definition.metadata.name
-            if self._status(definition) is not definition.status:
+            if self._compute_status(definition) is not definition.status:
                 self._due[name] = None
             if conditions.is_being_cleaned_up(definition) and name not in self._cleaning:
                 self._cleaning.add(name)
-                self._tasks.start(self._clean_up(name), name=f"delete objects of {name}")
+                self._tasks.start(self._finalize_crd(name), name=f"delete objects of {name}")
         if self._due and not self._is_working:
             self._is_working = True
             self._tasks.start(self._write_statuses(), name="status of definitions")
@@ -145,7 +145,7 @@ class DefinitionController:
             name = next(iter(self._due))
             del self._due[name]
             definition = self._definitions.get(name)
-            if definition is None or (status := self._status(definition)) is definition.status:
+            if definition is None or (status := self._compute_status(definition)) is definition.status:
                 continue
             try:
                 await self._client.update_status(replace(definition, status=status))
@@ -161,14 +161,14 @@ class DefinitionController:
 
     # -- deletion
 
-    async def _clean_up(self, name: str) -> None:
+    async def _finalize_crd(self, name: str) -> None:
         """Deletes all objects of a CRD, then removes its cleanup finalizer."""
         attempt, deadline = 0, self._clock.monotonic() + _CLEANUP_SECONDS
         while (definition := self._definitions.get(name)) is not None and conditions.is_being_cleaned_up(
             definition
         ):
             try:
-                await self._try_to_clean_up(definition, deadline)
+                await self._try_finalize_crd(definition, deadline)
             except ApiError as error:
                 if not is_conflict(error) and not is_not_found(error):
                     self._log.warning(
@@ -178,7 +178,7 @@ class DefinitionController:
             attempt += 1
         self._cleaning.discard(name)
 
-    async def _try_to_clean_up(self, definition: CustomResourceDefinition, deadline: float) -> None:
+    async def _try_finalize_crd(self, definition: CustomResourceDefinition, deadline: float) -> None:
         """Raises ApiError."""
         condition = find_condition(definition.status.conditions, conditions.TERMINATING)
         if condition is None or condition.reason == conditions.DELETION_PENDING.reason:
@@ -189,7 +189,7 @@ class DefinitionController:
         try:
             outcome = await self._delete_objects(definition)
         except ApiError as error:
-            outcome = conditions.deletion_failed(error.message)
+            outcome = conditions.deletion_failed_condition(error.message)
         if outcome is conditions.DELETION_IN_PROGRESS and self._clock.monotonic() > deadline:
             outcome = conditions.DELETION_OVERDUE
         status = conditions.with_condition(definition.status, outcome, self._clock.now())
@@ -206,7 +206,7 @@ class DefinitionController:
         self, definition: CustomResourceDefinition
     ) -> CustomResourceDefinitionCondition:
         """Returns the Terminating condition, which is true while objects still wait for finalizers. Raises ApiError."""
-        store = self._serving().store(definition.metadata.name)
+        store = self._serving().get_store(definition.metadata.name)
         if store is None:
             return (
                 conditions.OVERLAPPING
@@ -214,7 +214,7 @@ class DefinitionController:
                 else conditions.NEVER_ESTABLISHED
             )
         context = Context(
-            user=loopback(), resource=store.resource, now=self._clock.now(), chance=self._chance
+            user=loopback_user(), resource=store.resource, now=self._clock.now(), chance=self._rng
         )
         await store.delete_collection(context, DeleteOptions(), ListOptions())
         left = await store.list(context, ListOptions())

@@ -13,16 +13,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.apiextensions.custom_object import CustomObject
-from kube.api.apiextensions.objects import CustomObjects
+from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.apiserver.apiextensions.selection import Filter, selected_event, selected_list
+from kube.apiserver.apiextensions.selection import Filter, filter_event, list_with_filter
 from kube.apiserver.storage.interface import (
+    EmptinessTracker,
     Entry,
     EventSink,
     ListOptions,
     ListResult,
-    Presence,
     Selection,
     Storage,
     StorageWatch,
@@ -33,19 +33,23 @@ from kube.apiserver.storage.interface import (
 from kube.base.byte_limit import ByteLimit
 from kube.base.cost import IS_LENGTHY
 from kube.base.offload import offload
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 
 MAX_WAITING: Final = 10_000
 """The maximum number of events per watch that may be queued for conversion."""
 
 
 class Converter(Protocol):
-    async def __call__(self, objects: Sequence[CustomObject], wanted: CustomObjects) -> list[CustomObject]:
+    async def __call__(
+        self, objects: Sequence[CustomObject], wanted: CustomObjectHandler
+    ) -> list[CustomObject]:
         """Returns the objects converted to the wanted version, in the same order. Raises ApiError."""
         ...
 
 
-async def convert_nothing(objects: Sequence[CustomObject], wanted: CustomObjects) -> list[CustomObject]:
+async def convert_without_webhook(
+    objects: Sequence[CustomObject], wanted: CustomObjectHandler
+) -> list[CustomObject]:
     """Implements the `None` conversion strategy: sets apiVersion and prunes fields missing from the target schema."""
     return [wanted.convert(obj) for obj in objects]
 
@@ -60,8 +64,8 @@ class VersionStorage:
     def __init__(
         self,
         inner: Storage,
-        own: CustomObjects,
-        stored: CustomObjects,
+        own: CustomObjectHandler,
+        stored: CustomObjectHandler,
         convert: Converter,
         tasks: TaskOwner,
     ) -> None:
@@ -78,12 +82,12 @@ class VersionStorage:
         return self._inner.memo
 
     @property
-    def presence(self) -> Presence:
+    def presence(self) -> EmptinessTracker:
         return self._inner.presence
 
     @property
-    def holds_state(self) -> bool:
-        return self._inner.holds_state
+    def is_populated(self) -> bool:
+        return self._inner.is_populated
 
     def peek(self, key: bytes) -> Entry | None:
         """Returns the entry in the storage version, because conversion may need to wait for a webhook."""
@@ -92,13 +96,14 @@ class VersionStorage:
     def peek_all(self, namespace: str = "") -> Sequence[Entry]:
         return self._inner.peek_all(namespace)
 
-    async def _to_own(self, entries: Sequence[Entry]) -> list[Entry]:
+    async def _convert_entries(self, entries: Sequence[Entry]) -> list[Entry]:
         """Converts entries to this version. Results are cached for all readers, and cache misses are
         converted in one batch.
         """
         own = self._own.api_version
         cells = [
-            [entry] if entry.object.api_version == own else entry.view(own, _new_cell) for entry in entries
+            [entry] if entry.object.api_version == own else entry.view(own, _new_cache_slot)
+            for entry in entries
         ]
         missing = [(entry, cell) for entry, cell in zip(entries, cells, strict=True) if not cell]
         if missing:
@@ -111,12 +116,12 @@ class VersionStorage:
         """Converts an object of any version to this version. Raises ApiError."""
         return (await self._convert((obj,), self._own))[0]
 
-    async def _entry(self, entry: Entry) -> Entry:
+    async def _convert_entry(self, entry: Entry) -> Entry:
         if entry.object.api_version == self._own.api_version:
             return entry
-        return (await self._to_own((entry,)))[0]
+        return (await self._convert_entries((entry,)))[0]
 
-    async def _to_stored(self, obj: Any) -> Any:
+    async def _to_storage_version(self, obj: Any) -> Any:
         """Returns the object as it would be read back from the store, which is what the watch cache needs.
 
         Reading applies defaults, including to fields cleared after the request was defaulted, such as a new
@@ -127,57 +132,63 @@ class VersionStorage:
         return await offload(self._stored.default, obj) if IS_LENGTHY.get() else self._stored.default(obj)
 
     async def create(self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False) -> Entry:
-        entry = await self._inner.create(key, await self._to_stored(obj), ttl=ttl, dry_run=dry_run)
-        return await self._entry(entry)
+        entry = await self._inner.create(key, await self._to_storage_version(obj), ttl=ttl, dry_run=dry_run)
+        return await self._convert_entry(entry)
 
     async def get(self, key: bytes, resource_version: str = "") -> Entry:
-        return await self._entry(await self._inner.get(key, resource_version))
+        return await self._convert_entry(await self._inner.get(key, resource_version))
 
     async def get_list(self, options: ListOptions) -> ListResult:
         if self._own.is_only_version:
             return await self._inner.get_list(options)
-        matches = self._late_filter(options.selection)
+        matches = self._post_conversion_filter(options.selection)
         if matches is None:
-            return await self._read(options)
-        options = replace(options, selection=_by_key(options.selection))
-        return await selected_list(options, matches, self._read)
+            return await self._list_and_convert(options)
+        options = replace(options, selection=_key_only_selection(options.selection))
+        return await list_with_filter(options, matches, self._list_and_convert)
 
-    async def _read(self, options: ListOptions) -> ListResult:
+    async def _list_and_convert(self, options: ListOptions) -> ListResult:
         found = await self._inner.get_list(options)
-        return replace(found, entries=await self._to_own(found.entries))
+        return replace(found, entries=await self._convert_entries(found.entries))
 
-    def _late_filter(self, selection: Selection) -> Filter | None:
+    def _post_conversion_filter(self, selection: Selection) -> Filter | None:
         """Returns a filter to apply after webhook conversion, or None if the storage can apply the selector itself."""
         return selection.matches if self._own.is_converted_by_webhook else None
 
     def begin_update(self, key: bytes, **options: Any) -> Update:
-        return _ConvertingUpdate(self._inner.begin_update(key, **options), self._entry, self._to_stored)
+        return _ConvertingUpdate(
+            self._inner.begin_update(key, **options), self._convert_entry, self._to_storage_version
+        )
 
     async def delete(
         self, key: bytes, *, preconditions: Preconditions | None = None, dry_run: bool = False
     ) -> Entry:
-        return await self._entry(await self._inner.delete(key, preconditions=preconditions, dry_run=dry_run))
+        return await self._convert_entry(
+            await self._inner.delete(key, preconditions=preconditions, dry_run=dry_run)
+        )
 
     async def watch(self, options: WatchOptions, sink: EventSink) -> StorageWatch:
         if self._own.is_only_version:
             return await self._inner.watch(options, sink)
-        matches = self._late_filter(options.selection)
+        matches = self._post_conversion_filter(options.selection)
         if matches is None:
-            convert = self._converted
+            convert = self._convert_events
         else:
-            options = replace(options, selection=_by_key(options.selection))
-            convert = partial(self._selected, matches)
+            options = replace(options, selection=_key_only_selection(options.selection))
+            convert = partial(self._convert_and_filter_events, matches)
         converting = _ConvertingSink(sink, convert, self._tasks)
         watch = await self._inner.watch(options, converting)
         converting.watch = watch
-        await converting.caught_up()
+        await converting.wait_until_drained()
         return watch
 
-    async def _selected(self, matches: Filter, events: Sequence[StoredEvent]) -> list[StoredEvent]:
-        found = (selected_event(event, matches) for event in await self._converted(events))
+    async def _convert_and_filter_events(
+        self, matches: Filter, events: Sequence[StoredEvent]
+    ) -> list[StoredEvent]:
+        found = (filter_event(event, matches) for event in await self._convert_events(events))
         return [event for event in found if event is not None]
 
-    async def _converted(self, events: Sequence[StoredEvent]) -> list[StoredEvent]:
+    async def _convert_events(self, events: Sequence[StoredEvent]) -> list[StoredEvent]:
         entries = [
             entry
             for event in events
@@ -185,12 +196,12 @@ class VersionStorage:
             for entry in (event.entry, event.prev_entry)
             if entry is not None
         ]
-        own = dict(zip(map(id, entries), await self._to_own(entries), strict=True))
+        own = dict(zip(map(id, entries), await self._convert_entries(entries), strict=True))
         for event in events:
             if event.type == "BOOKMARK":  # a bookmark has no real object for a webhook to convert
                 bookmark = event.entry
                 own[id(bookmark)] = Entry(b"", bookmark.revision, self._own.convert(bookmark.object))
-        return [_with_entries(event, own, self._own.api_version) for event in events]
+        return [_replace_event_entries(event, own, self._own.api_version) for event in events]
 
 
 class _ConvertingUpdate(Struct, frozen=True):
@@ -215,16 +226,16 @@ class _ConvertingUpdate(Struct, frozen=True):
         return await self._inner.should_retry(error)
 
 
-def _by_key(selection: Selection) -> Selection:
+def _key_only_selection(selection: Selection) -> Selection:
     """Returns only the namespace and name of a selection, which conversion cannot change."""
     return Selection(namespace=selection.namespace, name=selection.name)
 
 
-def _new_cell(_: Entry) -> list[Entry]:
+def _new_cache_slot(_: Entry) -> list[Entry]:
     return []
 
 
-def _with_entries(event: StoredEvent, entries: dict[int, Entry], version: str) -> StoredEvent:
+def _replace_event_entries(event: StoredEvent, entries: dict[int, Entry], version: str) -> StoredEvent:
     """Returns the event with converted entries. An unchanged event is reused so that its cached encodings are
     shared.
     """
@@ -258,21 +269,21 @@ class _ConvertingSink:
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
         waiting = len(self._waiting)
         self._waiting += events
-        self._work()
+        self._ensure_worker()
         if self.watch is None:  # the initial state may have any size
             return True
         return len(self._waiting) <= MAX_WAITING and not self._limit.is_exceeded(waiting, events)
 
     def closed(self, error: ApiError | None) -> None:
         self._end.append(error)
-        self._work()
+        self._ensure_worker()
 
-    async def caught_up(self) -> None:
+    async def wait_until_drained(self) -> None:
         """Waits until all queued events have been delivered."""
         while self._task is not None:
-            await ended(self._task)
+            await wait_for_task(self._task)
 
-    def _work(self) -> None:
+    def _ensure_worker(self) -> None:
         if self._task is None and not self._tasks.closed:
             self._task = self._tasks.start(self._run(), name="convert events")
 

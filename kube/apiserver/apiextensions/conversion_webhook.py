@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kube.api.apiextensions.custom_object import CustomObject
-from kube.api.apiextensions.objects import CustomObjects
+from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_annotations, validate_labels
@@ -19,20 +19,20 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import aggregate
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES, check_content
-from kube.apimachinery.serializer import DecodeError, encode, prepared
+from kube.apimachinery.serializer import DecodeError, encode, ensure_decoder
 from kube.apiserver.webhook.client import WebhookClient
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.review import VERSIONS
-from kube.apiserver.webhook.target import target_of
-from kube.base.chance import Chance
+from kube.apiserver.webhook.target import target_from_config
+from kube.base.chance import SeededRandom
 from kube.base.cost import spend
 from kube.base.offload import offload
 
 SECONDS: Final = 30.0
 _QUERY: Final = "?timeout=30s"
-_WORK: Final = 200
+_ENCODE_COST: Final = 200
 """The cost of encoding one object, in `kube.base.cost` units."""
-_PAGE_BYTES: Final = 256 * 1024
+_BATCH_BYTES: Final = 256 * 1024
 """The maximum batch size, unless a single object is larger. This keeps responses within the body size limit."""
 _GROUP: Final = "apiextensions.k8s.io"
 _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application/json"))
@@ -41,31 +41,35 @@ _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application
 class WebhookConverter:
     """Implements ``conversion.Converter``."""
 
-    def __init__(self, definition: CustomResourceDefinition, client: WebhookClient, chance: Chance) -> None:
+    def __init__(
+        self, definition: CustomResourceDefinition, client: WebhookClient, chance: SeededRandom
+    ) -> None:
         conversion = definition.spec.conversion
         assert conversion is not None
         assert conversion.webhook is not None
         assert conversion.webhook.client_config is not None
         config = conversion.webhook.client_config
         # Manifests often use a whitespace-only CA bundle as a placeholder that is filled in later.
-        self._target = target_of(replace(config, ca_bundle=config.ca_bundle.strip()))
+        self._target = target_from_config(replace(config, ca_bundle=config.ca_bundle.strip()))
         accepted = conversion.webhook.conversion_review_versions
         self._version = next((version for version in accepted if version in VERSIONS), "v1")
         self._client = client
-        self._chance = chance
+        self._rng = chance
 
-    async def __call__(self, objects: Sequence[CustomObject], wanted: CustomObjects) -> list[CustomObject]:
+    async def __call__(
+        self, objects: Sequence[CustomObject], wanted: CustomObjectHandler
+    ) -> list[CustomObject]:
         found: list[CustomObject] = []
-        for page in await offload(partial(_pages, objects)):
-            found += await self._converted(objects[len(found) : len(found) + len(page)], page, wanted)
+        for page in await offload(partial(_encode_in_batches, objects)):
+            found += await self._convert_batch(objects[len(found) : len(found) + len(page)], page, wanted)
         return found
 
-    async def _converted(
-        self, objects: Sequence[CustomObject], encoded: Sequence[msgspec.Raw], wanted: CustomObjects
+    async def _convert_batch(
+        self, objects: Sequence[CustomObject], encoded: Sequence[msgspec.Raw], wanted: CustomObjectHandler
     ) -> list[CustomObject]:
         first = objects[0]
         subject = f"conversion webhook for {first.api_version}, Kind={first.kind}"
-        uid = self._chance.uid()
+        uid = self._rng.uid()
         request = {"uid": uid, "desiredAPIVersion": wanted.api_version, "objects": encoded}
         review = {"kind": "ConversionReview", "apiVersion": f"{_GROUP}/{self._version}", "request": request}
         try:
@@ -79,93 +83,97 @@ class WebhookConverter:
                 limit=MAX_BYTES,
             )
             if answer.status != 200:
-                raise _BadAnswerError(
+                raise _InvalidResponseError(
                     'an error on the server ("unknown") has prevented the request from succeeding'
                 )
-            converted = await offload(partial(_converted_objects, answer.body, uid, self._version))
-        except (OutgoingError, _BadAnswerError) as error:
-            raise _failed(f"{subject} failed: {error}") from None
+            converted = await offload(partial(_parse_conversion_response, answer.body, uid, self._version))
+        except (OutgoingRequestError, _InvalidResponseError) as error:
+            raise _conversion_error(f"{subject} failed: {error}") from None
         if len(converted) != len(objects):
-            raise _failed(f"{subject} returned {len(converted)} objects, expected {len(objects)}")
+            raise _conversion_error(f"{subject} returned {len(converted)} objects, expected {len(objects)}")
         found = []
         for index, (given, got) in enumerate(zip(objects, converted, strict=True)):
             try:
-                found.append(await offload(partial(_checked, given, got, wanted, index)))
-            except _BadAnswerError as error:
-                raise _failed(f"{subject} returned invalid {error}") from None
+                found.append(await offload(partial(_validate_converted_object, given, got, wanted, index)))
+            except _InvalidResponseError as error:
+                raise _conversion_error(f"{subject} returned invalid {error}") from None
         return found
 
 
-class _BadAnswerError(Exception):
+class _InvalidResponseError(Exception):
     """The conversion webhook returned an invalid response."""
 
 
-def _failed(message: str) -> ApiError:
+def _conversion_error(message: str) -> ApiError:
     return ApiError(500, "", message)
 
 
-def _pages(objects: Sequence[CustomObject]) -> list[list[msgspec.Raw]]:
+def _encode_in_batches(objects: Sequence[CustomObject]) -> list[list[msgspec.Raw]]:
     """Encodes the objects and splits them into batches, one per webhook request."""
-    spend(_WORK * len(objects))
+    spend(_ENCODE_COST * len(objects))
     pages: list[list[msgspec.Raw]] = []
     room = 0
     for obj in objects:
         data = encode(obj)
         if len(data) > room:
             pages.append([])
-            room = _PAGE_BYTES
+            room = _BATCH_BYTES
         pages[-1].append(msgspec.Raw(data))
         room -= len(data)
     return pages
 
 
-class _Result(msgspec.Struct):
+class _ConversionResult(msgspec.Struct):
     status: str | None = None
     message: str | None = None
 
 
-class _Response(msgspec.Struct, rename="camel"):
+class _ConversionResponse(msgspec.Struct, rename="camel"):
     uid: str | None = None
-    result: _Result | None = None
+    result: _ConversionResult | None = None
     converted_objects: list[msgspec.Raw] | None = None
 
 
-class _Review(msgspec.Struct, rename="camel"):
+class _ConversionReview(msgspec.Struct, rename="camel"):
     """A ConversionReview. Its objects stay encoded, because decoding them all in one call would block the
     event loop.
     """
 
     api_version: str | None = None
     kind: str | None = None
-    response: _Response | None = None
+    response: _ConversionResponse | None = None
 
 
-def _converted_objects(body: bytes, uid: str, version: str) -> list[msgspec.Raw]:
+def _parse_conversion_response(body: bytes, uid: str, version: str) -> list[msgspec.Raw]:
     """Raises _BadAnswerError."""
     spend(len(body))
     try:
-        review = msgspec.json.decode(body, type=prepared(_Review))
+        review = msgspec.json.decode(body, type=ensure_decoder(_ConversionReview))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise _BadAnswerError(str(error)) from None
+        raise _InvalidResponseError(str(error)) from None
     response = review.response
     if response is None:
-        raise _BadAnswerError("no response provided")
+        raise _InvalidResponseError("no response provided")
     if version == "v1":
         received = f"{review.api_version}, Kind={review.kind}"
         wanted = f"{_GROUP}/v1, Kind=ConversionReview"
         if received != wanted:
-            raise _BadAnswerError(f"expected webhook response of {wanted}, got {received}")
+            raise _InvalidResponseError(f"expected webhook response of {wanted}, got {received}")
         if response.uid != uid:
-            raise _BadAnswerError(f"expected response.uid={quote(uid)}, got {quote(response.uid or '')}")
-    result = response.result or _Result()
+            raise _InvalidResponseError(
+                f"expected response.uid={quote(uid)}, got {quote(response.uid or '')}"
+            )
+    result = response.result or _ConversionResult()
     if result.status != "Success":
-        raise _BadAnswerError(
+        raise _InvalidResponseError(
             result.message or f"response.result.status was '{result.status or ''}', not 'Success'"
         )
     return response.converted_objects or []
 
 
-def _checked(given: CustomObject, got: msgspec.Raw, wanted: CustomObjects, index: int) -> CustomObject:
+def _validate_converted_object(
+    given: CustomObject, got: msgspec.Raw, wanted: CustomObjectHandler, index: int
+) -> CustomObject:
     """Decodes and validates a converted object. The only metadata a webhook may change are labels and
     annotations.
 
@@ -177,18 +185,18 @@ def _checked(given: CustomObject, got: msgspec.Raw, wanted: CustomObjects, index
         check_content(data, stored=encode(given))
         obj: CustomObject = wanted.decode(data)
     except (DecodeError, ApiError) as error:
-        raise _BadAnswerError(f"{place}: {error}") from None
+        raise _InvalidResponseError(f"{place}: {error}") from None
     if obj.api_version != wanted.api_version:
-        raise _BadAnswerError(
+        raise _InvalidResponseError(
             f"{place}: invalid groupVersion (expected {wanted.api_version}, received {obj.api_version})"
         )
     if obj.kind != wanted.kind:
-        raise _BadAnswerError(f"{place}: invalid kind (expected {wanted.kind}, received {obj.kind})")
+        raise _InvalidResponseError(f"{place}: invalid kind (expected {wanted.kind}, received {obj.kind})")
     before, after = given.metadata, obj.metadata
     for name, text in (("name", "name"), ("namespace", "namespace"), ("uid", "UID")):
         one, other = getattr(before, name), getattr(after, name)
         if one != other:
-            raise _BadAnswerError(f"object: must have the same {text}: {one} != {other}")
+            raise _InvalidResponseError(f"object: must have the same {text}: {one} != {other}")
     changes: dict[str, Mapping[str, str]] = {}
     field = Field()
     if after.labels != before.labels:
@@ -198,6 +206,6 @@ def _checked(given: CustomObject, got: msgspec.Raw, wanted: CustomObjects, index
         changes["annotations"] = after.annotations
         validate_annotations(after.annotations, field.child("metadata", "annotation"))
     if field.errors:
-        raise _BadAnswerError(f"metadata: {aggregate(field.errors)}")
+        raise _InvalidResponseError(f"metadata: {aggregate(field.errors)}")
     pruned: CustomObject = wanted.prune(replace(obj, metadata=replace(before, **changes)))
     return pruned

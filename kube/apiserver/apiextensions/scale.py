@@ -15,13 +15,13 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.managedfields.fieldsets import Path
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
-from kube.apiserver.registry.subresources import ScaleRest, identity_of
+from kube.apiserver.registry.subresources import ScaleRest, scale_metadata
 
 _UNSET: Final = -(2**31)
 """The sentinel that upstream passes to patches and admission when an object has no replicas field."""
 
 
-def _paths(ctx: Context) -> CustomResourceSubresourceScale:
+def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:
     """Returns the scale field paths of the requested CRD version."""
     row = ctx.resource
     assert isinstance(row, CustomResource)
@@ -33,14 +33,14 @@ class CustomScaleRest(ScaleRest):
     async def get(self, ctx: Context) -> ObjectResult:
         found = await super().get(ctx)
         if found.object.spec.replicas == _UNSET:
-            path = quote(_paths(ctx).spec_replicas_path)
+            path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise internal_error(f"the spec replicas field {path} does not exist")
         return found
 
-    def read(self, ctx: Context, obj: Any) -> Scale:
-        paths, body = _paths(ctx), body_of(obj)
+    def get_scale(self, ctx: Context, obj: Any) -> Scale:
+        paths, body = _get_scale_paths(ctx), body_of(obj)
         return Scale(
-            metadata=identity_of(obj.metadata),
+            metadata=scale_metadata(obj.metadata),
             spec=ScaleSpec(replicas=scale_value(body, paths.spec_replicas_path, _UNSET)),
             status=ScaleStatus(
                 replicas=scale_value(body, paths.status_replicas_path, 0),
@@ -49,25 +49,25 @@ class CustomScaleRest(ScaleRest):
         )
 
     def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:
-        return with_body(obj, _with_value(body_of(obj), _steps(ctx), replicas))
+        return with_body(obj, _set_nested_value(body_of(obj), _split_replicas_path(ctx), replicas))
 
     def validate(self, ctx: Context, scale: Scale) -> None:
         """Only checks that replicas is set. The updated object is validated against its own schema."""
         if scale.spec.replicas == _UNSET:
-            path = quote(_paths(ctx).spec_replicas_path)
+            path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise bad_request(f"the spec replicas field {path} cannot be empty")
 
     def replicas_path(self, ctx: Context) -> Path:
-        return tuple(f"f:{step}" for step in _steps(ctx))
+        return tuple(f"f:{step}" for step in _split_replicas_path(ctx))
 
 
-def _steps(ctx: Context) -> list[str]:
+def _split_replicas_path(ctx: Context) -> list[str]:
     """Returns the components of the CRD's specReplicasPath."""
-    return _paths(ctx).spec_replicas_path.removeprefix(".").split(".")
+    return _get_scale_paths(ctx).spec_replicas_path.removeprefix(".").split(".")
 
 
-def _with_value(tree: Any, steps: list[str], value: int) -> Any:
+def _set_nested_value(tree: Any, steps: list[str], value: int) -> Any:
     if not steps:
         return value
     fields = tree if isinstance(tree, dict) else {}
-    return {**fields, steps[0]: _with_value(fields.get(steps[0]), steps[1:], value)}
+    return {**fields, steps[0]: _set_nested_value(fields.get(steps[0]), steps[1:], value)}

@@ -20,7 +20,7 @@ from kube.apiserver.storage.interface import (
 Filter = Callable[[Any], bool]
 
 
-async def selected_list(
+async def list_with_filter(
     options: ListOptions, matches: Filter, read: Callable[[ListOptions], Awaitable[ListResult]]
 ) -> ListResult:
     """Lists the objects that satisfy ``matches``. ``read`` returns converted but unfiltered objects."""
@@ -43,7 +43,7 @@ async def selected_list(
         options = replace(options, resource_version="", match="", continue_=result.continue_)
 
 
-def selected_event(event: StoredEvent, matches: Filter) -> StoredEvent | None:
+def filter_event(event: StoredEvent, matches: Filter) -> StoredEvent | None:
     """Translates an event for a watch with a selector: an object that starts matching is ADDED, and one that
     stops matching is DELETED. Returns None if the watch should not see the event.
     """

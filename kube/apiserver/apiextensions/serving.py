@@ -10,23 +10,23 @@ from typing import Any, NoReturn, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.apiextensions.conditions import ESTABLISHED, conversion_ca_bundle, is_true
-from kube.api.apiextensions.rows import CustomResource, is_served, served_rows, stored_row
+from kube.api.apiextensions.conditions import ESTABLISHED, conversion_ca_bundle, is_condition_true
+from kube.api.apiextensions.rows import CustomResource, is_served, served_resources, storage_resource
 from kube.api.resources import Resource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.api.validation_base.ca_bundle import ca_bundle_complaint
+from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.apimachinery.errors import internal_error
-from kube.apiserver.apiextensions.conversion import Converter, VersionStorage, convert_nothing
+from kube.apiserver.apiextensions.conversion import Converter, VersionStorage, convert_without_webhook
 from kube.apiserver.apiextensions.scale import CustomScaleRest
 from kube.apiserver.apiextensions.strategy import CustomStatusStrategy, CustomStrategy
-from kube.apiserver.registry.rest import Registry, Resources
+from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.selection import FieldGetter
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import Storage
 from kube.base.tasks import TaskOwner
 
 
-class Storages(Protocol):
+class StorageFactory(Protocol):
     """Creates and removes the storage for a resource."""
 
     def storage(self, resource: Resource, fields: Mapping[str, FieldGetter]) -> Storage: ...
@@ -34,7 +34,7 @@ class Storages(Protocol):
     def remove(self, resource: Resource) -> None: ...
 
 
-class _Served(Struct, frozen=True):
+class _ServedCrd(Struct, frozen=True):
     definition: CustomResourceDefinition
     rows: tuple[CustomResource, ...]
     strategies: tuple[CustomStrategy, ...]
@@ -52,16 +52,16 @@ class _Served(Struct, frozen=True):
         )
 
 
-class _Unresolvable:
+class _UnresolvableRest:
     """A REST handler that fails every request. Used when the conversion webhook's CA bundle is invalid."""
 
-    def _refuse(self, *_: object, **__: object) -> NoReturn:
+    def _reject_request(self, *_: object, **__: object) -> NoReturn:
         raise internal_error("error resolving resource")
 
-    get = list = watch = checked = create = begin_update = delete = delete_collection = _refuse
+    get = list = watch = checked = create = begin_update = delete = delete_collection = _reject_request
 
 
-class Serving:
+class CrdInstaller:
     """Installs and removes custom resources. ``converters`` builds a CRD's webhook converter, and ``tasks``
     owns the conversion tasks.
     """
@@ -69,7 +69,7 @@ class Serving:
     def __init__(
         self,
         registry: Registry,
-        storages: Storages,
+        storages: StorageFactory,
         converters: Callable[[CustomResourceDefinition], Converter],
         tasks: TaskOwner,
     ) -> None:
@@ -77,9 +77,9 @@ class Serving:
         self._storages = storages
         self._converters = converters
         self._tasks = tasks
-        self._served: dict[str, _Served] = {}
+        self._served: dict[str, _ServedCrd] = {}
 
-    def store(self, name: str) -> Store | None:
+    def get_store(self, name: str) -> Store | None:
         """Returns the registry store of a CRD's objects, or None if they are not served."""
         served = self._served.get(name)
         return None if served is None else served.store
@@ -92,11 +92,11 @@ class Serving:
             self.remove(name)
             if not is_served(definition):
                 return
-            served = self._served[name] = self._serve(definition)
+            served = self._served[name] = self._install_resources(definition)
         if definition.metadata.deletion_timestamp is not None:
-            self._end_creation(served)
+            self._mark_terminating(served)
 
-    def _end_creation(self, served: _Served) -> None:
+    def _mark_terminating(self, served: _ServedCrd) -> None:
         """Rejects the creation of new objects while the CRD is terminating."""
         for strategy, row in zip(served.strategies, served.rows, strict=False):
             if not strategy.is_terminating:
@@ -112,31 +112,33 @@ class Serving:
             self._registry.uninstall(row)
         self._storages.remove(served.store.resource)
 
-    def _serve(self, definition: CustomResourceDefinition) -> _Served:
-        stored = stored_row(definition)
+    def _install_resources(self, definition: CustomResourceDefinition) -> _ServedCrd:
+        stored = storage_resource(definition)
         inner = self._storages.storage(stored, {})
         by_webhook = stored.own_objects.is_converted_by_webhook
-        convert = self._converters(definition) if by_webhook else convert_nothing
+        convert = self._converters(definition) if by_webhook else convert_without_webhook
         table = self._registry.table
         # Skip built-in resources.
-        rows = tuple(row for row in served_rows(definition) if table.get(*row.gvr) is None)
+        rows = tuple(row for row in served_resources(definition) if table.get(*row.gvr) is None)
         strategies = []
-        if not is_true(definition, ESTABLISHED) and ca_bundle_complaint(conversion_ca_bundle(definition)):
+        if not is_condition_true(definition, ESTABLISHED) and ca_bundle_error(
+            conversion_ca_bundle(definition)
+        ):
             rows = tuple(replace(row, is_announced=False) for row in rows)
             for row in rows:
-                self._registry.install(Resources(resource=row, rest=_Unresolvable()))
+                self._registry.install(ResourceHandlers(resource=row, rest=_UnresolvableRest()))
                 table.add(row)
-            return _Served(definition, rows, (), Store(CustomStrategy(stored), inner))
+            return _ServedCrd(definition, rows, (), Store(CustomStrategy(stored), inner))
         for row in rows:
             storage = VersionStorage(inner, row.own_objects, stored.own_objects, convert, self._tasks)
             strategy = CustomStrategy(row)
             strategies.append(strategy)
-            self._registry.install(_resources(strategy, storage))
+            self._registry.install(_build_rest_handlers(strategy, storage))
             table.add(row)
-        return _Served(definition, rows, tuple(strategies), Store(CustomStrategy(stored), inner))
+        return _ServedCrd(definition, rows, tuple(strategies), Store(CustomStrategy(stored), inner))
 
 
-def _resources(strategy: CustomStrategy, storage: Storage) -> Resources:
+def _build_rest_handlers(strategy: CustomStrategy, storage: Storage) -> ResourceHandlers:
     """Builds the REST handlers for one CRD version."""
     store = Store(strategy, storage)
     subresources: dict[str, Any] = {}
@@ -144,4 +146,4 @@ def _resources(strategy: CustomStrategy, storage: Storage) -> Resources:
         subresources["status"] = Store(CustomStatusStrategy(strategy), storage)
     if strategy.resource.subresource("scale") is not None:
         subresources["scale"] = CustomScaleRest(store)
-    return Resources(resource=strategy.resource, rest=store, subresources=subresources)
+    return ResourceHandlers(resource=strategy.resource, rest=store, subresources=subresources)

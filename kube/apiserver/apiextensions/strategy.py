@@ -10,21 +10,21 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from kube.api.apiextensions.correlation import Correlation
-from kube.api.apiextensions.custom_object import CustomObject, body_of, checked_tree, with_body
+from kube.api.apiextensions.custom_object import CustomObject, body_of, tree_for_validation, with_body
 from kube.api.apiextensions.embedded import embedded_errors
-from kube.api.apiextensions.list_types import repeated_elements
-from kube.api.apiextensions.objects import CustomObjects
+from kube.api.apiextensions.list_types import validate_list_uniqueness
+from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.apiextensions.rows import CustomResource
 from kube.api.apiextensions.scale_fields import scale_errors
 from kube.api.apiextensions.schema import Schema
-from kube.api.apiextensions.validation import Errors, validate
+from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery.errors import forbidden
 from kube.apimachinery.field import FieldError, FieldErrorType, Path
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.names import label_key, name_is_dns_subdomain
+from kube.apimachinery.names import check_label_key, name_is_dns_subdomain
 from kube.apimachinery.serializer import is_same
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy, with_generation
@@ -51,7 +51,7 @@ _UNCHECKED: Final = FieldError(
 _STANDARD_FINALIZERS: Final = ("kubernetes", "orphan", "foregroundDeletion")
 
 
-def _with_status_of(obj: CustomObject, other: CustomObject | None) -> CustomObject:
+def _copy_status(obj: CustomObject, other: CustomObject | None) -> CustomObject:
     """Returns ``obj`` with the status of ``other``, or without a status if ``other`` has no status."""
     body, source = body_of(obj), {} if other is None else body_of(other)
     if "status" in source:
@@ -63,10 +63,10 @@ def _with_status_of(obj: CustomObject, other: CustomObject | None) -> CustomObje
     return with_body(obj, body)
 
 
-def _newly_repeated(new: JsonTree, old: JsonTree, schema: Schema) -> list[FieldError]:
+def _new_duplicate_errors(new: JsonTree, old: JsonTree, schema: Schema) -> list[FieldError]:
     """Returns errors for duplicate list elements, unless the old object already had duplicates."""
-    found = list(repeated_elements(new, schema))
-    return [] if found and any(repeated_elements(old, schema)) else found
+    found = list(validate_list_uniqueness(new, schema))
+    return [] if found and any(validate_list_uniqueness(old, schema)) else found
 
 
 class CustomStrategy(Strategy):
@@ -80,33 +80,33 @@ class CustomStrategy(Strategy):
         return new
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
-        return with_generation(_with_status_of(obj, None) if self._status_is_reset else obj, 1)
+        return with_generation(_copy_status(obj, None) if self._status_is_reset else obj, 1)
 
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
         if self._status_is_reset:
-            new = _with_status_of(new, old)
+            new = _copy_status(new, old)
         if not is_same(body_of(new), body_of(old)):
             return with_generation(new, old.metadata.generation + 1)
         return new
 
     @property
-    def objects(self) -> CustomObjects:
+    def objects(self) -> CustomObjectHandler:
         """The schema and codec of this strategy's version."""
         objects = self.resource.objects
-        assert isinstance(objects, CustomObjects)
+        assert isinstance(objects, CustomObjectHandler)
         return objects
 
     @cached_property
-    def rules(self) -> "RuleValidator | None":
+    def rule_validator(self) -> "RuleValidator | None":
         """The validator for the CRD's CEL rules, or None if there are no rules."""
         from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # the CEL compiler takes 20 ms to load
 
         source = self.objects.source
-        return None if source is None else RuleValidator.of(source)
+        return None if source is None else RuleValidator.from_schema(source)
 
     def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
-        schema, tree = self.objects.schema, checked_tree(obj)
-        field, errors = Field(), Errors()
+        schema, tree = self.objects.schema, tree_for_validation(obj)
+        field, errors = Field(), SchemaErrors()
         validate_object_meta(
             obj.metadata, self.resource.namespaced, name_is_dns_subdomain, field, any_finalizer=True
         )
@@ -116,16 +116,16 @@ class CustomStrategy(Strategy):
             *errors.values(),
             *self.scale_errors(tree),
             *self.embedded_errors(tree),
-            *repeated_elements(tree, schema),
+            *validate_list_uniqueness(tree, schema),
         ]
         return found + self.rule_errors(ctx, tree, None, found)
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
-        schema, tree, before = self.objects.schema, checked_tree(new), checked_tree(old)
-        field, errors = Field(), Errors()
+        schema, tree, before = self.objects.schema, tree_for_validation(new), tree_for_validation(old)
+        field, errors = Field(), SchemaErrors()
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
         validate(tree, schema, "", errors, Correlation(tree, before, schema))
-        repeated = _newly_repeated(tree, before, schema)
+        repeated = _new_duplicate_errors(tree, before, schema)
         found = [
             *field.errors,
             *errors.values(),
@@ -141,18 +141,18 @@ class CustomStrategy(Strategy):
         return () if row.scale is None else scale_errors(tree, row.scale, with_spec=with_spec)
 
     def embedded_errors(self, tree: JsonTree) -> Iterable[FieldError]:
-        return embedded_errors(tree, self.objects.schema) if self.objects.embeds else ()
+        return embedded_errors(tree, self.objects.schema) if self.objects.has_embedded_resources else ()
 
     def rule_errors(
         self, ctx: Context, new: JsonTree, old: JsonTree | None, errors: Iterable[FieldError]
     ) -> list[FieldError]:
         """Evaluates the CEL rules. They are skipped if ``errors`` already contains a blocking error."""
-        if self.rules is None:
+        if self.rule_validator is None:
             return []
         if any(error.type in _BLOCKING for error in errors):
             return [_UNCHECKED]
         field = Field(features=ctx.features)
-        self.rules.validate(new, old, field)
+        self.rule_validator.validate(new, old, field)
         ctx.warn(*field.warnings)  # ratcheted errors in unchanged fields
         return field.errors
 
@@ -167,13 +167,13 @@ class CustomStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
         """Keeps everything from the old object except status and managedFields."""
         metadata = replace(old.metadata, managed_fields=new.metadata.managed_fields)
-        return replace(_with_status_of(old, new), metadata=metadata)
+        return replace(_copy_status(old, new), metadata=metadata)
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
         parent = self.parent
         assert isinstance(parent, CustomStrategy)
-        schema, tree, before = parent.objects.schema, checked_tree(new), checked_tree(old)
-        field, errors = Field(), Errors("status")
+        schema, tree, before = parent.objects.schema, tree_for_validation(new), tree_for_validation(old)
+        field, errors = Field(), SchemaErrors("status")
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
         part = schema.child("status")
         if part is not None and "status" in tree:
@@ -183,7 +183,7 @@ class CustomStatusStrategy(StatusStrategy):
             *field.errors,
             *errors.values(),
             *parent.scale_errors(tree, with_spec=False),
-            *_newly_repeated(tree, before, schema),
+            *_new_duplicate_errors(tree, before, schema),
         ]
         return found + parent.rule_errors(ctx, tree, before, found)
 
@@ -191,7 +191,7 @@ class CustomStatusStrategy(StatusStrategy):
 def _finalizer_warnings(finalizers: Iterable[str]) -> Iterator[str]:
     for name in sorted(finalizers):
         at = f"{Path('metadata').child('finalizers')}: {quote(name)}"
-        yield from (f"{at}: {complaint}" for complaint in label_key(name))
+        yield from (f"{at}: {complaint}" for complaint in check_label_key(name))
         if "/" not in name and name not in _STANDARD_FINALIZERS:
             path = " including a path (/)" if "." in name else ""
             yield f"{at}: prefer a domain-qualified finalizer name{path} to avoid accidental conflicts with other finalizer writers"

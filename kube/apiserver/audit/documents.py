@@ -13,7 +13,7 @@ _MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw])
 _ELEMENTS: Final = msgspec.json.Decoder(list[Raw] | None)
 
 
-def metadata_of(document: bytes) -> dict[str, Any]:
+def decode_metadata(document: bytes) -> dict[str, Any]:
     return msgspec.json.decode(_MEMBERS.decode(document).get("metadata", b"{}"), type=dict[str, Any])
 
 
@@ -26,29 +26,29 @@ def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
     return b""
 
 
-def without_managed_fields(document: bytes) -> bytes:
+def strip_managed_fields(document: bytes) -> bytes:
     """Strips managedFields from an object, a list or a table. Objects are decoded one at a time, so that a
     thread running this does not starve the event loop.
     """
     spend(len(document))
-    if "name" in metadata_of(document):  # a single object, even if it has an `items` field
-        return without_own_managed_fields(document)
+    if "name" in decode_metadata(document):  # a single object, even if it has an `items` field
+        return strip_object_managed_fields(document)
     members = _MEMBERS.decode(document)
     for key in ("items", "rows"):
         if key in members and (elements := _ELEMENTS.decode(members[key])):
-            strip = without_own_managed_fields if key == "items" else _row_without_managed_fields
+            strip = strip_object_managed_fields if key == "items" else _strip_row_managed_fields
             members[key] = Raw(b"[%b]" % b",".join([strip(each) for each in elements]))
-    return without_own_managed_fields(msgspec.json.encode(members))
+    return strip_object_managed_fields(msgspec.json.encode(members))
 
 
-def _row_without_managed_fields(row: Raw) -> bytes:
+def _strip_row_managed_fields(row: Raw) -> bytes:
     members = _MEMBERS.decode(row)
     if bytes(members.get("object", b"null")) != b"null":
-        members["object"] = Raw(without_own_managed_fields(members["object"]))
+        members["object"] = Raw(strip_object_managed_fields(members["object"]))
     return msgspec.json.encode(members)
 
 
-def without_own_managed_fields(document: bytes | Raw) -> bytes:
+def strip_object_managed_fields(document: bytes | Raw) -> bytes:
     members = _MEMBERS.decode(document)
     if "metadata" in members:
         metadata = _MEMBERS.decode(members["metadata"])

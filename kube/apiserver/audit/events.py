@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol
 import msgspec
 from msgspec import Raw, Struct
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.validation.checks import parse_ip
 from kube.apimachinery.json.text import parse
@@ -19,10 +19,10 @@ from kube.apimachinery.meta.v1 import DeleteOptions, Status
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import micro_from_seconds
 from kube.apiserver.audit.documents import (
-    metadata_of,
+    decode_metadata,
     patch_as_json,
-    without_managed_fields,
-    without_own_managed_fields,
+    strip_managed_fields,
+    strip_object_managed_fields,
 )
 from kube.apiserver.audit.policy import (
     COMPLETE,
@@ -35,7 +35,7 @@ from kube.apiserver.audit.policy import (
     Policy,
     PolicyRule,
 )
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, UndecidedError
+from kube.apiserver.authorization.interface import Attributes, AuthorizationPendingError, Authorizer, Decision
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -45,13 +45,13 @@ from kube.client.interface import Patch
 
 _DECISION: Final = "authorization.k8s.io/decision"
 _USER_AGENT_LENGTH: Final = 1024
-_MOST_PROXIES: Final = 100
+_MAX_FORWARDED_IPS: Final = 100
 """The maximum number of X-Forwarded-For addresses to log. The header can contain hundreds of thousands."""
 _CLOSED_EARLY: Final = {"metadata": {}, "status": "Success", "message": "Connection closed early"}
 _CONNECTIONS: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 
 
-class Record(Struct):
+class AuditRecord(Struct):
     """The audit state of one request. ``annotations`` maps each admission annotation to its value and minimum
     audit level.
     """
@@ -68,32 +68,32 @@ class Record(Struct):
     """Whether the request has reached authorization."""
 
     @property
-    def shows_answer(self) -> bool:
+    def logs_response_body(self) -> bool:
         return self.rule.level == RESPONSE
 
-    def sends(self, objects: Objects, obj: Any) -> None:
+    def set_request_object(self, objects: ObjectHandler, obj: Any) -> None:
         """Records the object of a create or update request. It is logged with its kind and defaults."""
-        self.sent = lambda: encode(objects.tree(objects.default(obj)))
+        self.sent = lambda: encode(objects.to_json_tree(objects.default(obj)))
 
-    def sends_patch(self, patch: Patch) -> None:
+    def set_request_patch(self, patch: Patch) -> None:
         self.sent = partial(patch_as_json, patch.data, may_be_yaml=patch.type.endswith("+yaml"))
         self.is_patch = True
 
-    def sends_options(self, options: DeleteOptions) -> None:
+    def set_delete_options(self, options: DeleteOptions) -> None:
         # Upstream's audit log shows DeleteOptions in the internal version.
         type_meta = {"kind": "DeleteOptions", "apiVersion": "meta.k8s.io/__internal"}
         self.sent = lambda: encode({**parse(encode(options)), **type_meta})
 
-    async def shown(self, response: bytes) -> Raw:
+    async def prepare_response_body(self, response: bytes) -> Raw:
         """Returns the response JSON to include in the audit event."""
         line = response.rstrip()
-        return Raw(await offload(without_managed_fields, line) if self.rule.omit_managed_fields else line)
+        return Raw(await offload(strip_managed_fields, line) if self.rule.omit_managed_fields else line)
 
-    def impersonate(self, user: UserInfo, constraint: str) -> None:
+    def record_impersonation(self, user: UserInfo, constraint: str) -> None:
         """Records impersonation. ``constraint`` is the verb that authorized it, or "" for the legacy
-        `impersonate` verb.
+        `record_impersonation` verb.
         """
-        self.event["impersonatedUser"] = _user(user)
+        self.event["impersonatedUser"] = _user_to_dict(user)
         if constraint:
             self.event["authenticationMetadata"] = {"impersonationConstraint": constraint}
         self.attributes = msgspec.structs.replace(self.attributes, user=user)
@@ -137,25 +137,29 @@ class Auditor:
         for backend in self._backends:
             await backend.aclose()
 
-    def begin(self, request: HttpRequest, attributes: Attributes, audit_id: str) -> Record | None:
+    def log_request_received(
+        self, request: HttpRequest, attributes: Attributes, audit_id: str
+    ) -> AuditRecord | None:
         """Start the record of a request. Returns None if the policy excludes the request from the log."""
-        record = self._record(request, attributes, audit_id)
+        record = self._create_record(request, attributes, audit_id)
         if record is not None:
-            self._write(record, RECEIVED)
+            self._write_event(record, RECEIVED)
         return record
 
-    def unauthenticated(
+    def log_unauthenticated(
         self, request: HttpRequest, attributes: Attributes, audit_id: str, answer: HttpResponse
     ) -> None:
         """Logs the single audit event for a request that failed authentication."""
-        record = self._record(request, attributes, audit_id)
+        record = self._create_record(request, attributes, audit_id)
         if record is not None:
             record.event["responseStatus"] = {"metadata": {}, "code": answer.status}
             _add_response(record, answer.document)
-            self._write(record, STARTED)
+            self._write_event(record, STARTED)
 
-    def _record(self, request: HttpRequest, attributes: Attributes, audit_id: str) -> Record | None:
-        rule = self._policy.rule_for(attributes)
+    def _create_record(
+        self, request: HttpRequest, attributes: Attributes, audit_id: str
+    ) -> AuditRecord | None:
+        rule = self._policy.find_rule(attributes)
         self._levels.child(NONE if rule is None else rule.level).inc()
         if rule is None:
             return None
@@ -167,7 +171,7 @@ class Auditor:
             "stage": RECEIVED,
             "requestURI": request.target,
             "verb": attributes.verb,
-            "user": _user(attributes.user),
+            "user": _user_to_dict(attributes.user),
             "sourceIPs": _source_ips(request),
             "requestReceivedTimestamp": micro_from_seconds(self._clock.now()),
         }
@@ -176,7 +180,7 @@ class Auditor:
                 len(agent) > _USER_AGENT_LENGTH
             )
         if attributes.resource_request:
-            event["objectRef"] = _without_empty(
+            event["objectRef"] = _drop_empty_fields(
                 {
                     "resource": attributes.resource,
                     "namespace": attributes.namespace,
@@ -186,37 +190,39 @@ class Auditor:
                     "subresource": attributes.subresource,
                 }
             )
-        return Record(rule, event, attributes, {})
+        return AuditRecord(rule, event, attributes, {})
 
-    def answered(self, record: Record, status: int, document: Struct | Raw | None = None) -> None:
+    def log_response(self, record: AuditRecord, status: int, document: Struct | Raw | None = None) -> None:
         """Logs a complete response. ``document`` is the API object in its body."""
-        self.started(record, status, document)
-        self.ended(record)
+        self.log_response_started(record, status, document)
+        self.log_response_complete(record)
 
-    def started(self, record: Record, status: int, document: Struct | Raw | None = None) -> None:
+    def log_response_started(
+        self, record: AuditRecord, status: int, document: Struct | Raw | None = None
+    ) -> None:
         """Records that the response has started. Only long-running requests log an event at this stage."""
-        if annotations := self._annotations(record):
+        if annotations := self._collect_annotations(record):
             record.event["annotations"] = annotations
         record.event.setdefault("responseStatus", {"metadata": {}})["code"] = status
         with suppress(UnicodeEncodeError):  # an in-process caller sent surrogates, which were rejected
             _add_response(record, document)
             _add_request(record)
         if _is_long_running(record.attributes):
-            self._write(record, STARTED)
+            self._write_event(record, STARTED)
 
-    def ended(self, record: Record) -> None:
+    def log_response_complete(self, record: AuditRecord) -> None:
         """Logs the ResponseComplete event."""
         annotations = record.event.get("annotations", {})
         if record.is_deprecated and annotations.get(_DECISION) != "forbid":
             record.event["annotations"] = {**annotations, "k8s.io/deprecated": "true"}
-        self._write(record, COMPLETE)
+        self._write_event(record, COMPLETE)
 
-    def interrupted(self, record: Record) -> None:
+    def log_interrupted(self, record: AuditRecord) -> None:
         """Logs a request that was cancelled before its response. The request may still have taken effect."""
         record.event["responseStatus"] = dict(_CLOSED_EARLY)
-        self.answered(record, 200)
+        self.log_response(record, 200)
 
-    def _annotations(self, record: Record) -> dict[str, str]:
+    def _collect_annotations(self, record: AuditRecord) -> dict[str, str]:
         known = LEVELS.index(record.rule.level)
         found = {
             key: text for key, (text, level) in record.annotations.items() if LEVELS.index(level) <= known
@@ -225,7 +231,7 @@ class Auditor:
             return found
         try:
             verdict = self._authorizer.authorize(record.attributes)
-        except UndecidedError:  # the authorization webhook's decision is no longer cached
+        except AuthorizationPendingError:  # the authorization webhook's decision is no longer cached
             return found
         decision = "allow" if verdict.decision is Decision.ALLOW else "forbid"
         return {
@@ -234,7 +240,7 @@ class Auditor:
             **found,
         }
 
-    def _write(self, record: Record, stage: str) -> None:
+    def _write_event(self, record: AuditRecord, stage: str) -> None:
         if stage in record.rule.omit_stages:
             return
         event = {**record.event, "stage": stage, "stageTimestamp": micro_from_seconds(self._clock.now())}
@@ -259,45 +265,49 @@ def _is_long_running(attributes: Attributes) -> bool:
 
 def _source_ips(request: HttpRequest) -> list[str]:
     """Returns the addresses from proxy headers, which clients can forge, followed by the connection's address."""
-    found = _addresses(request.header("X-Forwarded-For").split(",", _MOST_PROXIES)[:_MOST_PROXIES])
-    found += [each for each in _addresses([request.header("X-Real-Ip")]) if each not in found]
-    return found + [each for each in _addresses([request.remote.partition("%")[0]]) if [each] != found[-1:]]
+    found = _normalize_ips(
+        request.header("X-Forwarded-For").split(",", _MAX_FORWARDED_IPS)[:_MAX_FORWARDED_IPS]
+    )
+    found += [each for each in _normalize_ips([request.header("X-Real-Ip")]) if each not in found]
+    return found + [
+        each for each in _normalize_ips([request.remote.partition("%")[0]]) if [each] != found[-1:]
+    ]
 
 
-def _addresses(texts: list[str]) -> list[str]:
+def _normalize_ips(texts: list[str]) -> list[str]:
     """Returns the valid IP addresses, formatted as Go does."""
     parsed = (parse_ip(text.strip()) for text in texts if text)
     return [str(getattr(each, "ipv4_mapped", None) or each) for each in parsed if each is not None]
 
 
-def _add_request(record: Record) -> None:
+def _add_request(record: AuditRecord) -> None:
     """Adds the request body to the event, and fills objectRef from its metadata if the URL has no name or namespace."""
     event, is_shown = record.event, record.rule.level in (REQUEST, RESPONSE)
     if record.sent is None or (record.is_patch and not is_shown):
         return
     sent = record.sent()
     if not record.is_patch:
-        meta = metadata_of(sent)
+        meta = decode_metadata(sent)
         known = {key: meta[key] for key in ("namespace", "name", "uid", "resourceVersion") if meta.get(key)}
         event["objectRef"] = {**known, **event["objectRef"]}
         if is_shown and record.rule.omit_managed_fields:
-            sent = without_own_managed_fields(sent)
+            sent = strip_object_managed_fields(sent)
     if is_shown and sent:
         event["requestObject"] = Raw(sent)
 
 
-def _add_response(record: Record, document: Struct | Raw | None) -> None:
+def _add_response(record: AuditRecord, document: Struct | Raw | None) -> None:
     if isinstance(document, Status):
         found = parse(encode(document))
         details = ("status", "message", "reason", "details")
         record.event["responseStatus"] |= {name: found[name] for name in details if name in found}
-    if record.shows_answer and document is not None:
+    if record.logs_response_body and document is not None:
         record.event["responseObject"] = document if isinstance(document, Raw) else Raw(encode(document))
 
 
-def _user(user: UserInfo) -> dict[str, Any]:
-    return _without_empty(msgspec.structs.asdict(user) | {"extra": dict(user.extra)})
+def _user_to_dict(user: UserInfo) -> dict[str, Any]:
+    return _drop_empty_fields(msgspec.structs.asdict(user) | {"extra": dict(user.extra)})
 
 
-def _without_empty(fields: Mapping[str, Any]) -> dict[str, Any]:
+def _drop_empty_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value}

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from kube.apiserver.audit.events import Auditor, Backend
 from kube.apiserver.audit.log import LogFile
 from kube.apiserver.audit.options import AuditOptions
-from kube.apiserver.audit.webhook import EventWebhook
+from kube.apiserver.audit.webhook import WebhookBackend
 from kube.apiserver.authorization.interface import Authorizer
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from kube.apiserver.webhook.client import WebhookClient
 
 
-def open_log(
+def create_auditor(
     options: AuditOptions,
     authorizer: Authorizer,
     client: "Callable[[], WebhookClient]",
@@ -27,5 +27,5 @@ def open_log(
     if options.log is not None:
         backends.append(LogFile(options.log, clock))
     if options.webhook is not None:
-        backends.append(EventWebhook(options.webhook, client(), clock))
+        backends.append(WebhookBackend(options.webhook, client(), clock))
     return Auditor(options.policy, backends, authorizer, clock, metrics)

@@ -62,9 +62,9 @@ class LogFile:
         stamp = now.strftime("%Y-%m-%dT%H-%M-%S.") + f"{now.microsecond // 1000:03}"
         self._path.rename(self._path.with_name(f"{self._path.stem}-{stamp}{self._path.suffix}"))
         self._file = self._open()
-        self._remove_old()
+        self._remove_old_backups()
 
-    def _remove_old(self) -> None:
+    def _remove_old_backups(self) -> None:
         pattern = f"{self._path.stem}-????-??-??T*{self._path.suffix}"
         backups = sorted(self._path.parent.glob(pattern), reverse=True)
         oldest = self._clock.now() - self._options.max_age * _DAY if self._options.max_age else 0.0

@@ -9,9 +9,9 @@ from typing import Final
 import msgspec
 from msgspec import Struct, field
 
-from kube.api.validation_base.field import Field, errors_of
+from kube.api.validation_base.field import Field, collect_errors
 from kube.apimachinery.config_files import ConfigFile
-from kube.apimachinery.names import dns1123_subdomain
+from kube.apimachinery.names import check_dns1123_subdomain
 from kube.apiserver.authorization.interface import Attributes
 
 NONE: Final = "None"
@@ -57,12 +57,12 @@ class Policy(Struct, frozen=True, rename="camel"):
     omit_stages: tuple[str, ...] = ()
     omit_managed_fields: bool = False
 
-    def rule_for(self, attributes: Attributes) -> PolicyRule | None:
+    def find_rule(self, attributes: Attributes) -> PolicyRule | None:
         """Returns the first matching rule merged with the policy-wide settings, or None if the request is not
         logged.
         """
         for rule in self.rules:
-            if _matches(rule, attributes):
+            if _rule_matches(rule, attributes):
                 if rule.level == NONE:
                     return None
                 omit = rule.omit_managed_fields
@@ -74,17 +74,17 @@ class Policy(Struct, frozen=True, rename="camel"):
         return None
 
 
-def read(data: bytes, source: str = "") -> Policy:
+def load_policy(data: bytes, source: str = "") -> Policy:
     """Parses an audit policy from YAML or JSON. Raises ConfigurationError."""
     file = ConfigFile(data, source, lenient=True)
     policy = file.decode_kind(Policy, KIND, (API_VERSION,))
     if not policy.rules:
-        raise file.fault(("rules",), "loaded illegal policy with 0 rules")
-    file.check(errors_of(_validate, policy))
+        raise file.error_at(("rules",), "loaded illegal policy with 0 rules")
+    file.raise_for_errors(collect_errors(_validate_policy, policy))
     return policy
 
 
-def _matches(rule: PolicyRule, attributes: Attributes) -> bool:
+def _rule_matches(rule: PolicyRule, attributes: Attributes) -> bool:
     user = attributes.user
     if rule.users and user.username not in rule.users:
         return False
@@ -125,19 +125,19 @@ def _matches_resource(rule: PolicyRule, attributes: Attributes) -> bool:
     )
 
 
-def _validate(policy: Policy, field: Field) -> None:
+def _validate_policy(policy: Policy, field: Field) -> None:
     _validate_stages(policy.omit_stages, field.child("omitStages"))
-    for where, rule in field.child("rules").each(policy.rules):
-        where.child("level").one_of(rule.level, LEVELS)
+    for where, rule in field.child("rules").iter_items(policy.rules):
+        where.child("level").require_one_of(rule.level, LEVELS)
         urls = where.child("nonResourceURLs")
-        for at, url in urls.each(rule.non_resource_urls):
+        for at, url in urls.iter_items(rule.non_resource_urls):
             if url != "*" and not url.startswith("/"):
                 at.invalid(url, "non-resource URL rules must begin with a '/' character")
             if "*" in url[:-1]:
                 at.invalid(url, "non-resource URL wildcards '*' must be the final character of the rule")
         for each in rule.resources:
             if each.group not in ("", "*"):
-                where.child("resources", "group").check(each.group, dns1123_subdomain)
+                where.child("resources", "group").check(each.group, check_dns1123_subdomain)
             if each.resource_names and not each.resources:
                 why = "using resourceNames requires at least one resource"
                 where.child("resources", "resourceNames").invalid(each.resource_names, why)
@@ -148,6 +148,6 @@ def _validate(policy: Policy, field: Field) -> None:
 
 
 def _validate_stages(stages: Sequence[str], field: Field) -> None:
-    for where, stage in field.each(stages):
+    for where, stage in field.iter_items(stages):
         if stage not in STAGES:
             where.invalid(stage, f"allowed stages are {','.join(STAGES)}")

@@ -9,11 +9,11 @@ from typing import Final
 
 from kube.apiserver.audit.options import WebhookOptions
 from kube.apiserver.webhook.client import WebhookClient
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 
 MAX_WAITING: Final = 10_000
 """The maximum number of queued events. Further events are dropped and an error is logged."""
@@ -25,12 +25,12 @@ _FLUSH_BYTES: Final = 4 << 20
 _SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5
 _BACKOFF: Final = Backoff(initial=10.0, cap=60.0, factor=1.5)
-_LAST_SECONDS: Final = 1.0
+_SHUTDOWN_FLUSH_SECONDS: Final = 1.0
 """The time allowed for flushing the remaining events at shutdown."""
 _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application/json"))
 
 
-class EventWebhook:
+class WebhookBackend:
     name = "webhook"
 
     def __init__(self, options: WebhookOptions, client: WebhookClient, clock: Clock) -> None:
@@ -53,7 +53,7 @@ class EventWebhook:
             return
         self._waiting.append(line)
         self._bytes += len(line)
-        if self._has_batch():
+        if self._is_batch_full():
             self._flush.set()
         if self._task is None and not self._tasks.closed:
             self._task = self._tasks.start(self._run(), name="send")
@@ -64,11 +64,11 @@ class EventWebhook:
         self._flush.set()
         if self._task is not None:
             with suppress(TimeoutError):
-                async with asyncio.timeout(_LAST_SECONDS):
-                    await ended(self._task)
+                async with asyncio.timeout(_SHUTDOWN_FLUSH_SECONDS):
+                    await wait_for_task(self._task)
         await self._tasks.aclose()
 
-    def _has_batch(self) -> bool:
+    def _is_batch_full(self) -> bool:
         return len(self._waiting) >= MAX_BATCH or self._bytes >= _FLUSH_BYTES
 
     async def _run(self) -> None:
@@ -78,7 +78,7 @@ class EventWebhook:
                     await self._flush.wait()
             batch, self._waiting = self._waiting[:MAX_BATCH], self._waiting[MAX_BATCH:]
             self._bytes -= sum(map(len, batch))
-            if not self._has_batch() and not self._is_stopping:
+            if not self._is_batch_full() and not self._is_stopping:
                 self._flush.clear()
             await self._send(batch)
         self._task = None
@@ -93,7 +93,7 @@ class EventWebhook:
                 answer = await self._client.request(
                     self._options.target, "POST", headers=_HEADERS, body=body, seconds=_SECONDS
                 )
-            except OutgoingError as error:
+            except OutgoingRequestError as error:
                 why = str(error)
             else:
                 if 200 <= answer.status < 300:

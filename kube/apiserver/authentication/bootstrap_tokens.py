@@ -21,7 +21,7 @@ _TOKEN: Final = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
 _GROUP: Final = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
 
 
-class BootstrapTokens:
+class BootstrapTokenAuthenticator:
     """Authenticates bootstrap tokens. ``find`` reads from a cache, so guessed tokens put no load on the store."""
 
     def __init__(self, find: Find, clock: Clock) -> None:
@@ -40,13 +40,13 @@ class BootstrapTokens:
         data = {key: value.decode(errors="replace") for key, value in secret.data.items()}
         extra = data.get("auth-extra-groups", "")
         groups = extra.split(",") if extra else []
-        if why := self._fault(secret, data, token_id, token_secret, groups):
+        if why := self._validate_token_secret(secret, data, token_id, token_secret, groups):
             self._log.info("bootstrap token rejected", secret=secret.metadata.name, why=why)
             return None
         known = tuple(sorted({DEFAULT_GROUP, *groups}))
         return TokenUser(UserInfo(username=f"system:bootstrap:{token_id}", groups=known))
 
-    def _fault(
+    def _validate_token_secret(
         self, secret: Secret, data: dict[str, str], token_id: str, token_secret: str, groups: list[str]
     ) -> str:
         """Returns the reason the token is invalid for this Secret, or "" if it is valid."""

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kube.api.admission.types import USER_INFO
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.authentication.configuration import JWTAuthenticator, Mapped, Rule
+from kube.apiserver.authentication.configuration import ClaimOrExpression, JWTAuthenticator, ValidationRule
 from kube.apiserver.authentication.interface import CREDENTIAL_ID, InvalidCredentialsError
 from kube.base.cache import memoize
 from kube.cel.environment import Environment, Program
@@ -38,24 +38,28 @@ class ClaimMapper:
         self._claim_rules = config.claim_validation_rules
         self._user_rules = config.user_validation_rules
 
-    def user(self, claims: Claims) -> UserInfo:
+    def map_to_user(self, claims: Claims) -> UserInfo:
         mappings = self._mappings
-        name = _value(claims, mappings.username, "username")
+        name = _resolve_mapping(claims, mappings.username, "username")
         if not isinstance(name, str):
-            raise _refused(f'parse username claims "{mappings.username.claim}": not a string')
+            raise _oidc_error(f'parse username claims "{mappings.username.claim}": not a string')
         if not name:
-            raise _refused("empty username via CEL expression is not allowed")
+            raise _oidc_error("empty username via CEL expression is not allowed")
         if mappings.username.claim == "email" and claims.get("email_verified", True) is not True:
-            raise _refused("email not verified")
-        groups = _texts(_value(claims, mappings.groups, "groups"), "group")
-        uid = _value(claims, mappings.uid, "uid") or ""
+            raise _oidc_error("email not verified")
+        groups = _to_string_tuple(_resolve_mapping(claims, mappings.groups, "groups"), "group")
+        uid = _resolve_mapping(claims, mappings.uid, "uid") or ""
         if not isinstance(uid, str):
-            raise _refused("error evaluating uid claim expression: uid claim expression must return a string")
+            raise _oidc_error(
+                "error evaluating uid claim expression: uid claim expression must return a string"
+            )
         extra: dict[str, tuple[str, ...]] = {}
         if isinstance(claims.get("jti"), str):
             extra[CREDENTIAL_ID] = (f"JTI={claims['jti']}",)
         for each in mappings.extra:
-            if values := _texts(_evaluated(each.value_expression, CLAIMS, claims, "extra"), "extra"):
+            if values := _to_string_tuple(
+                _evaluate_expression(each.value_expression, CLAIMS, claims, "extra"), "extra"
+            ):
                 extra[each.key] = values
         user = UserInfo(
             username=(mappings.username.prefix or "") + name,
@@ -63,15 +67,15 @@ class ClaimMapper:
             groups=tuple((mappings.groups.prefix or "") + group for group in groups),
             extra=extra,
         )
-        self._check(claims, user)
+        self._check_validation_rules(claims, user)
         return user
 
-    def _check(self, claims: Claims, user: UserInfo) -> None:
+    def _check_validation_rules(self, claims: Claims, user: UserInfo) -> None:
         for rule in self._claim_rules:
             if rule.claim:
-                _require(claims, rule)
+                _check_required_claim(claims, rule)
             else:
-                _confirm(rule, CLAIMS, claims, "claim validation expression")
+                _check_expression_rule(rule, CLAIMS, claims, "claim validation expression")
         if self._user_rules:
             seen = {
                 "username": user.username,
@@ -80,48 +84,48 @@ class ClaimMapper:
                 "extra": {key: list(values) for key, values in user.extra.items()},
             }
             for rule in self._user_rules:
-                _confirm(rule, USER, seen, "user info validation rule")
+                _check_expression_rule(rule, USER, seen, "user info validation rule")
 
 
-def _value(claims: Claims, mapped: Mapped, what: str) -> Any:
+def _resolve_mapping(claims: Claims, mapped: ClaimOrExpression, what: str) -> Any:
     if mapped.expression:
-        return _evaluated(mapped.expression, CLAIMS, claims, what)
+        return _evaluate_expression(mapped.expression, CLAIMS, claims, what)
     if not mapped.claim:
         return None
     if mapped.claim not in claims and what != "groups":
-        raise _refused(f'parse {what} claims "{mapped.claim}": claim not present')
+        raise _oidc_error(f'parse {what} claims "{mapped.claim}": claim not present')
     return claims.get(mapped.claim)
 
 
-def _evaluated(source: str, variable: str, value: Any, what: str) -> Any:
+def _evaluate_expression(source: str, variable: str, value: Any, what: str) -> Any:
     try:
         return compile_expression(source, variable).evaluate({variable: value})[0]
     except EvaluationError as error:
-        raise _refused(f"error evaluating {what} claim expression: {error}") from None
+        raise _oidc_error(f"error evaluating {what} claim expression: {error}") from None
 
 
-def _texts(value: Any, what: str) -> tuple[str, ...]:
+def _to_string_tuple(value: Any, what: str) -> tuple[str, ...]:
     """Converts a string or a list of strings to a tuple, dropping empty strings."""
     values = value if isinstance(value, list | tuple) else () if value is None else (value,)
     if not all(isinstance(each, str) for each in values):
         why = "expression must return a string or a list of strings"
-        raise _refused(f"error evaluating {what} claim expression: {why}")
+        raise _oidc_error(f"error evaluating {what} claim expression: {why}")
     return tuple(each for each in values if each)
 
 
-def _require(claims: Claims, rule: Rule) -> None:
+def _check_required_claim(claims: Claims, rule: ValidationRule) -> None:
     if rule.claim not in claims:
-        raise _refused(f"required claim {rule.claim} not present in ID token")
+        raise _oidc_error(f"required claim {rule.claim} not present in ID token")
     if (found := claims[rule.claim]) != rule.required_value:
         why = f"value does not match. Got = {found}, want = {rule.required_value}"
-        raise _refused(f"required claim {rule.claim} {why}")
+        raise _oidc_error(f"required claim {rule.claim} {why}")
 
 
-def _confirm(rule: Rule, variable: str, value: Any, what: str) -> None:
-    if _evaluated(rule.expression, variable, value, what) is not True:
+def _check_expression_rule(rule: ValidationRule, variable: str, value: Any, what: str) -> None:
+    if _evaluate_expression(rule.expression, variable, value, what) is not True:
         why = f"validation expression '{rule.expression}' failed: {rule.message}"
-        raise _refused(f"error evaluating {what}: {why}")
+        raise _oidc_error(f"error evaluating {what}: {why}")
 
 
-def _refused(why: str) -> InvalidCredentialsError:
+def _oidc_error(why: str) -> InvalidCredentialsError:
     return InvalidCredentialsError(f"oidc: {why}")

@@ -11,11 +11,11 @@ KIND: Final = "AuthenticationConfiguration"
 VERSIONS: Final = tuple(f"apiserver.config.k8s.io/{version}" for version in ("v1", "v1beta1", "v1alpha1"))
 
 
-class _Settings(Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True):
+class _ConfigSection(Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True):
     """The base class of all sections of the configuration file."""
 
 
-class Issuer(_Settings, frozen=True):
+class Issuer(_ConfigSection, frozen=True):
     url: str = ""
     discovery_url: str = field(default="", name="discoveryURL")
     certificate_authority: str = ""
@@ -24,7 +24,7 @@ class Issuer(_Settings, frozen=True):
     egress_selector_type: str = ""
 
 
-class Mapped(_Settings, frozen=True):
+class ClaimOrExpression(_ConfigSection, frozen=True):
     """Where a username, UID or group list comes from: a JWT claim with an optional prefix, or a CEL expression."""
 
     claim: str = ""
@@ -32,19 +32,19 @@ class Mapped(_Settings, frozen=True):
     expression: str = ""
 
 
-class ExtraMapping(_Settings, frozen=True):
+class ExtraMapping(_ConfigSection, frozen=True):
     key: str = ""
     value_expression: str = ""
 
 
-class ClaimMappings(_Settings, frozen=True):
-    username: Mapped = Mapped()
-    groups: Mapped = Mapped()
-    uid: Mapped = Mapped()
+class ClaimMappings(_ConfigSection, frozen=True):
+    username: ClaimOrExpression = ClaimOrExpression()
+    groups: ClaimOrExpression = ClaimOrExpression()
+    uid: ClaimOrExpression = ClaimOrExpression()
     extra: tuple[ExtraMapping, ...] = ()
 
 
-class Rule(_Settings, frozen=True):
+class ValidationRule(_ConfigSection, frozen=True):
     """A validation rule: either a claim must have a required value, or a CEL expression must be true."""
 
     claim: str = ""
@@ -53,30 +53,30 @@ class Rule(_Settings, frozen=True):
     message: str = ""
 
 
-class JWTAuthenticator(_Settings, frozen=True):
+class JWTAuthenticator(_ConfigSection, frozen=True):
     issuer: Issuer = Issuer()
-    claim_validation_rules: tuple[Rule, ...] = ()
+    claim_validation_rules: tuple[ValidationRule, ...] = ()
     claim_mappings: ClaimMappings = ClaimMappings()
-    user_validation_rules: tuple[Rule, ...] = ()
+    user_validation_rules: tuple[ValidationRule, ...] = ()
 
 
-class AnonymousCondition(_Settings, frozen=True):
+class AnonymousCondition(_ConfigSection, frozen=True):
     path: str
 
 
-class Anonymous(_Settings, frozen=True):
+class AnonymousAuthConfig(_ConfigSection, frozen=True):
     """Anonymous access settings. If enabled without conditions, anonymous requests are accepted for every path."""
 
     enabled: bool = False
     conditions: tuple[AnonymousCondition, ...] = ()
 
 
-ANYONE: Final = Anonymous(enabled=True)
+ANYONE: Final = AnonymousAuthConfig(enabled=True)
 
 
-class AuthenticationConfiguration(_Settings, frozen=True):
+class AuthenticationConfiguration(_ConfigSection, frozen=True):
     api_version: str = VERSIONS[0]
     kind: str = KIND
     jwt: tuple[JWTAuthenticator, ...] = ()
-    anonymous: Anonymous | None = None
+    anonymous: AnonymousAuthConfig | None = None
     """If None, the ``--anonymous-auth`` flag applies, which defaults to true."""

@@ -5,7 +5,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from kube.api.validation.domain_path import validate_domain_prefixed_path
-from kube.api.validation_base.field import Field, errors_of
+from kube.api.validation_base.field import Field, collect_errors
 from kube.apimachinery.config_files import ConfigFile, ConfigurationError
 from kube.apimachinery.field import aggregate
 from kube.apiserver.authentication import configuration as authentication
@@ -16,13 +16,15 @@ from kube.cel.errors import CompileError
 from kube.cel.syntax import tree
 from kube.cel.types import BOOL
 
-_NO_BOTH: Final = "claim and expression can't both be set"
-_NO_EITHER: Final = "claim or expression is required"
+_BOTH_SET_MESSAGE: Final = "claim and expression can't both be set"
+_NEITHER_SET_MESSAGE: Final = "claim or expression is required"
 _NOT_WITH_EXPRESSION: Final = "may not be specified when expression is set"
 _RESERVED: Final = (".kubernetes.io", ".k8s.io")
 
 
-def read(data: bytes, issuer: str = "", source: str = "") -> authentication.AuthenticationConfiguration:
+def load_configuration(
+    data: bytes, issuer: str = "", source: str = ""
+) -> authentication.AuthenticationConfiguration:
     """Parses the configuration from YAML or JSON. ``issuer`` is the service account token issuer, which the
     file must not reuse. Raises ConfigurationError if the file is invalid.
     """
@@ -30,21 +32,25 @@ def read(data: bytes, issuer: str = "", source: str = "") -> authentication.Auth
     found = file.decode_kind(
         authentication.AuthenticationConfiguration, authentication.KIND, authentication.VERSIONS
     )
-    file.check(errors_of(partial(_validate, issuer), found))
+    file.raise_for_errors(collect_errors(partial(_validate_fields, issuer), found))
     return found
 
 
-def confirm(configuration: authentication.AuthenticationConfiguration, issuer: str = "") -> None:
+def validate_configuration(
+    configuration: authentication.AuthenticationConfiguration, issuer: str = ""
+) -> None:
     """Validates a configuration built from flags. Raises ConfigurationError listing all errors."""
-    if errors := errors_of(partial(_validate, issuer), configuration):
+    if errors := collect_errors(partial(_validate_fields, issuer), configuration):
         raise ConfigurationError(f"invalid authentication configuration: {aggregate(errors)}")
 
 
-def _validate(issuer: str, configuration: authentication.AuthenticationConfiguration, field: Field) -> None:
+def _validate_fields(
+    issuer: str, configuration: authentication.AuthenticationConfiguration, field: Field
+) -> None:
     seen: set[str] = set()
-    for where, each in field.child("jwt").each(configuration.jwt):
+    for where, each in field.child("jwt").iter_items(configuration.jwt):
         _validate_authenticator(each, where)
-        where.child("issuer", "url").unique(each.issuer.url, seen)
+        where.child("issuer", "url").check_unique(each.issuer.url, seen)
         if each.issuer.url == issuer:
             why = f"URL must not overlap with disallowed issuers: [{issuer}]"
             where.child("issuer", "url").invalid(issuer, why)
@@ -58,11 +64,11 @@ def _validate_authenticator(config: authentication.JWTAuthenticator, field: Fiel
     _validate_issuer(config.issuer, field.child("issuer"))
     programs = [
         _validate_rule(rule, where)
-        for where, rule in field.child("claimValidationRules").each(config.claim_validation_rules)
+        for where, rule in field.child("claimValidationRules").iter_items(config.claim_validation_rules)
     ]
     _validate_mappings(config.claim_mappings, field.child("claimMappings"), programs)
-    for where, rule in field.child("userValidationRules").each(config.user_validation_rules):
-        _compiled(rule.expression, where.child("expression"), USER, is_rule=True)
+    for where, rule in field.child("userValidationRules").iter_items(config.user_validation_rules):
+        _compile_and_validate(rule.expression, where.child("expression"), USER, is_rule=True)
 
 
 def _validate_issuer(issuer: authentication.Issuer, field: Field) -> None:
@@ -89,7 +95,7 @@ def _validate_issuer(issuer: authentication.Issuer, field: Field) -> None:
         field.child("audienceMatchPolicy").invalid(issuer.audience_match_policy, why)
     if issuer.certificate_authority:
         try:
-            pem.certificates(issuer.certificate_authority.encode())
+            pem.normalize_certificates(issuer.certificate_authority.encode())
         except pem.PEMError as error:
             field.child("certificateAuthority").invalid("<omitted>", str(error))
 
@@ -111,18 +117,18 @@ def _validate_url(url: str, field: Field) -> None:
             field.invalid(url, why)
 
 
-def _validate_rule(rule: authentication.Rule, field: Field) -> Program | None:
+def _validate_rule(rule: authentication.ValidationRule, field: Field) -> Program | None:
     if rule.claim and rule.expression:
-        field.invalid(rule.claim, _NO_BOTH)
+        field.invalid(rule.claim, _BOTH_SET_MESSAGE)
     elif rule.claim:
         if rule.message:
             field.child("message").invalid(rule.message, "may not be specified when claim is set")
     elif rule.expression:
         if rule.required_value:
             field.child("requiredValue").invalid(rule.required_value, _NOT_WITH_EXPRESSION)
-        return _compiled(rule.expression, field.child("expression"), CLAIMS, is_rule=True)
+        return _compile_and_validate(rule.expression, field.child("expression"), CLAIMS, is_rule=True)
     else:
-        field.required(_NO_EITHER)
+        field.required(_NEITHER_SET_MESSAGE)
     return None
 
 
@@ -130,13 +136,13 @@ def _validate_mappings(
     mappings: authentication.ClaimMappings, field: Field, programs: list[Program | None]
 ) -> None:
     """Validates claimMappings. ``programs`` holds the compiled claim validation rules."""
-    name = _validate_mapped(mappings.username, field.child("username"))
+    name = _validate_claim_or_expression(mappings.username, field.child("username"))
     if not (mappings.username.claim or mappings.username.expression):
-        field.child("username").required(_NO_EITHER)
-    _validate_mapped(mappings.groups, field.child("groups"))
-    _validate_mapped(mappings.uid, field.child("uid"), prefixed=False)
+        field.child("username").required(_NEITHER_SET_MESSAGE)
+    _validate_claim_or_expression(mappings.groups, field.child("groups"))
+    _validate_claim_or_expression(mappings.uid, field.child("uid"), prefixed=False)
     seen: set[str] = set()
-    for where, extra in field.child("extra").each(mappings.extra):
+    for where, extra in field.child("extra").iter_items(mappings.extra):
         key = where.child("key")
         validate_domain_prefixed_path(extra.key, key)
         if extra.key != extra.key.lower():
@@ -144,9 +150,11 @@ def _validate_mappings(
         if f".{extra.key.partition('/')[0]}".endswith(_RESERVED):
             why = "k8s.io, kubernetes.io and their subdomains are reserved for Kubernetes use"
             key.invalid(extra.key, why)
-        key.unique(extra.key, seen)
-        programs.append(_compiled(extra.value_expression, where.child("valueExpression"), CLAIMS))
-    if _uses(name, "email") and not any(_uses(program, "email_verified") for program in (name, *programs)):
+        key.check_unique(extra.key, seen)
+        programs.append(_compile_and_validate(extra.value_expression, where.child("valueExpression"), CLAIMS))
+    if _uses_claim(name, "email") and not any(
+        _uses_claim(program, "email_verified") for program in (name, *programs)
+    ):
         why = (
             "claims.email_verified must be used in claimMappings.username.expression or "
             "claimMappings.extra[*].valueExpression or claimValidationRules[*].expression when claims.email is used "
@@ -155,20 +163,24 @@ def _validate_mappings(
         field.child("username", "expression").invalid(mappings.username.expression, why)
 
 
-def _validate_mapped(mapped: authentication.Mapped, field: Field, *, prefixed: bool = True) -> Program | None:
+def _validate_claim_or_expression(
+    mapped: authentication.ClaimOrExpression, field: Field, *, prefixed: bool = True
+) -> Program | None:
     if mapped.claim and mapped.expression:
-        field.invalid("", _NO_BOTH)
+        field.invalid("", _BOTH_SET_MESSAGE)
     elif mapped.expression:
         if mapped.prefix is not None:
             field.child("prefix").invalid(mapped.prefix, _NOT_WITH_EXPRESSION)
-        return _compiled(mapped.expression, field.child("expression"), CLAIMS)
+        return _compile_and_validate(mapped.expression, field.child("expression"), CLAIMS)
     elif mapped.claim and mapped.prefix is None and prefixed:
         why = "prefix is required when claim is set. It can be set to an empty string to disable prefixing"
         field.child("prefix").required(why)
     return None
 
 
-def _compiled(source: str, field: Field, variable: str, *, is_rule: bool = False) -> Program | None:
+def _compile_and_validate(
+    source: str, field: Field, variable: str, *, is_rule: bool = False
+) -> Program | None:
     if not source:
         field.required()
         return None
@@ -182,21 +194,21 @@ def _compiled(source: str, field: Field, variable: str, *, is_rule: bool = False
     return program
 
 
-def _uses(program: Program | None, claim: str) -> bool:
+def _uses_claim(program: Program | None, claim: str) -> bool:
     """Whether an expression reads ``claims.CLAIM`` or ``claims.?CLAIM``."""
-    return program is not None and _selects(program.tree, claim)
+    return program is not None and _node_selects_claim(program.tree, claim)
 
 
-def _selects(part: Any, claim: str) -> bool:
-    if isinstance(part, tree.Select) and part.field == claim and _is_claims(part.operand):
+def _node_selects_claim(part: Any, claim: str) -> bool:
+    if isinstance(part, tree.Select) and part.field == claim and _is_claims_variable(part.operand):
         return True
-    if isinstance(part, tree.Call) and part.function == "_?._" and _is_claims(part.arguments[0]):
+    if isinstance(part, tree.Call) and part.function == "_?._" and _is_claims_variable(part.arguments[0]):
         return isinstance(part.arguments[1], tree.Literal) and part.arguments[1].value == claim
     if isinstance(part, list | tuple):
-        return any(_selects(each, claim) for each in part)
+        return any(_node_selects_claim(each, claim) for each in part)
     names = getattr(part, "__slots__", ()) if isinstance(part, tree.Node | tree.Entry) else ()
-    return any(_selects(getattr(part, name), claim) for name in names)
+    return any(_node_selects_claim(getattr(part, name), claim) for name in names)
 
 
-def _is_claims(node: tree.Node) -> bool:
+def _is_claims_variable(node: tree.Node) -> bool:
     return isinstance(node, tree.Identifier) and node.name == CLAIMS

@@ -57,7 +57,7 @@ class Credentials(Struct, frozen=True):
         scheme, _, rest = self.authorization.strip().partition(" ")
         return rest.partition(" ")[0] if scheme.lower() == "bearer" else ""
 
-    def warn_of_ignored_token(self) -> None:
+    def warn_if_token_ignored(self) -> None:
         if self.authorization[:8].lower() == "bearer  " and not self.bearer_token:
             self.warnings.append(
                 "the provided Authorization header contains extra space before the bearer token, and is ignored"
@@ -100,7 +100,7 @@ class TokenAuthenticator(Protocol):
         ...
 
 
-def loopback() -> UserInfo:
+def loopback_user() -> UserInfo:
     """Returns the user that the API server uses to call its own API."""
     return UserInfo(username=APISERVER, groups=(MASTERS, ALL_AUTHENTICATED))
 
@@ -124,7 +124,7 @@ def service_account_username(namespace: str, name: str) -> str:
     return f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}"
 
 
-def service_account(namespace: str, name: str, uid: str = "") -> UserInfo:
+def service_account_user(namespace: str, name: str, uid: str = "") -> UserInfo:
     return UserInfo(
         username=service_account_username(namespace, name),
         uid=uid,

@@ -63,7 +63,7 @@ def parse(text: str) -> Token | None:
     if len(parts) != 3:
         return None
     try:
-        header, payload, signature = map(_decode, parts)
+        header, payload, signature = map(_base64url_decode, parts)
         return Token(_header.decode(header), payload, text.rpartition(".")[0].encode(), signature)
     except (ValueError, msgspec.DecodeError):
         return None
@@ -74,7 +74,7 @@ class VerifyingKey:
 
     def __init__(self, key: AnyPublicKey, key_id: str = "") -> None:
         self.key = key
-        self.key_id = key_id or _encode(
+        self.key_id = key_id or _base64url_encode(
             sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest()
         )
         self.algorithm = "RS256" if isinstance(key, rsa.RSAPublicKey) else _CURVES[key.curve.name][1]
@@ -91,40 +91,42 @@ class VerifyingKey:
                     raise InvalidSignature
                 self.key.verify(_to_der(token.signature), token.signed, ec.ECDSA(digest))
             else:
-                self.key.verify(token.signature, token.signed, _padding(algorithm, digest), digest)
+                self.key.verify(token.signature, token.signed, _rsa_padding(algorithm, digest), digest)
         except InvalidSignature:
             raise SignatureError("go-jose/go-jose: error in cryptographic primitive") from None
 
-    def document(self) -> dict[str, str]:
+    def to_jwk(self) -> dict[str, str]:
         """Returns the key as a JSON Web Key."""
         about = {"use": "sig", "kty": "RSA", "kid": self.key_id, "alg": self.algorithm}
         if isinstance(self.key, rsa.RSAPublicKey):
             numbers = self.key.public_numbers()
-            return {**about, "n": _number(numbers.n), "e": _number(numbers.e)}
+            return {**about, "n": _encode_jwk_integer(numbers.n), "e": _encode_jwk_integer(numbers.e)}
         point, size = self.key.public_numbers(), (self.key.curve.key_size + 7) // 8
         about |= {"kty": "EC", "crv": _CURVES[self.key.curve.name][0]}
-        return {**about, "x": _number(point.x, size), "y": _number(point.y, size)}
+        return {**about, "x": _encode_jwk_integer(point.x, size), "y": _encode_jwk_integer(point.y, size)}
 
 
-def keys_of(documents: Iterable[Mapping[str, Any]]) -> Iterator[VerifyingKey]:
+def keys_from_jwks(documents: Iterable[Mapping[str, Any]]) -> Iterator[VerifyingKey]:
     """Yields the RSA and EC signing keys of a JSON Web Key Set and skips all other keys. Raises ValueError."""
     for document in documents:
         if document.get("use") == "enc":
             continue
         key: AnyPublicKey
         if document.get("kty") == "RSA":
-            key = rsa.RSAPublicNumbers(_member(document, "e"), _member(document, "n")).public_key()
+            key = rsa.RSAPublicNumbers(
+                _decode_jwk_integer(document, "e"), _decode_jwk_integer(document, "n")
+            ).public_key()
         elif document.get("kty") == "EC" and document.get("crv") in _CURVES_BY_NAME:
             curve = _CURVES_BY_NAME[document["crv"]]
-            x, y = _member(document, "x"), _member(document, "y")
+            x, y = _decode_jwk_integer(document, "x"), _decode_jwk_integer(document, "y")
             key = ec.EllipticCurvePublicNumbers(x, y, curve).public_key()
         else:
             continue
         yield VerifyingKey(key, str(document.get("kid") or ""))
 
 
-def _member(document: Mapping[str, Any], name: str) -> int:
-    return int.from_bytes(_decode(str(document.get(name, ""))), "big")
+def _decode_jwk_integer(document: Mapping[str, Any], name: str) -> int:
+    return int.from_bytes(_base64url_decode(str(document.get(name, ""))), "big")
 
 
 class SigningKey:
@@ -137,14 +139,16 @@ class SigningKey:
             raise ValueError("the key is neither an RSA nor an ECDSA key")  # noqa: TRY004  # bad file content, not a caller's type error
         self._key = key
         self.public = VerifyingKey(key.public_key())
-        self._header = _encode(_json({"alg": self.public.algorithm, "kid": self.public.key_id}))
+        self._header = _base64url_encode(
+            _encode_json({"alg": self.public.algorithm, "kid": self.public.key_id})
+        )
 
     def sign(self, claims: Any) -> str:
         """Returns a signed JWT. ``claims`` is a mapping or a Struct."""
-        signed = f"{self._header}.{_encode(_json(claims))}"
-        return f"{signed}.{_encode(self._signature(signed.encode()))}"
+        signed = f"{self._header}.{_base64url_encode(_encode_json(claims))}"
+        return f"{signed}.{_base64url_encode(self._sign_bytes(signed.encode()))}"
 
-    def _signature(self, data: bytes) -> bytes:
+    def _sign_bytes(self, data: bytes) -> bytes:
         digest = _HASHES[self.public.algorithm[2:]]
         if isinstance(self._key, rsa.RSAPrivateKey):
             return self._key.sign(data, padding.PKCS1v15(), digest)
@@ -168,7 +172,7 @@ def verify(token: Token, keys: Iterable[VerifyingKey]) -> None:
     raise problem
 
 
-def _padding(algorithm: str, digest: hashes.HashAlgorithm) -> padding.AsymmetricPadding:
+def _rsa_padding(algorithm: str, digest: hashes.HashAlgorithm) -> padding.AsymmetricPadding:
     if algorithm.startswith("PS"):
         return padding.PSS(padding.MGF1(digest), padding.PSS.AUTO)
     if algorithm.startswith("RS"):
@@ -183,17 +187,17 @@ def _to_der(signature: bytes) -> bytes:
     )
 
 
-def _json(document: Any) -> bytes:
+def _encode_json(document: Any) -> bytes:
     return msgspec.json.encode(document, order="sorted")
 
 
-def _encode(data: bytes) -> str:
+def _base64url_encode(data: bytes) -> str:
     return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def _decode(text: str) -> bytes:
+def _base64url_decode(text: str) -> bytes:
     return b64decode(text + "=" * (-len(text) % 4), "-_", validate=True)
 
 
-def _number(value: int, size: int = 0) -> str:
-    return _encode(value.to_bytes(size or (value.bit_length() + 7) // 8, "big"))
+def _encode_jwk_integer(value: int, size: int = 0) -> str:
+    return _base64url_encode(value.to_bytes(size or (value.bit_length() + 7) // 8, "big"))

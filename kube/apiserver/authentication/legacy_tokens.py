@@ -10,23 +10,23 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from kube.api.helpers.legacy_tokens import INVALID_SINCE, LAST_USED, day_of
+from kube.api.helpers.legacy_tokens import INVALID_SINCE, LAST_USED, format_date
 from kube.api.types.core_v1 import Secret, ServiceAccount
 from kube.apiserver.authentication.interface import (
     InvalidCredentialsError,
     TokenUser,
-    service_account,
+    service_account_user,
     service_account_username,
 )
 from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
-from kube.apiserver.authentication.service_account_tokens import Find, VerifiedClaims
+from kube.apiserver.authentication.service_account_tokens import ClaimsVerifier, Find
 from kube.base.clock import Clock
 
 ISSUER: Final = "kubernetes/serviceaccount"
 _PREFIX: Final = "kubernetes.io/serviceaccount/"
 _DAY: Final = 86400.0
-_AUTOMATIC: Final = (
+_AUTO_GENERATED_WARNING: Final = (
     "Use tokens from the TokenRequest API or manually created secret-based tokens instead of auto-generated "
     "secret-based tokens."
 )
@@ -41,7 +41,7 @@ class LegacyClaims(Struct, frozen=True, kw_only=True):
     uid: str = field(default="", name=f"{_PREFIX}service-account.uid")
 
 
-def legacy_token(key: SigningKey, account: ServiceAccount, secret: str) -> str:
+def sign_legacy_token(key: SigningKey, account: ServiceAccount, secret: str) -> str:
     meta = account.metadata
     subject = service_account_username(meta.namespace, meta.name)
     return key.sign(
@@ -51,7 +51,7 @@ def legacy_token(key: SigningKey, account: ServiceAccount, secret: str) -> str:
     )
 
 
-class LegacyTokens:
+class LegacyTokenAuthenticator:
     """Authenticates Secret-based service account tokens. ``note_use`` labels a Secret with the date of its last use."""
 
     def __init__(
@@ -62,14 +62,14 @@ class LegacyTokens:
         note_use: Callable[[Secret, str], Awaitable[None]],
         metrics: TokenMetrics,
     ) -> None:
-        self._claims = VerifiedClaims(ISSUER, keys, LegacyClaims)
+        self._claims = ClaimsVerifier(ISSUER, keys, LegacyClaims)
         self._find = find
         self._clock = clock
         self._note_use = note_use
         self._metrics = metrics
 
     async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
-        claims = self._claims.of(token)
+        claims = self._claims.verify(token)
         if claims is None:
             return None
         self._metrics.legacy.inc()
@@ -80,17 +80,17 @@ class LegacyTokens:
             raise InvalidCredentialsError("Token has been invalidated")
         if not hmac.compare_digest(secret.data.get("token", b""), token.encode()):
             raise InvalidCredentialsError("Token does not match server's copy")
-        account = await self._account(claims)
-        await self._use(secret)
+        account = await self._get_service_account(claims)
+        await self._update_last_used(secret)
         if INVALID_SINCE in secret.metadata.labels:
             self._metrics.invalidated.inc()
-            raise InvalidCredentialsError(_marked_invalid(claims))
+            raise InvalidCredentialsError(_invalidated_token_message(claims))
         is_automatic = any(reference.name == claims.secret for reference in account.secrets)
         (self._metrics.automatic if is_automatic else self._metrics.manual).inc()
-        user = service_account(claims.namespace, claims.account, claims.uid)
-        return TokenUser(user, warning=_AUTOMATIC if is_automatic else "")
+        user = service_account_user(claims.namespace, claims.account, claims.uid)
+        return TokenUser(user, warning=_AUTO_GENERATED_WARNING if is_automatic else "")
 
-    async def _account(self, claims: LegacyClaims) -> ServiceAccount:
+    async def _get_service_account(self, claims: LegacyClaims) -> ServiceAccount:
         account: ServiceAccount | None = await self._find("serviceaccounts", claims.namespace, claims.account)
         if account is None:
             raise InvalidCredentialsError(f'serviceaccounts "{claims.account}" not found')
@@ -104,14 +104,14 @@ class LegacyTokens:
             )
         return account
 
-    async def _use(self, secret: Secret) -> None:
+    async def _update_last_used(self, secret: Secret) -> None:
         now = self._clock.now()
-        today, tomorrow = (day_of(when) for when in (now, now + _DAY))
+        today, tomorrow = (format_date(when) for when in (now, now + _DAY))
         if secret.metadata.labels.get(LAST_USED) not in (today, tomorrow):
             await self._note_use(secret, today)
 
 
-def _marked_invalid(claims: LegacyClaims) -> str:
+def _invalidated_token_message(claims: LegacyClaims) -> str:
     return (
         f"the token in secret {claims.namespace}/{claims.secret} for service account "
         f"{claims.namespace}/{claims.account} has been marked invalid. Use tokens from the TokenRequest API or manually "

@@ -17,19 +17,19 @@ from kube.apiserver.authentication.claims import ClaimMapper, Claims
 from kube.apiserver.authentication.configuration import JWTAuthenticator
 from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenUser
 from kube.apiserver.webhook.client import WebhookClient
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import Target
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
 
 WELL_KNOWN: Final = "/.well-known/openid-configuration"
 _SECONDS: Final = 30.0
 """The timeout for requests to a provider."""
-_PAUSE: Final = 10.0
-_READS: Final = 5
-"""The maximum number of key fetches (one per key ID) in each ``_PAUSE`` interval, so that forged tokens
-cannot flood the provider.
+_REFETCH_INTERVAL: Final = 10.0
+_MAX_KEY_FETCHES: Final = 5
+"""The maximum number of key fetches (one per key ID) in each ``_REFETCH_INTERVAL`` interval, so that forged
+tokens cannot flood the provider.
 """
 _GOOGLE: Final = "accounts.google.com"
 """The only issuer whose `iss` claim may omit the URL scheme."""
@@ -37,7 +37,7 @@ _LEEWAY: Final = 60.0
 _CACHE_SIZE: Final = 1024
 
 
-class _Provider(Struct):
+class _ProviderMetadata(Struct):
     issuer: str
     jwks_uri: str
 
@@ -46,21 +46,21 @@ class _KeySet(Struct):
     keys: list[dict[str, Any]] | None = None
 
 
-class _Times(Struct):
+class _TimeClaims(Struct):
     exp: float | None = None
     nbf: float | None = None
 
 
-class _Source(Struct):
+class _ClaimSource(Struct):
     endpoint: str = ""
     access_token: str = ""
 
 
-class _Distributed(Struct):
+class _DistributedClaims(Struct):
     """Distributed claims, which must be fetched from other servers (OpenID Connect Core 1.0, 5.6.2)."""
 
     names: dict[str, str] = msgspec.field(name="_claim_names")
-    sources: dict[str, _Source] = msgspec.field(name="_claim_sources")
+    sources: dict[str, _ClaimSource] = msgspec.field(name="_claim_sources")
 
 
 Get = Callable[[str], Awaitable[bytes]]
@@ -77,50 +77,53 @@ class ProviderKeys:
         self._clock = clock
         self._keys: tuple[jwt.VerifyingKey, ...] = ()
         self._pause_ends = -math.inf
-        self._sought: set[str | None] = set()
+        self._fetched_key_ids: set[str | None] = set()
         self._problem = ""
         self._lock = asyncio.Lock()
 
     async def verify(self, token: jwt.Token) -> None:
         """Raises InvalidCredentialsError."""
-        if self._has_signed(token):
+        if self._has_valid_signature(token):
             return
         async with self._lock:
             if self._clock.monotonic() >= self._pause_ends:
-                self._sought.clear()
-            if token.header.kid not in self._sought and len(self._sought) < _READS:
-                await self._read()
-                if not self._sought:
-                    self._pause_ends = self._clock.monotonic() + _PAUSE
-                self._sought.add(token.header.kid)
-        if self._has_signed(token):
+                self._fetched_key_ids.clear()
+            if (
+                token.header.kid not in self._fetched_key_ids
+                and len(self._fetched_key_ids) < _MAX_KEY_FETCHES
+            ):
+                await self._fetch_keys()
+                if not self._fetched_key_ids:
+                    self._pause_ends = self._clock.monotonic() + _REFETCH_INTERVAL
+                self._fetched_key_ids.add(token.header.kid)
+        if self._has_valid_signature(token):
             return
         if self._problem:
-            raise _refused(f"authenticator not initialized: {self._problem}")
-        raise _refused("verify token: failed to verify signature: failed to verify id token signature")
+            raise _oidc_error(f"authenticator not initialized: {self._problem}")
+        raise _oidc_error("verify token: failed to verify signature: failed to verify id token signature")
 
-    def _has_signed(self, token: jwt.Token) -> bool:
+    def _has_valid_signature(self, token: jwt.Token) -> bool:
         try:
             jwt.verify(token, self._keys)
         except jwt.SignatureError:
             return False
         return True
 
-    async def _read(self) -> None:
+    async def _fetch_keys(self) -> None:
         try:
-            provider = msgspec.json.decode(await self._get(self._discovery_url), type=_Provider)
+            provider = msgspec.json.decode(await self._get(self._discovery_url), type=_ProviderMetadata)
             if provider.issuer != self._issuer:
                 got = quote(provider.issuer)
                 self._problem = f"issuer did not match, expected {quote(self._issuer)} got {got}"
                 return
             found = msgspec.json.decode(await self._get(provider.jwks_uri), type=_KeySet)
-            self._keys = tuple(jwt.keys_of(found.keys or ()))
+            self._keys = tuple(jwt.keys_from_jwks(found.keys or ()))
             self._problem = ""
-        except (OutgoingError, ValueError, msgspec.DecodeError) as error:
+        except (OutgoingRequestError, ValueError, msgspec.DecodeError) as error:
             self._problem = str(error)
 
 
-class OpenIDTokens:
+class OidcAuthenticator:
     def __init__(
         self,
         config: JWTAuthenticator,
@@ -132,8 +135,8 @@ class OpenIDTokens:
         self._groups = config.claim_mappings.groups.claim
         self._algorithms = algorithms
         self._client = client
-        self._trust = Trust(ca=issuer.certificate_authority.encode())
-        self._keys = ProviderKeys(issuer.url, issuer.discovery_url, self._get, clock)
+        self._trust = TlsConfig(ca=issuer.certificate_authority.encode())
+        self._keys = ProviderKeys(issuer.url, issuer.discovery_url, self._fetch_url, clock)
         self._keys_of_sources: LruCache[str, ProviderKeys] = LruCache(_CACHE_SIZE)
         self._mapper = ClaimMapper(config)
         self._clock = clock
@@ -142,83 +145,85 @@ class OpenIDTokens:
     async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
         claims = self._verified.get(token)
         if claims is not None:
-            self._check(claims)
+            self._check_audience_and_times(claims)
         else:
-            parsed, claims = _parse(token)
-            if parsed is None or _issuer_of(claims) != self._issuer.url:
+            parsed, claims = _parse_unverified(token)
+            if parsed is None or _get_issuer(claims) != self._issuer.url:
                 return None
-            await self._verify(parsed, claims, self._keys)
+            await self._verify_token(parsed, claims, self._keys)
             if self._groups and self._groups not in claims and "_claim_names" in claims:
-                claims = {**claims, **await self._distributed_groups(claims)}
+                claims = {**claims, **await self._fetch_distributed_groups(claims)}
             self._verified[token] = claims
-        return TokenUser(self._mapper.user(claims))
+        return TokenUser(self._mapper.map_to_user(claims))
 
-    async def _verify(self, token: jwt.Token, claims: Claims, keys: ProviderKeys) -> None:
+    async def _verify_token(self, token: jwt.Token, claims: Claims, keys: ProviderKeys) -> None:
         if token.header.alg not in self._algorithms:
             expected, got = quote_all(self._algorithms), quote(token.header.alg)
             why = f"id token signed with unsupported algorithm, expected {expected} got {got}"
-            raise _refused(f"verify token: oidc: {why}")
+            raise _oidc_error(f"verify token: oidc: {why}")
         await keys.verify(token)
-        self._check(claims)
+        self._check_audience_and_times(claims)
 
-    def _check(self, claims: Claims) -> None:
+    def _check_audience_and_times(self, claims: Claims) -> None:
         audience, now = claims.get("aud") or [], self._clock.now()
         audiences = audience if isinstance(audience, list) else [audience]
         if not any(each in audiences for each in self._issuer.audiences):
             expected = quote_all(self._issuer.audiences)
-            raise _refused(
+            raise _oidc_error(
                 f"verify token: oidc: expected audience in {expected} got {quote_all(map(str, audiences))}"
             )
         try:
-            times = msgspec.convert(claims, _Times, strict=False)  # some providers send numbers as strings
+            times = msgspec.convert(
+                claims, _TimeClaims, strict=False
+            )  # some providers send numbers as strings
         except msgspec.ValidationError as error:
-            raise _refused(f"verify token: oidc: failed to unmarshal claims: {error}") from None
+            raise _oidc_error(f"verify token: oidc: failed to unmarshal claims: {error}") from None
         if not now <= (times.exp or 0):
-            raise _refused("verify token: oidc: token is expired")
+            raise _oidc_error("verify token: oidc: token is expired")
         if not (times.nbf or 0) <= now + _LEEWAY:
-            raise _refused("verify token: oidc: current time before the nbf (not before) time")
+            raise _oidc_error("verify token: oidc: current time before the nbf (not before) time")
 
-    async def _distributed_groups(self, claims: Claims) -> Claims:
+    async def _fetch_distributed_groups(self, claims: Claims) -> Claims:
         """Resolves a distributed groups claim by fetching and verifying a token from the endpoint that
         ``claims`` names.
         """
         try:
-            listed = msgspec.convert(claims, _Distributed)
+            listed = msgspec.convert(claims, _DistributedClaims)
             if self._groups not in listed.names:
                 return {}
             source = listed.sources[listed.names[self._groups]]
             if not source.endpoint:
                 return {}
-            answer = await self._get(source.endpoint, source.access_token)
-            token, found = _parse(answer.decode("latin-1").strip())
+            answer = await self._fetch_url(source.endpoint, source.access_token)
+            token, found = _parse_unverified(answer.decode("latin-1").strip())
             if token is None:
-                raise _refused(f"could not expand distributed claims: {source.endpoint} sent no token")
-            await self._verify(token, found, self._keys_of(_issuer_of(found)))
+                raise _oidc_error(f"could not expand distributed claims: {source.endpoint} sent no token")
+            await self._verify_token(token, found, self._get_issuer_keys(_get_issuer(found)))
             return {self._groups: found[self._groups]}
         except KeyError as error:
-            raise _refused(f"could not expand distributed claims: {error} is missing") from None
-        except (OutgoingError, msgspec.ValidationError) as error:
-            raise _refused(f"could not expand distributed claims: {error}") from None
+            raise _oidc_error(f"could not expand distributed claims: {error} is missing") from None
+        except (OutgoingRequestError, msgspec.ValidationError) as error:
+            raise _oidc_error(f"could not expand distributed claims: {error}") from None
 
-    def _keys_of(self, issuer: str) -> ProviderKeys:
+    def _get_issuer_keys(self, issuer: str) -> ProviderKeys:
         if issuer == self._issuer.url:
             return self._keys
         keys = self._keys_of_sources.get(issuer)
         if keys is None:
-            keys = self._keys_of_sources[issuer] = ProviderKeys(issuer, "", self._get, self._clock)
+            keys = self._keys_of_sources[issuer] = ProviderKeys(issuer, "", self._fetch_url, self._clock)
         return keys
 
-    async def _get(self, url: str, token: str = "") -> bytes:
+    async def _fetch_url(self, url: str, token: str = "") -> bytes:
         """Raises OutgoingError."""
         headers = (("Authorization", f"Bearer {token}"),) if token else ()
         target = Target(url=url, trust=self._trust, headers=headers, is_guarded=False)
         answer = await self._client().request(target, "GET", seconds=_SECONDS)
         if answer.status != 200:
-            raise OutgoingError(f"{url} answered {answer.status}")
+            raise OutgoingRequestError(f"{url} answered {answer.status}")
         return answer.body
 
 
-def _parse(text: str) -> tuple[jwt.Token | None, Claims]:
+def _parse_unverified(text: str) -> tuple[jwt.Token | None, Claims]:
     """Returns a JWT and its unverified claims. The token is None if the string is not a JWT."""
     token = jwt.parse(text)
     try:
@@ -227,10 +232,10 @@ def _parse(text: str) -> tuple[jwt.Token | None, Claims]:
         return None, {}
 
 
-def _issuer_of(claims: Claims) -> str:
+def _get_issuer(claims: Claims) -> str:
     issuer = str(claims.get("iss", ""))
     return f"https://{_GOOGLE}" if issuer == _GOOGLE else issuer
 
 
-def _refused(why: str) -> InvalidCredentialsError:
+def _oidc_error(why: str) -> InvalidCredentialsError:
     return InvalidCredentialsError(f"oidc: {why}")

@@ -7,14 +7,14 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key, l
 from cryptography.x509 import load_pem_x509_certificate
 
 from kube.apiserver.authentication.jwt import VerifyingKey
-from kube.base.wire.pem import BLOCK, blocks
+from kube.base.wire.pem import BLOCK, normalize_blocks
 
 
-def public_keys(pem: bytes) -> tuple[VerifyingKey, ...]:
+def load_public_keys(pem: bytes) -> tuple[VerifyingKey, ...]:
     """Returns all RSA and ECDSA public keys in a PEM file. Raises ValueError if there are no keys or a key is
     malformed.
     """
-    keys = (_public_key(block[1], block[0]) for block in BLOCK.finditer(blocks(pem)))
+    keys = (_load_public_key(block[1], block[0]) for block in BLOCK.finditer(normalize_blocks(pem)))
     found = tuple(
         VerifyingKey(key) for key in keys if isinstance(key, rsa.RSAPublicKey | ec.EllipticCurvePublicKey)
     )
@@ -23,7 +23,7 @@ def public_keys(pem: bytes) -> tuple[VerifyingKey, ...]:
     return found
 
 
-def _public_key(kind: bytes, pem: bytes) -> Any:
+def _load_public_key(kind: bytes, pem: bytes) -> Any:
     """Returns the public key of a PEM block, or None if the block is not a certificate or key."""
     if kind == b"CERTIFICATE":
         return load_pem_x509_certificate(pem).public_key()

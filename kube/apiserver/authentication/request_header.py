@@ -47,7 +47,7 @@ class ProxyAuthenticator:
         self._roles: LruCache[bytes, tuple[bool, bool]] = LruCache(_CACHE_SIZE)
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
-        named = None if credentials.headers is None else self._take_user(credentials.headers)
+        named = None if credentials.headers is None else self._pop_user_headers(credentials.headers)
         owner = await self._certificates.authenticate(credentials)  # also checks the validity period
         if (der := credentials.certificate) is None:
             return None
@@ -64,14 +64,17 @@ class ProxyAuthenticator:
             )
         return owner
 
-    def _take_user(self, headers: "CIMultiDict[str]") -> UserInfo | None:
+    def _pop_user_headers(self, headers: "CIMultiDict[str]") -> UserInfo | None:
         """Returns the user identified by the proxy headers, and removes those headers from the request.
 
         The headers are removed even if the client is not a trusted proxy, because extension servers would
         trust them.
         """
         options = self._options
-        name, uid = _first(headers, options.username_headers), _first(headers, options.uid_headers)
+        name, uid = (
+            _first_header_value(headers, options.username_headers),
+            _first_header_value(headers, options.uid_headers),
+        )
         groups = tuple(value for each in options.group_headers for value in headers.getall(each, ()) if value)
         extra = dict[str, tuple[str, ...]]()
         taken = [*options.username_headers, *options.uid_headers, *options.group_headers]
@@ -86,5 +89,5 @@ class ProxyAuthenticator:
         return UserInfo(username=name, uid=uid, groups=groups, extra=extra) if name else None
 
 
-def _first(headers: MutableMapping[str, str], names: tuple[str, ...]) -> str:
+def _first_header_value(headers: MutableMapping[str, str], names: tuple[str, ...]) -> str:
     return next(filter(None, map(headers.get, names)), "")

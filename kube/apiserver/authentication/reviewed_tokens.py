@@ -6,7 +6,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import Credentials, InvalidCredentialsError
 
 
-class ReviewedTokens:
+class TokenReviewAuthenticator:
     def __init__(self, review: Callable[[str], Awaitable[UserInfo | None]]) -> None:
         """``review`` sends a TokenReview to the API server and returns the user, or None if the token is invalid."""
         self._review = review

@@ -13,7 +13,7 @@ from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 """The default issuer that kubeadm configures."""
-POD_SECONDS: Final = 3607
+POD_TOKEN_SECONDS: Final = 3607
 """The lifetime of the projected tokens that admission mounts into pods. This exact value identifies those tokens."""
 
 
@@ -22,11 +22,11 @@ class Reference(Struct, frozen=True, omit_defaults=True):
     uid: str = ""
 
     @classmethod
-    def to(cls, meta: ObjectMeta) -> "Reference":
+    def from_metadata(cls, meta: ObjectMeta) -> "Reference":
         return cls(meta.name, meta.uid)
 
 
-class Binding(Struct, frozen=True, omit_defaults=True, kw_only=True):
+class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     """The private ``kubernetes.io`` claims: the service account and the objects that the token is bound to."""
 
     namespace: str = ""
@@ -46,7 +46,7 @@ class Claims(Struct, frozen=True, kw_only=True):
     not_before: float | None = field(default=None, name="nbf")
     issued_at: float | None = field(default=None, name="iat")
     id: str = field(default="", name="jti")
-    binding: Binding = field(default=Binding(), name="kubernetes.io")
+    binding: TokenBinding = field(default=TokenBinding(), name="kubernetes.io")
 
 
 class TokenIssuer:
@@ -72,7 +72,7 @@ class TokenIssuer:
         self.audiences = audiences or (issuer,)
 
     def issue(
-        self, binding: Binding, audiences: tuple[str, ...], now: float, seconds: int, token_id: str
+        self, binding: TokenBinding, audiences: tuple[str, ...], now: float, seconds: int, token_id: str
     ) -> str:
         """Returns a signed token for the binding's service account that expires after ``seconds``."""
         return self.key.sign(

@@ -18,9 +18,9 @@ from kube.apiserver.authentication.interface import (
     NODE_NAME,
     InvalidCredentialsError,
     TokenUser,
-    service_account,
+    service_account_user,
 )
-from kube.apiserver.authentication.service_account_claims import Binding, Claims, Reference, TokenIssuer
+from kube.apiserver.authentication.service_account_claims import Claims, Reference, TokenBinding, TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
@@ -38,15 +38,15 @@ Find = Callable[[str, str, str], Awaitable[Any]]
 """Looks up a core API object by resource, namespace and name. Returns None if it does not exist."""
 
 
-class _Issued(Protocol):
+class _HasIssuer(Protocol):
     @property
     def issuer(self) -> str: ...
 
 
-C = TypeVar("C", bound=_Issued)
+C = TypeVar("C", bound=_HasIssuer)
 
 
-class VerifiedClaims(Generic[C]):
+class ClaimsVerifier(Generic[C]):
     """Verifies the tokens of one issuer, and decodes and caches their claims."""
 
     def __init__(self, issuer: str, keys: Sequence[jwt.VerifyingKey], claims: type[C]) -> None:
@@ -55,7 +55,7 @@ class VerifiedClaims(Generic[C]):
         self._decoder = msgspec.json.Decoder(claims)
         self._known: LruCache[str, C] = LruCache(_CACHE_SIZE, 8 << 20)
 
-    def of(self, token: str) -> C | None:
+    def verify(self, token: str) -> C | None:
         """Returns the token's claims, or None if it is from another issuer. Raises InvalidCredentialsError if
         the signature is invalid.
         """
@@ -79,20 +79,20 @@ class VerifiedClaims(Generic[C]):
         return claims
 
 
-class ServiceAccountTokens:
+class ServiceAccountAuthenticator:
     """Authenticates one issuer's service account tokens. Bound objects are looked up on every request."""
 
     def __init__(
         self, issuer: TokenIssuer, find: Find, clock: Clock, metrics: TokenMetrics, name: str = ""
     ) -> None:
         """``name`` overrides the expected `iss` claim, for tokens signed under another issuer name."""
-        self._claims = VerifiedClaims(name or issuer.issuer, issuer.keys, Claims)
+        self._claims = ClaimsVerifier(name or issuer.issuer, issuer.keys, Claims)
         self._find = find
         self._metrics = metrics
         self._clock = clock
 
     async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
-        claims = self._claims.of(token)
+        claims = self._claims.verify(token)
         if claims is None:
             return None
         valid_for = (claims.audiences,) if isinstance(claims.audiences, str) else claims.audiences
@@ -102,13 +102,13 @@ class ServiceAccountTokens:
                 f"token audiences {quote_all(valid_for)} is invalid for the target audiences {quote_all(audiences)}"
             )
         now = self._clock.now()
-        _check_times(claims, now)
-        await self._check_objects(claims.binding, now)
+        _check_time_claims(claims, now)
+        await self._check_bound_objects(claims.binding, now)
         if claims.binding.warnafter:
             (self._metrics.stale if now > claims.binding.warnafter else self._metrics.valid).inc()
-        return TokenUser(_user(claims), common)
+        return TokenUser(_user_from_claims(claims), common)
 
-    async def _check_objects(self, binding: Binding, now: float) -> None:
+    async def _check_bound_objects(self, binding: TokenBinding, now: float) -> None:
         namespace, account = binding.namespace, binding.serviceaccount
         found = await self._find("serviceaccounts", namespace, account.name)
         if found is None:
@@ -117,7 +117,7 @@ class ServiceAccountTokens:
             raise InvalidCredentialsError(
                 f"service account UID ({found.metadata.uid}) does not match claim ({account.uid})"
             )
-        if _is_gone(found, now):
+        if _is_past_grace_period(found, now):
             raise InvalidCredentialsError(f"service account {namespace}/{account.name} has been deleted")
         for kind, bound in _bound_objects(binding).items():
             found = await self._find(f"{kind}s", "" if kind == "node" else namespace, bound.name)
@@ -126,24 +126,24 @@ class ServiceAccountTokens:
                     f"{kind} UID ({found.metadata.uid}) does not match service account {kind} ref claim "
                     f"({bound.uid})"
                 )
-            if found is None or _is_gone(found, now):
+            if found is None or _is_past_grace_period(found, now):
                 raise InvalidCredentialsError("service account token has been invalidated")
 
 
-def _bound_objects(binding: Binding) -> Mapping[str, Reference]:
+def _bound_objects(binding: TokenBinding) -> Mapping[str, Reference]:
     """Returns the objects that must exist for the token to be valid, keyed by kind."""
     node = binding.node if binding.pod is None else None
     bound = {"secret": binding.secret, "pod": binding.pod, "node": node}
     return {kind: reference for kind, reference in bound.items() if reference is not None}
 
 
-def _is_gone(obj: Any, now: float) -> bool:
+def _is_past_grace_period(obj: Any, now: float) -> bool:
     """Returns whether the object's deletion grace period has passed."""
     deleted = obj.metadata.deletion_timestamp
     return deleted is not None and to_seconds(deleted) < now - _LEEWAY
 
 
-def _check_times(claims: Claims, now: float) -> None:
+def _check_time_claims(claims: Claims, now: float) -> None:
     if claims.not_before is not None and now + _LEEWAY < claims.not_before:
         raise InvalidCredentialsError("service account token is not valid yet")
     if claims.expires is not None and now - _LEEWAY > claims.expires:
@@ -152,7 +152,7 @@ def _check_times(claims: Claims, now: float) -> None:
         raise InvalidCredentialsError("service account token is issued in the future")
 
 
-def _user(claims: Claims) -> UserInfo:
+def _user_from_claims(claims: Claims) -> UserInfo:
     binding = claims.binding
     extra: dict[str, tuple[str, ...]] = {}
     if claims.id:
@@ -163,5 +163,5 @@ def _user(claims: Claims) -> UserInfo:
             extra[NODE_UID] = (binding.node.uid,)
     if binding.pod is not None:
         extra[POD_NAME], extra[POD_UID] = (binding.pod.name,), (binding.pod.uid,)
-    user = service_account(binding.namespace, binding.serviceaccount.name, binding.serviceaccount.uid)
+    user = service_account_user(binding.namespace, binding.serviceaccount.name, binding.serviceaccount.uid)
     return replace(user, extra=extra)

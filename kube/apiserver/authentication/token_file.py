@@ -9,7 +9,7 @@ import io
 from typing import Final, NamedTuple
 
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.config_files import ConfigFileError, located, text_of
+from kube.apimachinery.config_files import ConfigFileError, decode_text, format_with_location
 
 _COLUMNS: Final = ("token", "user", "uid")
 
@@ -20,10 +20,10 @@ class TokenFile(NamedTuple):
     warnings: tuple[str, ...]
 
 
-def read(data: bytes, source: str) -> TokenFile:
+def parse_token_file(data: bytes, source: str) -> TokenFile:
     """Raises ConfigFileError."""
     users, warnings = dict[str, UserInfo](), list[str]()
-    for line, row in _rows(text_of(data, source, warnings), source):
+    for line, row in _read_csv_rows(decode_text(data, source, warnings), source):
         if len(row) < len(_COLUMNS):
             why = f"a line must have at least 3 columns (token, user name, user uid), found {len(row)}"
             raise ConfigFileError(source, line, _COLUMNS[len(row)], why)
@@ -33,16 +33,16 @@ def read(data: bytes, source: str) -> TokenFile:
         elif token.casefold() == "token" and not users and uid.casefold().endswith("id"):
             doubts = [("", "this is a header row, so the line is ignored")]
         else:
-            doubts = _doubts(row, is_repeated=token in users)
+            doubts = _row_warnings(row, is_repeated=token in users)
             groups = [group.strip() for group in rest[0].split(",")] if rest else []
             users[token] = UserInfo(username=name, uid=uid, groups=tuple(filter(None, groups)))
-        warnings += [located(source, line, *doubt) for doubt in doubts]
+        warnings += [format_with_location(source, line, *doubt) for doubt in doubts]
     if not users:
-        warnings.append(located(source, 0, "", "the file has no tokens"))
+        warnings.append(format_with_location(source, 0, "", "the file has no tokens"))
     return TokenFile(users, tuple(warnings))
 
 
-def _doubts(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
+def _row_warnings(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
     """Returns (column, warning) pairs for likely mistakes in a valid line."""
     checks = (
         (is_repeated, "token", "this line overrides an earlier line with the same token"),
@@ -56,7 +56,7 @@ def _doubts(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
     return [(column, why) for applies, column, why in checks if applies]
 
 
-def _rows(text: str, source: str) -> list[tuple[int, list[str]]]:
+def _read_csv_rows(text: str, source: str) -> list[tuple[int, list[str]]]:
     """Returns the CSV rows, skipping blank lines and comments. A semicolon or tab is used as the separator
     only if it works for every row.
     """
@@ -66,7 +66,7 @@ def _rows(text: str, source: str) -> list[tuple[int, list[str]]]:
             rows = [(reader.line_num, [cell.strip() for cell in row]) for row in reader]
         except csv.Error as error:
             raise ConfigFileError(source, reader.line_num, "", str(error)) from None
-        rows = [(line, row) for line, row in rows if any(row) and not _is_remark(row)]
+        rows = [(line, row) for line, row in rows if any(row) and not _is_comment(row)]
         if rows and all(len(row) >= len(_COLUMNS) for _, row in rows):
             break
     for line, row in rows:
@@ -76,6 +76,6 @@ def _rows(text: str, source: str) -> list[tuple[int, list[str]]]:
     return rows
 
 
-def _is_remark(row: list[str]) -> bool:
+def _is_comment(row: list[str]) -> bool:
     """Returns whether the row is a comment or Excel's `sep=` line."""
     return row[0].startswith(("#", "sep=")) and len(row) < len(_COLUMNS)

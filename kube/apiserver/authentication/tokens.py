@@ -51,7 +51,7 @@ class BearerAuthenticator:
         raise InvalidCredentialsError(aggregate(("invalid bearer token", *complaints)))
 
 
-class StaticTokens:
+class StaticTokenAuthenticator:
     """Authenticates the tokens listed in the server's configuration.
 
     Only token digests are stored and compared, so response timing reveals nothing about a token.
@@ -62,12 +62,12 @@ class StaticTokens:
         if "" in users:
             raise ValueError("a bearer token cannot be empty")
         self._users = {
-            _digest(token): TokenUser(with_authenticated_group(user)) for token, user in users.items()
+            _hash_token(token): TokenUser(with_authenticated_group(user)) for token, user in users.items()
         }
 
     async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
-        return self._users.get(_digest(token))
+        return self._users.get(_hash_token(token))
 
 
-def _digest(token: str) -> bytes:
+def _hash_token(token: str) -> bytes:
     return blake2s(token.encode("utf-8", "surrogateescape")).digest()

@@ -2,7 +2,7 @@
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, unauthorized
-from kube.apiserver.authentication.configuration import ANYONE, Anonymous
+from kube.apiserver.authentication.configuration import ANYONE, AnonymousAuthConfig
 from kube.apiserver.authentication.interface import (
     ANONYMOUS_USER,
     Authenticator,
@@ -20,7 +20,7 @@ class RequestAuthenticator:
     anonymous, if the configuration allows it.
     """
 
-    def __init__(self, *authenticators: Authenticator, anonymous: Anonymous = ANYONE) -> None:
+    def __init__(self, *authenticators: Authenticator, anonymous: AnonymousAuthConfig = ANYONE) -> None:
         self._authenticators = authenticators
         self._anonymous = anonymous.enabled
         self._anonymous_paths = frozenset(condition.path for condition in anonymous.conditions)
@@ -39,11 +39,11 @@ class RequestAuthenticator:
                 return with_authenticated_group(user)
         if complaints:
             self._log.info("unable to authenticate the request", complaints=complaints)
-            raise refusal()
+            raise unauthorized_error()
         if not self._anonymous or (self._anonymous_paths and credentials.path not in self._anonymous_paths):
-            raise refusal()
+            raise unauthorized_error()
         return ANONYMOUS_USER
 
 
-def refusal() -> ApiError:
+def unauthorized_error() -> ApiError:
     return unauthorized("Unauthorized")

@@ -9,18 +9,18 @@ from typing import Final
 import msgspec
 
 from kube.api.types.authentication_v1 import TokenReviewStatus
-from kube.apimachinery.serializer import prepared
+from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenUser
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.review import Reviewer
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
-from kube.client.reviews import without_stray_bytes
+from kube.client.reviews import replace_invalid_utf8
 
 _CACHE_SIZE: Final = 4096
 
 
-class WebhookTokens:
+class WebhookTokenAuthenticator:
     """A webhook token authenticator. Responses, including rejections, are cached for ``seconds``. Errors are
     not cached.
     """
@@ -34,20 +34,20 @@ class WebhookTokens:
         self._known: LruCache[bytes, tuple[float, TokenUser | None]] = LruCache(_CACHE_SIZE)
 
     async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
-        token = without_stray_bytes(token)
+        token = replace_invalid_utf8(token)
         key, now = sha256(msgspec.json.encode((token, audiences))).digest(), self._clock.monotonic()
         until, user = self._known.get(key, (0.0, None))
         if until <= now:
-            user = await self._ask(token, audiences)
+            user = await self._review_token(token, audiences)
             self._known[key] = now + self._seconds, user
         return user
 
-    async def _ask(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
+    async def _review_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
         """Raises InvalidCredentialsError if the webhook reports an error or cannot be reached."""
         try:
-            found = await self._reviewer.ask({"token": token, "audiences": audiences})
-            status = msgspec.convert(found, prepared(TokenReviewStatus))
-        except (OutgoingError, msgspec.ValidationError) as error:
+            found = await self._reviewer.send_review({"token": token, "audiences": audiences})
+            status = msgspec.convert(found, ensure_decoder(TokenReviewStatus))
+        except (OutgoingRequestError, msgspec.ValidationError) as error:
             raise InvalidCredentialsError(str(error)) from None
         if not status.authenticated:
             if status.error:

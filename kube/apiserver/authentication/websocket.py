@@ -10,13 +10,13 @@ from typing import Final
 
 from multidict import CIMultiDict
 
-from kube.apiserver.authentication.union import refusal
+from kube.apiserver.authentication.union import unauthorized_error
 
 PREFIX: Final = "base64url.bearer.authorization.k8s.io."
 _HEADER: Final = "Sec-WebSocket-Protocol"
 
 
-def take_authorization(headers: CIMultiDict[str]) -> str:
+def pop_subprotocol_token(headers: CIMultiDict[str]) -> str:
     """Removes the token from the subprotocol header and returns it as an Authorization header value.
 
     Returns "" if there is no token. Removing the token keeps it from being proxied to a pod. Raises ApiError
@@ -28,10 +28,10 @@ def take_authorization(headers: CIMultiDict[str]) -> str:
         return ""
     others = [each for each in offered if not each.startswith(PREFIX)]
     if len(tokens) > 1 or not others:  # the response must select a real subprotocol
-        raise refusal()
+        raise unauthorized_error()
     headers[_HEADER] = ", ".join(others)
     try:
         token = b64decode(tokens[0] + "=" * (-len(tokens[0]) % 4), altchars=b"-_", validate=True).decode()
     except (binascii.Error, ValueError):
-        raise refusal() from None
+        raise unauthorized_error() from None
     return f"Bearer {token}"

@@ -44,7 +44,7 @@ class CertificateAuthenticator:
             return None
         known = self._known.get(der)
         if known is None:
-            known = self._known[der] = _read(der)
+            known = self._known[der] = _parse_certificate(der)
         user, not_before, not_after = known
         now = self._clock.now()
         self._remaining.observe(not_after - now)
@@ -53,7 +53,7 @@ class CertificateAuthenticator:
         return user
 
 
-def _read(der: bytes) -> tuple[UserInfo | None, float, float]:
+def _parse_certificate(der: bytes) -> tuple[UserInfo | None, float, float]:
     """Returns the user (None if there is no common name) and the validity period as Unix timestamps."""
     try:
         certificate = x509.read(der)

@@ -8,9 +8,9 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from kube.api.validation_base.field import Field, errors_of
+from kube.api.validation_base.field import Field, collect_errors
 from kube.apimachinery.config_files import ConfigFile
-from kube.apimachinery.names import dns1123_subdomain
+from kube.apimachinery.names import check_dns1123_subdomain
 from kube.apimachinery.time import Duration, canonical_duration, duration_seconds
 from kube.apiserver.authorization.match_conditions import compile_condition
 from kube.apiserver.authorization.options import MODES
@@ -28,20 +28,20 @@ _MAX_SECONDS: Final = 30
 _MAX_CONDITIONS: Final = 64
 
 
-class _Settings(Struct, frozen=True, kw_only=True, rename="camel"):
+class _ConfigSection(Struct, frozen=True, kw_only=True, rename="camel"):
     """The base class of all sections of the configuration file."""
 
 
-class ConnectionInfo(_Settings, frozen=True):
+class ConnectionInfo(_ConfigSection, frozen=True):
     type: str = ""
     kube_config_file: str | None = None
 
 
-class MatchCondition(_Settings, frozen=True):
+class MatchCondition(_ConfigSection, frozen=True):
     expression: str = ""
 
 
-class Webhook(_Settings, frozen=True):
+class Webhook(_ConfigSection, frozen=True):
     timeout: Duration = Duration("0s")
     authorized_ttl: Duration = field(default=Duration("5m0s"), name="authorizedTTL")
     unauthorized_ttl: Duration = field(default=Duration("30s"), name="unauthorizedTTL")
@@ -54,41 +54,41 @@ class Webhook(_Settings, frozen=True):
     match_conditions: tuple[MatchCondition, ...] = ()
 
 
-class AuthorizerConfiguration(_Settings, frozen=True):
+class AuthorizerConfiguration(_ConfigSection, frozen=True):
     type: str = ""
     name: str = ""
     webhook: Webhook | None = None
 
 
-class AuthorizationConfiguration(_Settings, frozen=True):
+class AuthorizationConfiguration(_ConfigSection, frozen=True):
     api_version: str = ""
     kind: str = ""
     authorizers: tuple[AuthorizerConfiguration, ...] = ()
 
 
-def read(data: bytes, source: str = "") -> AuthorizationConfiguration:
+def load_configuration(data: bytes, source: str = "") -> AuthorizationConfiguration:
     """Parses the configuration from YAML or JSON. Raises ConfigurationError if it is invalid."""
     file = ConfigFile(data, source)
     found = file.decode_kind(AuthorizationConfiguration, KIND, VERSIONS)
     try:
-        errors = errors_of(_validate, found)
+        errors = collect_errors(_validate_configuration, found)
     except ValueError as error:  # a duration that can't be parsed
-        raise file.fault(("authorizers",), str(error)) from None
-    file.check(errors)
+        raise file.error_at(("authorizers",), str(error)) from None
+    file.raise_for_errors(errors)
     for index, each in enumerate(found.authorizers):
         if each.type != WEBHOOK and each.name != each.type.lower():
             why = f"expected name {each.type.lower()} for authorizer {each.type} instead of {each.name}"
-            raise file.fault(("authorizers", index, "name"), why)
+            raise file.error_at(("authorizers", index, "name"), why)
     return found
 
 
-def _validate(configuration: AuthorizationConfiguration, field: Field) -> None:
+def _validate_configuration(configuration: AuthorizationConfiguration, field: Field) -> None:
     authorizers, names, types = field.child("authorizers"), set[str](), set[str]()
     if not configuration.authorizers:
         authorizers.required("at least one authorization mode must be defined")
-    for where, each in authorizers.each(configuration.authorizers):
+    for where, each in authorizers.iter_items(configuration.authorizers):
         if each.type not in MODES:
-            where.child("type").one_of(each.type, MODES)
+            where.child("type").require_one_of(each.type, MODES)
             continue
         if each.type in types and each.type != WEBHOOK:
             where.child("type").duplicate(each.type)
@@ -98,7 +98,7 @@ def _validate(configuration: AuthorizationConfiguration, field: Field) -> None:
             where.child("name").duplicate(each.name)
         elif not each.name:
             where.child("name").required()
-        elif faults := tuple(dns1123_subdomain(each.name)):
+        elif faults := tuple(check_dns1123_subdomain(each.name)):
             where.child("name").invalid(each.name, f"authorizer name is invalid: {', '.join(faults)}")
         names.add(each.name)
         if each.type != WEBHOOK:
@@ -123,13 +123,15 @@ def _validate_webhook(webhook: Webhook, field: Field) -> None:
     ):
         if duration_seconds(kept) < 0:
             field.child(name).invalid(canonical_duration(kept), "must be > 0s")
-    field.child("subjectAccessReviewVersion").one_of(webhook.subject_access_review_version, ("v1", "v1beta1"))
+    field.child("subjectAccessReviewVersion").require_one_of(
+        webhook.subject_access_review_version, ("v1", "v1beta1")
+    )
     version = field.child("matchConditionSubjectAccessReviewVersion")
     if webhook.match_condition_subject_access_review_version:
-        version.one_of(webhook.match_condition_subject_access_review_version, ("v1",))
+        version.require_one_of(webhook.match_condition_subject_access_review_version, ("v1",))
     elif webhook.match_conditions:
         version.required("required if match conditions are specified")
-    field.child("failurePolicy").one_of(webhook.failure_policy, ("NoOpinion", DENY))
+    field.child("failurePolicy").require_one_of(webhook.failure_policy, ("NoOpinion", DENY))
     _validate_connection(webhook.connection_info, field.child("connectionInfo"))
     _validate_conditions(webhook.match_conditions, field.child("matchConditions"))
 
@@ -139,7 +141,7 @@ def _validate_connection(info: ConnectionInfo, field: Field) -> None:
     if info.type == _IN_CLUSTER:
         field.child("type").invalid(info.type, "is not allowed for kube-apiserver")
     elif info.type != _KUBECONFIG:
-        field.child("type").one_of(info.type, (_IN_CLUSTER, _KUBECONFIG))
+        field.child("type").require_one_of(info.type, (_IN_CLUSTER, _KUBECONFIG))
     elif not path:
         where.required()
     elif not Path(path).is_absolute():
@@ -155,7 +157,7 @@ def _validate_conditions(conditions: tuple[MatchCondition, ...], field: Field) -
         field.too_many(len(conditions), _MAX_CONDITIONS)
         return
     seen: set[str] = set()
-    for where, condition in field.each(conditions):
+    for where, condition in field.iter_items(conditions):
         source, expression = condition.expression, where.child("expression")
         if not source.strip():
             expression.required()

@@ -15,7 +15,7 @@ from kube.apiserver.authorization.rbac import GROUP
 _WORKLOAD_PODS: Final = rule("list watch create delete patch", "core", "pods")
 
 
-def _owner(groups: str, resource: str, verbs: str = f"{READ} update") -> tuple[PolicyRule, ...]:
+def _own_resource_rules(groups: str, resource: str, verbs: str = f"{READ} update") -> tuple[PolicyRule, ...]:
     """Returns the rules a controller needs for its own resource, including the status and finalizers subresources."""
     return (
         rule(verbs, groups, resource),
@@ -52,7 +52,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
     "daemon-set-controller": (
-        *_owner("extensions apps", "daemonsets", READ),
+        *_own_resource_rules("extensions apps", "daemonsets", READ),
         rule("list watch", "core", "nodes"),
         _WORKLOAD_PODS,
         rule("create", "core", "pods/binding"),
@@ -60,7 +60,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
     "deployment-controller": (
-        *_owner("extensions apps", "deployments"),
+        *_own_resource_rules("extensions apps", "deployments"),
         rule(f"{READ} create update patch delete", "apps extensions", "replicasets"),
         rule(f"{READ} update", "core", "pods"),
         EVENTS,
@@ -141,7 +141,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
     "job-controller": (
-        *_owner("batch", "jobs", f"{READ} update patch"),
+        *_own_resource_rules("batch", "jobs", f"{READ} update patch"),
         _WORKLOAD_PODS,
         EVENTS,
     ),
@@ -174,8 +174,8 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         rule(READ, "core", "nodes"),
         rule("patch", "core", "pods/status"),
     ),
-    "replicaset-controller": (*_owner("apps extensions", "replicasets"), _WORKLOAD_PODS, EVENTS),
-    "replication-controller": (*_owner("core", "replicationcontrollers"), _WORKLOAD_PODS, EVENTS),
+    "replicaset-controller": (*_own_resource_rules("apps extensions", "replicasets"), _WORKLOAD_PODS, EVENTS),
+    "replication-controller": (*_own_resource_rules("core", "replicationcontrollers"), _WORKLOAD_PODS, EVENTS),
     "resourcequota-controller": (
         rule("list watch", "*", "*"),
         rule("update", "core", "resourcequotas/status"),
@@ -202,7 +202,7 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
     ),
     "statefulset-controller": (
         rule("list watch", "core", "pods"),
-        *_owner("apps", "statefulsets", READ),
+        *_own_resource_rules("apps", "statefulsets", READ),
         rule("get create delete update patch", "core", "pods"),
         rule(f"{READ} create delete update patch", "apps", "controllerrevisions"),
         rule(f"{READ} create", "core", "persistentvolumeclaims"),

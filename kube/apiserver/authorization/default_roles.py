@@ -39,14 +39,16 @@ _ANNOTATIONS: Final[Mapping[str, str]] = MappingProxyType({AUTO_UPDATE: "true"})
 _Rules = Mapping[str, tuple[PolicyRule, ...]]
 
 
-def default_objects(has_gangs: bool = False, *, aggregated: bool = True) -> tuple[AnyRole | AnyBinding, ...]:
+def default_rbac_objects(
+    has_gangs: bool = False, *, aggregated: bool = True
+) -> tuple[AnyRole | AnyBinding, ...]:
     """Returns all default roles and bindings in upstream's order: ClusterRoles first, RoleBindings last.
 
     ``has_gangs`` says whether PodGroups are served. With ``aggregated``, the admin, edit and view roles
     already contain their aggregated rules. Otherwise they are empty, as on a kube-apiserver without
     controllers.
     """
-    objects = _default_objects(has_gangs)
+    objects = _build_default_objects(has_gangs)
     if aggregated:
         return objects
     return tuple(
@@ -56,21 +58,21 @@ def default_objects(has_gangs: bool = False, *, aggregated: bool = True) -> tupl
 
 
 @cache
-def _default_objects(has_gangs: bool) -> tuple[AnyRole | AnyBinding, ...]:
+def _build_default_objects(has_gangs: bool) -> tuple[AnyRole | AnyBinding, ...]:
     rules, controllers = policy.RULES, CONTROLLERS
     if has_gangs:
         rules = {name: (*given, *gang_policy.RULES.get(name, ())) for name, given in policy.RULES.items()}
         more = gang_policy.CONTROLLERS
         controllers = {**CONTROLLERS, **{name: (*CONTROLLERS.get(name, ()), *more[name]) for name in more}}
     return (
-        *_cluster_roles(rules, controllers),
-        *_cluster_role_bindings(controllers),
-        *_roles(),
-        *_role_bindings(),
+        *_build_cluster_roles(rules, controllers),
+        *_build_cluster_role_bindings(controllers),
+        *_build_roles(),
+        *_build_role_bindings(),
     )
 
 
-def aggregate(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRule, ...]:
+def aggregate_rules(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRule, ...]:
     """Returns the deduplicated rules of all roles that an aggregated role's selectors match."""
     if role.aggregation_rule is None:
         return role.rules
@@ -78,13 +80,13 @@ def aggregate(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[PolicyRu
     rules: list[PolicyRule] = []
     for other in sorted(roles, key=lambda other: other.metadata.name):
         if other.metadata.name != role.metadata.name and any(
-            _selects(selector, other.metadata.labels) for selector in selectors
+            _selector_matches(selector, other.metadata.labels) for selector in selectors
         ):
             rules += [rule for rule in other.rules if rule not in rules]
     return tuple(rules)
 
 
-def _selects(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
+def _selector_matches(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
     """Only supports matchLabels, which is enough for the default roles."""
     return not selector.match_expressions and selector.match_labels.items() <= labels.items()
 
@@ -119,20 +121,21 @@ def reconcile(existing: AnyRole | AnyBinding, expected: AnyRole | AnyBinding) ->
     return replace(existing, metadata=metadata, subjects=(*existing.subjects, *missing))
 
 
-def _cluster_roles(rules: _Rules, controllers: _Rules) -> tuple[ClusterRole, ...]:
-    roles = [_cluster_role(name, given) for name, given in rules.items()]
-    roles += [_cluster_role(CONTROLLER_PREFIX + name, given) for name, given in controllers.items()]
+def _build_cluster_roles(rules: _Rules, controllers: _Rules) -> tuple[ClusterRole, ...]:
+    roles = [_build_cluster_role(name, given) for name, given in rules.items()]
+    roles += [_build_cluster_role(CONTROLLER_PREFIX + name, given) for name, given in controllers.items()]
     for name in reversed(policy.AGGREGATED):
         # The order is `view`, `edit`, `admin`, because each includes the one before.
         selector = LabelSelector(match_labels={policy.AGGREGATE_LABEL + name: "true"})
         role = replace(
-            _cluster_role(name, ()), aggregation_rule=AggregationRule(cluster_role_selectors=(selector,))
+            _build_cluster_role(name, ()),
+            aggregation_rule=AggregationRule(cluster_role_selectors=(selector,)),
         )
-        roles.insert(0, replace(role, rules=aggregate(role, roles)))
+        roles.insert(0, replace(role, rules=aggregate_rules(role, roles)))
     return tuple(roles)
 
 
-def _cluster_role(name: str, rules: tuple[PolicyRule, ...]) -> ClusterRole:
+def _build_cluster_role(name: str, rules: tuple[PolicyRule, ...]) -> ClusterRole:
     labels = dict(LABELS)
     if (target := policy.AGGREGATES_TO.get(name)) is not None:
         labels[policy.AGGREGATE_LABEL + target] = "true"
@@ -141,37 +144,37 @@ def _cluster_role(name: str, rules: tuple[PolicyRule, ...]) -> ClusterRole:
     )
 
 
-def _cluster_role_bindings(controllers: Iterable[str]) -> Iterator[ClusterRoleBinding]:
+def _build_cluster_role_bindings(controllers: Iterable[str]) -> Iterator[ClusterRoleBinding]:
     subjects = dict(CLUSTER_BINDINGS)
     for name in controllers:
         subjects[CONTROLLER_PREFIX + name] = ((CONTROLLER_NAMESPACE, name),)
     for name, who in subjects.items():
         yield ClusterRoleBinding(
-            metadata=_meta(name),
+            metadata=_build_metadata(name),
             role_ref=RoleRef(api_group=GROUP, kind="ClusterRole", name=name),
-            subjects=tuple(_subject(*pair) for pair in who),
+            subjects=tuple(_build_subject(*pair) for pair in who),
         )
 
 
-def _roles() -> Iterator[Role]:
+def _build_roles() -> Iterator[Role]:
     for (namespace, name), rules in NAMESPACE_ROLES.items():
-        yield Role(metadata=_meta(name, namespace), rules=rules)
+        yield Role(metadata=_build_metadata(name, namespace), rules=rules)
 
 
-def _role_bindings() -> Iterator[RoleBinding]:
+def _build_role_bindings() -> Iterator[RoleBinding]:
     for (namespace, name), (role, who) in NAMESPACE_BINDINGS.items():
         yield RoleBinding(
-            metadata=_meta(name, namespace),
+            metadata=_build_metadata(name, namespace),
             role_ref=RoleRef(api_group=GROUP, kind="Role", name=role),
-            subjects=tuple(_subject(*pair) for pair in who),
+            subjects=tuple(_build_subject(*pair) for pair in who),
         )
 
 
-def _meta(name: str, namespace: str = "") -> ObjectMeta:
+def _build_metadata(name: str, namespace: str = "") -> ObjectMeta:
     return ObjectMeta(name=name, namespace=namespace, labels=dict(LABELS), annotations=dict(_ANNOTATIONS))
 
 
-def _subject(kind: str, name: str) -> Subject:
+def _build_subject(kind: str, name: str) -> Subject:
     """`kind` is User, Group, or the namespace of the service account `name`."""
     if kind in ("User", "Group"):
         return Subject(api_group=GROUP, kind=kind, name=name)

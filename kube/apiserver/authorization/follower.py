@@ -8,7 +8,7 @@ from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import AnyWatchEvent
 from kube.apiserver.authorization.rbac import GROUP, AnyBinding, AnyRole, Policy
-from kube.apiserver.storage.resume import resume
+from kube.apiserver.storage.resume import restart_watch
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Request, Transport, WatchHandle
@@ -16,7 +16,7 @@ from kube.client.interface import Request, Transport, WatchHandle
 RESOURCES: Final = ("clusterroles", "clusterrolebindings", "roles", "rolebindings")
 
 
-class PolicyFollower:
+class PolicyWatcher:
     """Feeds RBAC objects into a Policy. A closed watch is restarted from the current state."""
 
     def __init__(self, policy: Policy, api: Transport, table: ResourceTable, clock: Clock) -> None:
@@ -42,13 +42,13 @@ class PolicyFollower:
         self._watches.clear()
 
     async def _watch(self, row: Resource) -> None:
-        again = partial(resume, row.plural, partial(self._watch, row), self._tasks, self._clock)
-        sink = _Sink(self._policy, again)
+        again = partial(restart_watch, row.plural, partial(self._watch, row), self._tasks, self._clock)
+        sink = _PolicySink(self._policy, again)
         self._watches[row.plural] = await self._api.watch(Request(verb="watch", resource=row), sink)
-        sink.synced(row.kind)
+        sink.finish_initial_sync(row.kind)
 
 
-class _Sink:
+class _PolicySink:
     """Applies one watch's events to the policy. Objects missing from the initial state are treated as deleted."""
 
     def __init__(self, policy: Policy, ended: Callable[[], None]) -> None:
@@ -56,7 +56,7 @@ class _Sink:
         self._ended = ended
         self._initial: set[tuple[str, str]] | None = set()
 
-    def synced(self, kind: str) -> None:
+    def finish_initial_sync(self, kind: str) -> None:
         found, self._initial = self._initial, None
         if found is not None:
             self._policy.retain(kind, found)

@@ -62,7 +62,7 @@ NO_OPINION: Final = Verdict(Decision.NO_OPINION)
 ALLOWED: Final = Verdict(Decision.ALLOW)
 
 
-class UndecidedError(Exception):
+class AuthorizationPendingError(Exception):
     """An authorizer must call its webhook before it can decide. Await ``ask``, then retry the authorization."""
 
     def __init__(self, ask: Callable[[], Awaitable[None]]) -> None:
@@ -73,17 +73,17 @@ class UndecidedError(Exception):
 class Authorizer(Protocol):
     def authorize(self, attributes: Attributes, /) -> Verdict:
         """Decides from in-memory state without blocking. Raises UndecidedError if a webhook must be called
-        first; see ``settled``.
+        first; see ``run_with_authz_webhooks``.
         """
         ...
 
 
-async def settled(decide: Callable[[], T]) -> T:
+async def run_with_authz_webhooks(decide: Callable[[], T]) -> T:
     """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever it raises UndecidedError."""
     while True:
         try:
             return decide()
-        except UndecidedError as question:
+        except AuthorizationPendingError as question:
             await question.ask()
 
 
@@ -132,16 +132,16 @@ class UnionAuthorizer:
             if verdict.decision is _ALLOW or verdict.decision is Decision.DENY:
                 return verdict
             undecided += (verdict,)
-        return _combined(undecided) if undecided else NO_OPINION
+        return _merge_verdicts(undecided) if undecided else NO_OPINION
 
 
-def _combined(undecided: tuple[Verdict, ...]) -> Verdict:
+def _merge_verdicts(undecided: tuple[Verdict, ...]) -> Verdict:
     reasons = "\n".join([each.reason for each in undecided if each.reason])
     errors = aggregate([each.error for each in undecided if each.error])
     return Verdict(Decision.NO_OPINION, reasons, errors) if reasons or errors else NO_OPINION
 
 
-async def permit(
+async def authorize_or_raise(
     authorizer: Authorizer, attributes: Attributes, timer: "DecisionTimer | None" = None
 ) -> None:
     """Raises ApiError (403) with the authorizer's reason if the request is not allowed, or AuthorizerError if
@@ -152,19 +152,19 @@ async def permit(
     verdict: Verdict | None = None
     try:
         verdict = authorizer.authorize(attributes)
-    except UndecidedError:
-        verdict = await settled(partial(authorizer.authorize, attributes))
+    except AuthorizationPendingError:
+        verdict = await run_with_authz_webhooks(partial(authorizer.authorize, attributes))
     finally:
         if timer is not None:
             timer.end(verdict)
     if verdict.decision is not _ALLOW:
-        raise _refusal(verdict, attributes)
+        raise _verdict_to_error(verdict, attributes)
 
 
-def _refusal(verdict: Verdict, attributes: Attributes) -> ApiError:
+def _verdict_to_error(verdict: Verdict, attributes: Attributes) -> ApiError:
     if verdict.error:
         return AuthorizerError(500, INTERNAL_ERROR, verdict.error)
-    refusal = forbidden_to(attributes, verdict.reason)
+    refusal = build_forbidden_error(attributes, verdict.reason)
     refusal.decision = verdict.decision
     return refusal
 
@@ -173,7 +173,7 @@ class AuthorizerError(ApiError):
     """No authorizer allowed the request, and one of them failed."""
 
 
-class RefusedError(ForbiddenError):
+class AuthorizationDeniedError(ForbiddenError):
     """The request was denied by authorization or has invalid impersonation headers. Admission denials use a
     plain ApiError.
     """
@@ -210,13 +210,13 @@ class DecisionTimer:
             self.result = "denied" if verdict.decision is Decision.DENY else "no-opinion"
 
 
-def forbidden_to(attributes: Attributes, reason: str = "") -> RefusedError:
+def build_forbidden_error(attributes: Attributes, reason: str = "") -> AuthorizationDeniedError:
     """Builds the 403 error for an unauthorized request."""
     why = forbidden_message(attributes)
     if reason:
         why = f"{why}: {reason}"
     error = forbidden(GroupResource(attributes.api_group, attributes.resource), attributes.name, why)
-    return RefusedError(error.code, error.reason, error.message, error.details)
+    return AuthorizationDeniedError(error.code, error.reason, error.message, error.details)
 
 
 def forbidden_message(attributes: Attributes) -> str:

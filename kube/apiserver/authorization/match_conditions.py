@@ -41,7 +41,7 @@ def compile_condition(source: str) -> Program:
     return Environment({"request": _REQUEST}).compile(source)
 
 
-class Matcher:
+class ConditionMatcher:
     def __init__(self, conditions: tuple[str, ...]) -> None:
         """Raises CompileError."""
         self._conditions = tuple((source, compile_condition(source)) for source in conditions)

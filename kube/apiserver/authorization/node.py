@@ -19,8 +19,8 @@ from kube.apiserver.authorization.interface import (
     ALLOWED,
     NO_OPINION,
     Attributes,
+    AuthorizationPendingError,
     Decision,
-    UndecidedError,
     Verdict,
 )
 from kube.apiserver.authorization.policy import NODE_RULES
@@ -28,14 +28,14 @@ from kube.apiserver.authorization.rbac import rule_allows
 from kube.apiserver.storage.interface import Entry
 from kube.base.cache import memoize
 
-LEASES: Final = "kube-node-lease"
+NODE_LEASE_NAMESPACE: Final = "kube-node-lease"
 
 
 class Cache(Protocol):
     """The subset of ``storage.cacher.Cacher`` that the Node authorizer uses."""
 
     @property
-    def holds_state(self) -> bool: ...
+    def is_populated(self) -> bool: ...
 
     async def start(self) -> None: ...
 
@@ -53,16 +53,16 @@ _READ: Final = frozenset(("get", "list", "watch"))
 _WRITE: Final = frozenset(("get", "create", "update", "patch", "delete"))
 _CHANGE: Final = frozenset(("update", "patch"))
 
-_OF_PODS: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {
-    "configmaps": references.config_maps_of,
-    "persistentvolumeclaims": references.volume_claims_of,
-    "resourceclaims": references.resource_claims_of,
-    "secrets": references.secrets_of,
+_POD_REFERENCE_GETTERS: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {
+    "configmaps": references.pod_config_map_names,
+    "persistentvolumeclaims": references.pod_pvc_names,
+    "resourceclaims": references.pod_resource_claim_names,
+    "secrets": references.pod_secret_names,
     "serviceaccounts": lambda pod: (pod.spec.service_account_name,),
 }
 
 
-def node_of(user: UserInfo) -> str | None:
+def node_name_from_user(user: UserInfo) -> str | None:
     """Returns the node name (possibly empty) if the user is a kubelet, otherwise None."""
     if NODES not in user.groups or not user.username.startswith(NODE_PREFIX):
         return None
@@ -73,81 +73,81 @@ class NodeAuthorizer:
     def __init__(self, caches: Caches) -> None:
         self._caches = caches
         self._checks: Mapping[tuple[str, str], Callable[[str, Attributes], Verdict]] = {
-            ("", "secrets"): self._read,
-            ("", "configmaps"): self._read,
-            ("", "persistentvolumeclaims"): self._claim,
-            ("", "persistentvolumes"): self._get,
-            ("resource.k8s.io", "resourceclaims"): self._get,
-            ("storage.k8s.io", "volumeattachments"): self._get,
-            ("", "serviceaccounts"): self._service_account,
-            ("coordination.k8s.io", "leases"): _lease,
-            ("storage.k8s.io", "csinodes"): _csi_node,
-            ("resource.k8s.io", "resourceslices"): self._slice,
-            ("", "nodes"): _node,
-            ("", "pods"): self._pod,
-            ("certificates.k8s.io", "podcertificaterequests"): self._certificate,
+            ("", "secrets"): self._authorize_read,
+            ("", "configmaps"): self._authorize_read,
+            ("", "persistentvolumeclaims"): self._authorize_pvc,
+            ("", "persistentvolumes"): self._authorize_get,
+            ("resource.k8s.io", "resourceclaims"): self._authorize_get,
+            ("storage.k8s.io", "volumeattachments"): self._authorize_get,
+            ("", "serviceaccounts"): self._authorize_service_account,
+            ("coordination.k8s.io", "leases"): _authorize_lease,
+            ("storage.k8s.io", "csinodes"): _authorize_csi_node,
+            ("resource.k8s.io", "resourceslices"): self._authorize_resource_slice,
+            ("", "nodes"): _authorize_node,
+            ("", "pods"): self._authorize_pod,
+            ("certificates.k8s.io", "podcertificaterequests"): self._authorize_pod_certificate,
         }
 
     def authorize(self, attributes: Attributes) -> Verdict:
-        node = node_of(attributes.user)
+        node = node_name_from_user(attributes.user)
         if node is None:
             return NO_OPINION
         if not node:
-            return _refused(f"unknown node for user {quote(attributes.user.username)}")
+            return _no_opinion(f"unknown node for user {quote(attributes.user.username)}")
         if attributes.resource_request:
             check = self._checks.get((attributes.api_group, attributes.resource))
             if check is not None:
                 return check(node, attributes)
-            return _by_rules(
+            return _authorize_by_static_rules(
                 attributes.verb, attributes.api_group, attributes.resource, attributes.subresource
             )
         return NO_OPINION
 
     # -- objects that pods need
 
-    def _read(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_read(self, node: str, attributes: Attributes) -> Verdict:
         if attributes.verb not in _READ:
-            return _refused("can only read resources of this type")
+            return _no_opinion("can only read resources of this type")
         if attributes.subresource:
-            return _refused("cannot read subresource")
+            return _no_opinion("cannot read subresource")
         if not attributes.namespace:
-            return _refused("can only read namespaced object of this type")
-        return self._related(node, attributes)
+            return _no_opinion("can only read namespaced object of this type")
+        return self._authorize_if_related(node, attributes)
 
-    def _get(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_get(self, node: str, attributes: Attributes) -> Verdict:
         if attributes.verb != "get":
-            return _refused("can only get individual resources of this type")
+            return _no_opinion("can only get individual resources of this type")
         if attributes.subresource:
-            return _refused("cannot get subresource")
-        return self._related(node, attributes)
+            return _no_opinion("cannot get subresource")
+        return self._authorize_if_related(node, attributes)
 
-    def _claim(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_pvc(self, node: str, attributes: Attributes) -> Verdict:
         if attributes.subresource != "status":
-            return self._get(node, attributes)
+            return self._authorize_get(node, attributes)
         if attributes.verb not in _CHANGE:
-            return _refused("can only get/update/patch this type")
-        return self._related(node, attributes)
+            return _no_opinion("can only get/update/patch this type")
+        return self._authorize_if_related(node, attributes)
 
-    def _service_account(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_service_account(self, node: str, attributes: Attributes) -> Verdict:
         if attributes.verb == "get" and not attributes.subresource:
-            return self._read(node, attributes)
+            return self._authorize_read(node, attributes)
         if attributes.verb != "create" or not attributes.name:
-            return _refused("can only create tokens for individual service accounts")
+            return _no_opinion("can only create tokens for individual service accounts")
         if attributes.subresource != "token":
-            return _refused("can only create token subresource of serviceaccount")
-        return self._related(node, attributes)
+            return _no_opinion("can only create token subresource of serviceaccount")
+        return self._authorize_if_related(node, attributes)
 
-    def _pod(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_pod(self, node: str, attributes: Attributes) -> Verdict:
         verb = attributes.verb
         match attributes.subresource:
             case "" if verb == "get":
-                return self._related(node, attributes)
+                return self._authorize_if_related(node, attributes)
             case "" if verb in _READ:
-                if _selects(attributes, "spec.nodeName", node):
+                if _selector_requires(attributes, "spec.nodeName", node):
                     return ALLOWED
-                if _name(attributes):
-                    return self._related(node, attributes)
-                return _refused("can only list/watch pods with spec.nodeName field selector")
+                if _requested_name(attributes):
+                    return self._authorize_if_related(node, attributes)
+                return _no_opinion("can only list/watch pods with spec.nodeName field selector")
             case "" if verb in ("create", "delete"):  # NodeRestriction allows only the node's own mirror pods
                 return ALLOWED
             case "status" if verb in _CHANGE:
@@ -156,88 +156,92 @@ class NodeAuthorizer:
                 return ALLOWED
         return NO_OPINION
 
-    def _slice(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_resource_slice(self, node: str, attributes: Attributes) -> Verdict:
         verb = attributes.verb
         if attributes.subresource:
-            return _refused("cannot authorize ResourceSlice subresources")
+            return _no_opinion("cannot authorize ResourceSlice subresources")
         if verb == "create":
             return ALLOWED
         if verb in _WRITE:
-            return self._related(node, attributes)
-        if _selects(attributes, "spec.nodeName", node):
+            return self._authorize_if_related(node, attributes)
+        if _selector_requires(attributes, "spec.nodeName", node):
             return ALLOWED
-        return _refused("can only list/watch/deletecollection resourceslices with nodeName field selector")
+        return _no_opinion("can only list/watch/deletecollection resourceslices with nodeName field selector")
 
-    def _certificate(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_pod_certificate(self, node: str, attributes: Attributes) -> Verdict:
         verb = attributes.verb
         if attributes.subresource:
-            return _refused("nodes may not access the status subresource of PodCertificateRequests")
+            return _no_opinion("nodes may not access the status subresource of PodCertificateRequests")
         if verb == "create":
             return ALLOWED
         if verb == "get":
-            return self._related(node, attributes)
+            return self._authorize_if_related(node, attributes)
         if verb not in _READ:
-            return _refused(f"nodes may not {verb} podcertificaterequests")
-        if _selects(attributes, "spec.nodeName", node):
+            return _no_opinion(f"nodes may not {verb} podcertificaterequests")
+        if _selector_requires(attributes, "spec.nodeName", node):
             return ALLOWED
-        return _refused("can only list/watch podcertificaterequests with nodeName field selector")
+        return _no_opinion("can only list/watch podcertificaterequests with nodeName field selector")
 
     # -- relationships between nodes and objects
 
-    def _related(self, node: str, attributes: Attributes) -> Verdict:
-        name = _name(attributes)
+    def _authorize_if_related(self, node: str, attributes: Attributes) -> Verdict:
+        name = _requested_name(attributes)
         if not name:
-            return _refused("No Object name found")
-        if self._is_related(node, attributes.api_group, attributes.resource, attributes.namespace, name):
+            return _no_opinion("No Object name found")
+        if self._is_related_to_node(
+            node, attributes.api_group, attributes.resource, attributes.namespace, name
+        ):
             return ALLOWED
-        return _refused(f"no relationship found between node '{node}' and this object")
+        return _no_opinion(f"no relationship found between node '{node}' and this object")
 
-    def _is_related(self, node: str, group: str, resource: str, namespace: str, name: str) -> bool:
+    def _is_related_to_node(self, node: str, group: str, resource: str, namespace: str, name: str) -> bool:
         if resource == "pods":
-            return any(pod.metadata.name == name for pod in self._pods(node, namespace))
+            return any(pod.metadata.name == name for pod in self._pods_on_node(node, namespace))
         if resource == "persistentvolumes":
-            volume = self._find(group, resource, name)
-            return volume is not None and self._uses(node, volume)
-        if resource not in _OF_PODS:  # these resources have a spec.nodeName field
-            found = self._find(group, resource, f"{namespace}/{name}" if namespace else name)
+            volume = self._get_cached_object(group, resource, name)
+            return volume is not None and self._node_uses_volume(node, volume)
+        if resource not in _POD_REFERENCE_GETTERS:  # these resources have a spec.nodeName field
+            found = self._get_cached_object(group, resource, f"{namespace}/{name}" if namespace else name)
             return found is not None and found.spec.node_name == node
-        names = _OF_PODS[resource]
+        names = _POD_REFERENCE_GETTERS[resource]
         if any(
             name in names(pod)
-            for pod in self._pods(node, namespace)
+            for pod in self._pods_on_node(node, namespace)
             if MIRROR_POD_ANNOTATION not in pod.metadata.annotations
         ):
             return True
         return resource == "secrets" and any(
-            (namespace, name) in references.secrets_of_volume(entry.object) and self._uses(node, entry.object)
-            for entry in self._cache("", "persistentvolumes").peek_all()
+            (namespace, name) in references.pv_secret_refs(entry.object)
+            and self._node_uses_volume(node, entry.object)
+            for entry in self._get_synced_cache("", "persistentvolumes").peek_all()
         )
 
-    def _uses(self, node: str, volume: Any) -> bool:
+    def _node_uses_volume(self, node: str, volume: Any) -> bool:
         claim = volume.spec.claim_ref
         return claim is not None and any(
-            claim.name in references.volume_claims_of(pod) for pod in self._pods(node, claim.namespace)
+            claim.name in references.pod_pvc_names(pod) for pod in self._pods_on_node(node, claim.namespace)
         )
 
-    def _pods(self, node: str, namespace: str) -> Iterable[Pod]:
+    def _pods_on_node(self, node: str, namespace: str) -> Iterable[Pod]:
         return (
-            entry.object for entry in self._cache("", "pods").peek_indexed("spec.nodeName", node, namespace)
+            entry.object
+            for entry in self._get_synced_cache("", "pods").peek_indexed("spec.nodeName", node, namespace)
         )
 
-    def _find(self, group: str, resource: str, path: str) -> Any:
-        entry = self._cache(group, resource).peek_path(path)
+    def _get_cached_object(self, group: str, resource: str, path: str) -> Any:
+        entry = self._get_synced_cache(group, resource).peek_path(path)
         return None if entry is None else entry.object
 
-    def _cache(self, group: str, resource: str) -> Cache:
+    def _get_synced_cache(self, group: str, resource: str) -> Cache:
         """Returns a resource's watch cache. Raises UndecidedError if the cache has not been filled yet."""
         cache = self._caches(group, resource)
-        if not cache.holds_state:
-            raise UndecidedError(cache.start)
+        if not cache.is_populated:
+            raise AuthorizationPendingError(cache.start)
         return cache
 
 
 @memoize(256)
-def _by_rules(verb: str, group: str, resource: str, subresource: str) -> Verdict:
+def _authorize_by_static_rules(verb: str, group: str, resource: str, subresource: str) -> Verdict:
     """Authorizes requests that do not depend on a specific object, mostly for Events, using the static node rules."""
     wanted = Attributes(
         user=UserInfo(), verb=verb, api_group=group, resource=resource, subresource=subresource
@@ -248,27 +252,27 @@ def _by_rules(verb: str, group: str, resource: str, subresource: str) -> Verdict
 # -- objects named after the node. The NodeRestriction admission plugin checks their content.
 
 
-def _lease(node: str, attributes: Attributes) -> Verdict:
+def _authorize_lease(node: str, attributes: Attributes) -> Verdict:
     if attributes.verb not in _WRITE:
-        return _refused("can only get, create, update, patch, or delete a node lease")
-    if attributes.namespace != LEASES:
-        return _refused(f"can only access leases in the {quote(LEASES)} system namespace")
+        return _no_opinion("can only get, create, update, patch, or delete a node lease")
+    if attributes.namespace != NODE_LEASE_NAMESPACE:
+        return _no_opinion(f"can only access leases in the {quote(NODE_LEASE_NAMESPACE)} system namespace")
     if attributes.verb != "create" and attributes.name != node:
-        return _refused("can only access node lease with the same name as the requesting node")
+        return _no_opinion("can only access node lease with the same name as the requesting node")
     return ALLOWED
 
 
-def _csi_node(node: str, attributes: Attributes) -> Verdict:
+def _authorize_csi_node(node: str, attributes: Attributes) -> Verdict:
     if attributes.verb not in _WRITE:
-        return _refused("can only get, create, update, patch, or delete a CSINode")
+        return _no_opinion("can only get, create, update, patch, or delete a CSINode")
     if attributes.subresource:
-        return _refused("cannot authorize CSINode subresources")
+        return _no_opinion("cannot authorize CSINode subresources")
     if attributes.verb != "create" and attributes.name != node:
-        return _refused("can only access CSINode with the same name as the requesting node")
+        return _no_opinion("can only access CSINode with the same name as the requesting node")
     return ALLOWED
 
 
-def _node(node: str, attributes: Attributes) -> Verdict:
+def _authorize_node(node: str, attributes: Attributes) -> Verdict:
     verb = attributes.verb
     if attributes.subresource == "status":
         return ALLOWED if verb in _CHANGE else NO_OPINION
@@ -278,23 +282,23 @@ def _node(node: str, attributes: Attributes) -> Verdict:
         return ALLOWED
     if verb not in _READ:
         return NO_OPINION
-    name = _name(attributes)
+    name = _requested_name(attributes)
     if name == node:
         return ALLOWED
     what = f"'{name}'" if name else "all nodes"
-    return _refused(f"node '{node}' cannot read {what}, only its own Node object")
+    return _no_opinion(f"node '{node}' cannot read {what}, only its own Node object")
 
 
-def _name(attributes: Attributes) -> str:
+def _requested_name(attributes: Attributes) -> str:
     """Returns the requested object's name. For a list or watch, it is taken from the field selector."""
-    return attributes.name or _selected(attributes, "metadata.name") or ""
+    return attributes.name or _required_field_value(attributes, "metadata.name") or ""
 
 
-def _selects(attributes: Attributes, field: str, value: str) -> bool:
-    return _selected(attributes, field) == value
+def _selector_requires(attributes: Attributes, field: str, value: str) -> bool:
+    return _required_field_value(attributes, field) == value
 
 
-def _selected(attributes: Attributes, field: str) -> str | None:
+def _required_field_value(attributes: Attributes, field: str) -> str | None:
     """Returns the value that the field selector requires for `field`, or None if it requires no exact value."""
     if not attributes.field_selector:
         return None
@@ -304,5 +308,5 @@ def _selected(attributes: Attributes, field: str) -> str | None:
         return None
 
 
-def _refused(reason: str) -> Verdict:
+def _no_opinion(reason: str) -> Verdict:
     return Verdict(Decision.NO_OPINION, reason)

@@ -21,18 +21,18 @@ READ_UPDATE: Final = f"{READ} update patch"
 
 def rule(verbs: str, groups: str, resources: str, names: str = "") -> PolicyRule:
     return PolicyRule(
-        verbs=_words(verbs),
+        verbs=_split_sorted(verbs),
         api_groups=tuple(sorted("" if group == "core" else group for group in groups.split())),
-        resources=_words(resources),
-        resource_names=_words(names),
+        resources=_split_sorted(resources),
+        resource_names=_split_sorted(names),
     )
 
 
-def paths(*urls: str) -> PolicyRule:
+def non_resource_rule(*urls: str) -> PolicyRule:
     return PolicyRule(verbs=("get",), non_resource_urls=tuple(sorted(urls)))
 
 
-def _words(text: str) -> tuple[str, ...]:
+def _split_sorted(text: str) -> tuple[str, ...]:
     return tuple(sorted(text.split()))
 
 
@@ -188,7 +188,7 @@ _HEALTH: Final = ("/livez", "/readyz", "/healthz")
 _VERSION: Final = ("/version", "/version/")
 
 
-def _approver(signer: str) -> tuple[PolicyRule, ...]:
+def _signer_approver_rules(signer: str) -> tuple[PolicyRule, ...]:
     return (rule("approve", "certificates.k8s.io", "signers", f"kubernetes.io/{signer}"),)
 
 
@@ -198,17 +198,17 @@ _CERTIFICATES: Final = "system:certificates.k8s.io"
 RULES: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
     "cluster-admin": (rule("*", "*", "*"), PolicyRule(verbs=("*",), non_resource_urls=("*",))),
     "system:discovery": (
-        paths(*_HEALTH, *_VERSION, "/openapi", "/openapi/*", "/api", "/api/*", "/apis", "/apis/*"),
+        non_resource_rule(*_HEALTH, *_VERSION, "/openapi", "/openapi/*", "/api", "/api/*", "/apis", "/apis/*"),
     ),
     "system:monitoring": (
-        paths("/metrics", "/metrics/slis", *_HEALTH, *(f"{path}/*" for path in _HEALTH), "/flagz", "/statusz"),
+        non_resource_rule("/metrics", "/metrics/slis", *_HEALTH, *(f"{path}/*" for path in _HEALTH), "/flagz", "/statusz"),
         rule("get", "core", "nodes/metrics"),
     ),
     "system:basic-user": (
         rule("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
         rule("create", "authentication.k8s.io", "selfsubjectreviews"),
     ),
-    "system:public-info-viewer": (paths(*_HEALTH, *_VERSION),),
+    "system:public-info-viewer": (non_resource_rule(*_HEALTH, *_VERSION),),
     "system:aggregate-to-admin": (
         rule("create", "authorization.k8s.io", "localsubjectaccessreviews"),
         rule(READ_WRITE, GROUP, "roles rolebindings"),
@@ -254,12 +254,12 @@ RULES: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         rule(READ, "storage.k8s.io", "storageclasses"),
         rule(READ_UPDATE, "core", "persistentvolumeclaims"),
     ),
-    f"{_CERTIFICATES}:legacy-unknown-approver": _approver("legacy-unknown"),
-    f"{_CERTIFICATES}:kubelet-serving-approver": _approver("kubelet-serving"),
-    f"{_CERTIFICATES}:kube-apiserver-client-approver": _approver("kube-apiserver-client"),
-    f"{_CERTIFICATES}:kube-apiserver-client-kubelet-approver": _approver("kube-apiserver-client-kubelet"),
+    f"{_CERTIFICATES}:legacy-unknown-approver": _signer_approver_rules("legacy-unknown"),
+    f"{_CERTIFICATES}:kubelet-serving-approver": _signer_approver_rules("kubelet-serving"),
+    f"{_CERTIFICATES}:kube-apiserver-client-approver": _signer_approver_rules("kube-apiserver-client"),
+    f"{_CERTIFICATES}:kube-apiserver-client-kubelet-approver": _signer_approver_rules("kube-apiserver-client-kubelet"),
     "system:service-account-issuer-discovery": (
-        paths(
+        non_resource_rule(
             "/.well-known/openid-configuration",
             "/.well-known/openid-configuration/",
             "/openid/v1/jwks",

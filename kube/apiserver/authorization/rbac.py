@@ -27,15 +27,15 @@ AnyBinding = rbac_v1.RoleBinding | rbac_v1.ClusterRoleBinding
 
 
 def rule_allows(rule: rbac_v1.PolicyRule, attributes: Attributes) -> bool:
-    return _covers(rule, attributes) and _includes_name(rule, attributes)
+    return _matches_ignoring_name(rule, attributes) and _matches_resource_name(rule, attributes)
 
 
-def _includes_name(rule: rbac_v1.PolicyRule, attributes: Attributes) -> bool:
+def _matches_resource_name(rule: rbac_v1.PolicyRule, attributes: Attributes) -> bool:
     names = rule.resource_names
     return not names or attributes.name in names or not attributes.resource_request
 
 
-def _covers(rule: rbac_v1.PolicyRule, attributes: Attributes) -> bool:
+def _matches_ignoring_name(rule: rbac_v1.PolicyRule, attributes: Attributes) -> bool:
     """Returns whether the rule matches the request, ignoring resourceNames."""
     verbs = rule.verbs
     if attributes.verb not in verbs and ALL not in verbs:
@@ -92,7 +92,7 @@ class Policy:
         self._bindings: dict[tuple[str, str], AnyBinding] = {}
         self._grants: dict[tuple[str, str, str], dict[tuple[str, str], tuple[_Grant, ...]]] = {}
         """Maps (namespace, subject kind, subject name) to the subject's grants, keyed by binding."""
-        self._known: LruCache[tuple[object, ...], Verdict] = LruCache(_MAX_KNOWN)
+        self._verdict_cache: LruCache[tuple[object, ...], Verdict] = LruCache(_MAX_KNOWN)
         """Caches "allowed" verdicts that do not depend on the object's name. Cleared when the policy changes."""
         for obj in objects:
             self.set(obj)
@@ -103,28 +103,28 @@ class Policy:
         if isinstance(obj, rbac_v1.Role | rbac_v1.ClusterRole):
             role, self._roles[key] = self._roles.get(key), obj
             if role is None or role.rules != obj.rules:
-                self._known.clear()
+                self._verdict_cache.clear()
             return
         binding, self._bindings[key] = self._bindings.get(key), obj
         if binding is not None:
             if binding.subjects == obj.subjects and binding.role_ref == obj.role_ref:
                 return
-            self._unbind(binding)
-        self._known.clear()
+            self._remove_grants(binding)
+        self._verdict_cache.clear()
         for subject in obj.subjects:
-            who = _index_key(subject, key[0])
+            who = _subject_index_key(subject, key[0])
             if who is not None:
                 grants = self._grants.setdefault((key[0], *who), {})
-                grants[key] = (*grants.get(key, ()), _grant(obj, subject))
+                grants[key] = (*grants.get(key, ()), _build_grant(obj, subject))
 
     def remove(self, obj: AnyRole | AnyBinding) -> None:
         """Remove an object if it exists."""
         key = (obj.metadata.namespace, obj.metadata.name)
-        self._known.clear()
+        self._verdict_cache.clear()
         if isinstance(obj, rbac_v1.Role | rbac_v1.ClusterRole):
             self._roles.pop(key, None)
         elif (known := self._bindings.pop(key, None)) is not None:
-            self._unbind(known)
+            self._remove_grants(known)
 
     def retain(self, kind: str, names: Collection[tuple[str, str]]) -> None:
         """Removes every object of this kind whose (namespace, name) is not in `names`."""
@@ -133,10 +133,10 @@ class Policy:
             if obj.kind == kind and (obj.metadata.namespace, obj.metadata.name) not in names:
                 self.remove(obj)
 
-    def _unbind(self, binding: AnyBinding) -> None:
+    def _remove_grants(self, binding: AnyBinding) -> None:
         key = (binding.metadata.namespace, binding.metadata.name)
         for subject in binding.subjects:
-            who = _index_key(subject, key[0])
+            who = _subject_index_key(subject, key[0])
             if who is not None and (grants := self._grants.get((key[0], *who))) is not None:
                 grants.pop(key, None)
                 if not grants:
@@ -153,48 +153,48 @@ class Policy:
             attributes.resource,
             attributes.subresource,
         )
-        known = self._known.get(key) if attributes.resource_request else None
-        return self._authorize(attributes, key) if known is None else known
+        known = self._verdict_cache.get(key) if attributes.resource_request else None
+        return self._authorize_uncached(attributes, key) if known is None else known
 
-    def _authorize(self, attributes: Attributes, key: tuple[object, ...]) -> Verdict:
+    def _authorize_uncached(self, attributes: Attributes, key: tuple[object, ...]) -> Verdict:
         errors: list[str] = []
         by_name = not attributes.resource_request
-        for grant in self._grants_of(attributes.user, attributes.namespace):
+        for grant in self._iter_grants(attributes.user, attributes.namespace):
             role = self._roles.get(grant.role)
             if role is None:
-                errors.append(_role_not_found(grant.role))
+                errors.append(_role_not_found_message(grant.role))
                 continue
             for rule in role.rules:
-                if not _covers(rule, attributes):
+                if not _matches_ignoring_name(rule, attributes):
                     continue
                 by_name = by_name or bool(rule.resource_names)
-                if _includes_name(rule, attributes):
+                if _matches_resource_name(rule, attributes):
                     verdict = Verdict(Decision.ALLOW, f"RBAC: allowed by {grant.reason}")
                     if not by_name:
-                        self._known[key] = verdict
+                        self._verdict_cache[key] = verdict
                     return verdict
         if not errors:
             return NO_OPINION
-        return Verdict(Decision.NO_OPINION, f"RBAC: {_aggregate(errors)}")
+        return Verdict(Decision.NO_OPINION, f"RBAC: {_join_errors(errors)}")
 
     def rules_for(self, user: UserInfo, namespace: str) -> ResourceRules:
         """Returns all rules that apply to the user in the namespace, including cluster-wide rules."""
         errors: list[str] = []
         resources = []
         paths = []
-        for grant in self._grants_of(user, namespace):
+        for grant in self._iter_grants(user, namespace):
             role = self._roles.get(grant.role)
             if role is None:
-                errors.append(_role_not_found(grant.role))
+                errors.append(_role_not_found_message(grant.role))
                 continue
             for rule in role.rules:
                 if rule.resources:
                     resources.append((rule.verbs, rule.api_groups, rule.resources, rule.resource_names))
                 if rule.non_resource_urls:
                     paths.append((rule.verbs, rule.non_resource_urls))
-        return ResourceRules(tuple(resources), tuple(paths), _aggregate(errors))
+        return ResourceRules(tuple(resources), tuple(paths), _join_errors(errors))
 
-    def _grants_of(self, user: UserInfo, namespace: str) -> Iterator[_Grant]:
+    def _iter_grants(self, user: UserInfo, namespace: str) -> Iterator[_Grant]:
         """Yields the grants of the user and its groups: cluster-wide grants first, then those in the namespace."""
         for scope in ("", namespace) if namespace else ("",):
             for kind, names in (("User", (user.username,)), ("Group", user.groups)):
@@ -206,7 +206,7 @@ class Policy:
 _NONE: Final[dict[tuple[str, str], tuple[_Grant, ...]]] = {}
 
 
-def _index_key(subject: rbac_v1.Subject, namespace: str) -> tuple[str, str] | None:
+def _subject_index_key(subject: rbac_v1.Subject, namespace: str) -> tuple[str, str] | None:
     """Returns a subject's (kind, name) index key, or None if no user can match the subject."""
     if subject.kind in ("User", "Group"):
         return (subject.kind, subject.name)
@@ -216,7 +216,7 @@ def _index_key(subject: rbac_v1.Subject, namespace: str) -> tuple[str, str] | No
     return None
 
 
-def _grant(binding: AnyBinding, subject: rbac_v1.Subject) -> _Grant:
+def _build_grant(binding: AnyBinding, subject: rbac_v1.Subject) -> _Grant:
     ref, meta = binding.role_ref, binding.metadata
     name = f"{meta.name}/{meta.namespace}" if meta.namespace else meta.name
     who = f"{subject.kind} {quote(_subject_name(subject, meta.namespace))}"
@@ -235,10 +235,10 @@ def role_key(ref: rbac_v1.RoleRef, namespace: str) -> tuple[str, str]:
     return (namespace if ref.kind == "Role" else "", ref.name)
 
 
-def _role_not_found(role: tuple[str, str]) -> str:
+def _role_not_found_message(role: tuple[str, str]) -> str:
     return f"{'role' if role[0] else 'clusterrole'}.{GROUP} {quote(role[1])} not found"
 
 
-def _aggregate(errors: list[str]) -> str:
+def _join_errors(errors: list[str]) -> str:
     distinct = list(dict.fromkeys(errors))
     return f"[{', '.join(distinct)}]" if len(distinct) > 1 else "".join(distinct)

@@ -20,7 +20,7 @@ _OPERATORS: Final = {
 """Requirements with other operators are dropped, which only broadens the access being checked."""
 
 
-def full_spec(attributes: Attributes) -> dict[str, Any]:
+def build_cel_spec(attributes: Attributes) -> dict[str, Any]:
     """Returns the spec as CEL expressions see it, including empty string fields."""
     user = attributes.user
     spec: dict[str, Any] = {
@@ -40,21 +40,21 @@ def full_spec(attributes: Attributes) -> dict[str, Any]:
         "resource": attributes.resource,
         "subresource": attributes.subresource,
         "name": attributes.name,
-        **_selectors(attributes),
+        **_selector_attributes(attributes),
     }
     return spec
 
 
-def sent_spec(attributes: Attributes) -> dict[str, Any]:
+def build_webhook_spec(attributes: Attributes) -> dict[str, Any]:
     """Returns the spec to send to a webhook, with empty fields omitted."""
-    spec = full_spec(attributes)
+    spec = build_cel_spec(attributes)
     for name in ("resourceAttributes", "nonResourceAttributes"):
         if name in spec:
             spec[name] = {key: value for key, value in spec[name].items() if value}
     return {name: value for name, value in spec.items() if value}
 
 
-def _selectors(attributes: Attributes) -> dict[str, Any]:
+def _selector_attributes(attributes: Attributes) -> dict[str, Any]:
     """Returns the request's selectors. An unparsable selector is omitted, and the request fails later."""
     found = {
         "fieldSelector": _field_requirements(attributes.field_selector),

@@ -9,21 +9,27 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from kube.api.types.authorization_v1 import SubjectAccessReviewStatus
-from kube.apimachinery.serializer import prepared
-from kube.apiserver.authorization.interface import NO_OPINION, Attributes, Decision, UndecidedError, Verdict
+from kube.apimachinery.serializer import ensure_decoder
+from kube.apiserver.authorization.interface import (
+    NO_OPINION,
+    Attributes,
+    AuthorizationPendingError,
+    Decision,
+    Verdict,
+)
 from kube.apiserver.authorization.options import WebhookAuthorization
-from kube.apiserver.authorization.review_spec import full_spec, sent_spec
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.authorization.review_spec import build_cel_spec, build_webhook_spec
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.review import Reviewer
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 
 if TYPE_CHECKING:
-    from kube.apiserver.authorization.match_conditions import Matcher
+    from kube.apiserver.authorization.match_conditions import ConditionMatcher
 
 _CACHE_SIZE: Final = 8192
-_AT_LEAST: Final = 1.0
+_MIN_CACHE_SECONDS: Final = 1.0
 """The minimum time in seconds that a response is cached, so that the waiting request finds it when it retries."""
 
 
@@ -32,11 +38,11 @@ class WebhookAuthorizer:
         self._reviewer = reviewer
         self._options = options
         self._clock = clock
-        self._matcher: Matcher | None = None
+        self._matcher: ConditionMatcher | None = None
         if options.match_conditions:
             from kube.apiserver.authorization import match_conditions  # noqa: PLC0415  # avoids loading CEL unless needed
 
-            self._matcher = match_conditions.Matcher(options.match_conditions)
+            self._matcher = match_conditions.ConditionMatcher(options.match_conditions)
         self._on_error = Decision.DENY if options.denies_on_error else Decision.NO_OPINION
         # Cache keys are hashes, because anyone can send very long paths and selectors.
         self._known: LruCache[bytes, tuple[float, Verdict]] = LruCache(_CACHE_SIZE)
@@ -45,32 +51,32 @@ class WebhookAuthorizer:
     def authorize(self, attributes: Attributes) -> Verdict:
         """Raises UndecidedError if no webhook response is cached for this request."""
         if self._matcher is not None:
-            matches, error = self._matcher.matches(full_spec(attributes))
+            matches, error = self._matcher.matches(build_cel_spec(attributes))
             if error:
                 return Verdict(self._on_error, error=error)
             if not matches:
                 return NO_OPINION
-        key = sha256(msgspec.json.encode(sent_spec(attributes))).digest()
+        key = sha256(msgspec.json.encode(build_webhook_spec(attributes))).digest()
         until, verdict = self._known.get(key, (0.0, NO_OPINION))
         if until > self._clock.monotonic():
             return verdict
-        raise UndecidedError(lambda: self._ask(key, attributes))
+        raise AuthorizationPendingError(lambda: self._fetch_verdict(key, attributes))
 
-    async def _ask(self, key: bytes, attributes: Attributes) -> None:
+    async def _fetch_verdict(self, key: bytes, attributes: Attributes) -> None:
         options = self._options
         try:
-            found = await self._reviewer.ask(sent_spec(attributes), options.seconds)
-            verdict = _verdict(msgspec.convert(found, prepared(SubjectAccessReviewStatus)))
+            found = await self._reviewer.send_review(build_webhook_spec(attributes), options.seconds)
+            verdict = _verdict_from_status(msgspec.convert(found, ensure_decoder(SubjectAccessReviewStatus)))
             seconds = options.unauthorized_seconds
             if verdict.decision is Decision.ALLOW:
                 seconds = options.authorized_seconds
-        except (OutgoingError, msgspec.ValidationError) as error:
+        except (OutgoingRequestError, msgspec.ValidationError) as error:
             self._log.error("authorization webhook failed", error=str(error))
             verdict, seconds = Verdict(self._on_error, error=str(error)), 0.0
-        self._known[key] = self._clock.monotonic() + max(seconds, _AT_LEAST), verdict
+        self._known[key] = self._clock.monotonic() + max(seconds, _MIN_CACHE_SECONDS), verdict
 
 
-def _verdict(status: SubjectAccessReviewStatus) -> Verdict:
+def _verdict_from_status(status: SubjectAccessReviewStatus) -> Verdict:
     if status.denied:
         return Verdict(Decision.DENY, status.reason)
     return Verdict(Decision.ALLOW if status.allowed else Decision.NO_OPINION, status.reason)

@@ -9,9 +9,9 @@ from kube.apimachinery import field
 from kube.apimachinery.errors import ApiError, bad_request, conflict, invalid
 from kube.apimachinery.field import Path
 from kube.apimachinery.json.body_limits import MAX_VALUES, check_content
-from kube.apimachinery.json.text import JsonTree, kind_of, may_repeat_keys, parse
+from kube.apimachinery.json.text import JsonTree, json_type_name, may_have_duplicate_keys, parse
 from kube.apimachinery.serializer import STRICT, WARN
-from kube.apimachinery.yaml import YamlError, warnings_of, yaml_to_json
+from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
 from kube.apiserver.registry.context import Context
 from kube.base.cost import spend
 from kube.client.interface import Options, Patch
@@ -22,7 +22,7 @@ _NO_OBJECT: Final = "error decoding patch: error unmarshaling JSON: while decodi
 _MAP: Final = "map[string]interface {}"
 
 
-def check_options(patch: Patch, options: Options) -> None:
+def validate_patch_options(patch: Patch, options: Options) -> None:
     """Raises ApiError (422) if the options are not valid for the patch type."""
     if patch.type == APPLY_PATCH:
         errors = [] if options.field_manager else [_MANAGER_MISSING]
@@ -36,7 +36,7 @@ _MANAGER_MISSING: Final = field.required(Path("fieldManager"), "is required for 
 _FORCE_GIVEN: Final = field.forbidden(Path("force"), "may not be specified for non-apply patch")
 
 
-def as_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
+def apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     """Converts an apply body to JSON and returns it with any duplicate key errors. Raises YamlError or
     ApiError (413).
 
@@ -45,7 +45,7 @@ def as_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     """
     if data.lstrip()[:1] == b"{":
         check_content(data)
-        if not may_repeat_keys(data):
+        if not may_have_duplicate_keys(data):
             return data, ()
     repeated: list[str] = []
     data = yaml_to_json(data, repeated, max_values=MAX_VALUES)
@@ -53,7 +53,7 @@ def as_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     return data, tuple(repeated)
 
 
-class Configuration:
+class ApplyConfiguration:
     """The parsed body of one server-side apply request."""
 
     def __init__(self, patch: Patch, field_validation: str) -> None:
@@ -62,33 +62,33 @@ class Configuration:
         self._mode = field_validation or WARN
         try:
             data, self._repeated = (
-                as_json(patch.data) if patch.repeated is None else (patch.data, patch.repeated)
+                apply_body_to_json(patch.data) if patch.repeated is None else (patch.data, patch.repeated)
             )
         except YamlError as error:
-            raise undecodable(error) from None
+            raise patch_decode_error(error) from None
         tree = parse(data)
         if tree is not None and not isinstance(tree, dict):
             raise bad_request(
-                f"{_NO_OBJECT}: json: cannot unmarshal {kind_of(tree)} into Go value of type {_MAP}"
+                f"{_NO_OBJECT}: json: cannot unmarshal {json_type_name(tree)} into Go value of type {_MAP}"
             )
         self.tree: JsonTree = tree or {}
 
-    def complain(self, ctx: Context) -> None:
+    def report_duplicate_keys(self, ctx: Context) -> None:
         """Warns about duplicate keys in the body, or raises ApiError (400) in strict mode."""
         for text in self._repeated:
             if self._mode == STRICT:
                 raise bad_request(f"error strict decoding patch: error converting YAML to JSON: {text}")
             if self._mode == WARN:
-                for warning in warnings_of(text):
+                for warning in duplicate_key_warnings(text):
                     ctx.warn(warning)
 
 
-def undecodable(error: YamlError) -> ApiError:
+def patch_decode_error(error: YamlError) -> ApiError:
     """Returns the 400 error for a body that is neither YAML nor JSON."""
     return bad_request(f"error decoding patch: error converting YAML to JSON: {error.answer}")
 
 
-def uid_mismatch(ctx: Context, uid: str) -> ApiError:
+def uid_mismatch_error(ctx: Context, uid: str) -> ApiError:
     """Returns the 409 error for applying a configuration with a UID when the object does not exist."""
     why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
     return conflict(ctx.resource.group_resource, ctx.name, why)

@@ -11,8 +11,13 @@ from msgspec import Struct
 from kube.apimachinery.errors import bad_request, not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apiserver.backend import patch
-from kube.apiserver.backend.apply import APPLY_PATCH, Configuration, check_options, uid_mismatch
-from kube.apiserver.backend.target import Target
+from kube.apiserver.backend.apply import (
+    APPLY_PATCH,
+    ApplyConfiguration,
+    uid_mismatch_error,
+    validate_patch_options,
+)
+from kube.apiserver.backend.target import ResourceTarget
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import check_name, with_namespace
 from kube.apiserver.storage.interface import Entry
@@ -21,7 +26,7 @@ from kube.client.interface import Patch
 
 
 class Change(Struct, frozen=True, kw_only=True):
-    target: Target
+    target: ResourceTarget
     preconditions: Preconditions | None = None
     has_managers: bool = True
     """Whether the object is stored with its managed fields."""
@@ -29,61 +34,67 @@ class Change(Struct, frozen=True, kw_only=True):
     """Whether a missing object is created even if its strategy does not allow create-on-update."""
 
     @abstractmethod
-    def applied_to(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
+    def compute_new_object(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
         """Returns the new object in the storage version, with defaults and managed fields. Raises ApiError."""
 
 
-class _Replacement(Change, frozen=True):
+class _PutChange(Change, frozen=True):
     body: Any
 
-    def applied_to(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
+    def compute_new_object(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
         old = None if stored is None else stored.object
-        return self.target.completed(ctx, old, self.body, has_managers=self.has_managers)
+        return self.target.default_and_track_fields(ctx, old, self.body, has_managers=self.has_managers)
 
 
-class _Patch(Change, frozen=True):
+class _PatchChange(Change, frozen=True):
     patcher: "patch.Patcher"
 
-    async def applied_to(self, stored: Entry | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: Entry | None, ctx: Context) -> Any:
         if stored is None:
             raise not_found(ctx.resource.group_resource, ctx.name)
-        new = await offload(self.patcher.apply, self.target.entry(stored), ctx)
-        new = await self.target.completed(ctx, stored.object, new, has_managers=self.has_managers)
-        return _at_url(new, ctx)
+        new = await offload(self.patcher.apply, self.target.to_served_entry(stored), ctx)
+        new = await self.target.default_and_track_fields(
+            ctx, stored.object, new, has_managers=self.has_managers
+        )
+        return _check_against_url(new, ctx)
 
 
-class _Apply(Change, frozen=True):
-    config: Configuration
+class _ApplyChange(Change, frozen=True):
+    config: ApplyConfiguration
     may_create: ClassVar[bool] = True
 
-    async def applied_to(self, stored: Entry | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: Entry | None, ctx: Context) -> Any:
         old = None if stored is None else stored.object
-        new = await self.target.applied(ctx, old, self.config.tree, has_managers=self.has_managers)
-        self.config.complain(ctx)
+        new = await self.target.apply_configuration(
+            ctx, old, self.config.tree, has_managers=self.has_managers
+        )
+        self.config.report_duplicate_keys(ctx)
         if old is None and new.metadata.uid:
-            raise uid_mismatch(ctx, new.metadata.uid)
-        return _at_url(new, ctx)
+            raise uid_mismatch_error(ctx, new.metadata.uid)
+        return _check_against_url(new, ctx)
 
 
-def replacement(target: Target, ctx: Context, body: Any) -> Change:
+def change_for_put(target: ResourceTarget, ctx: Context, body: Any) -> Change:
     """Builds the Change for a PUT request. Raises ApiError (400)."""
     check_name(body, ctx.name)
     uid = body.metadata.uid
-    return _Replacement(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
+    return _PutChange(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
 
 
-async def parsed_patch(target: Target, ctx: Context, body: Any) -> Change:
+async def change_for_patch(target: ResourceTarget, ctx: Context, body: Any) -> Change:
     """Builds the Change for a PATCH request. Raises ApiError (400, 415, 422)."""
     if not isinstance(body, Patch):
         raise bad_request("a patch is expected")
-    check_options(body, ctx.options)
+    validate_patch_options(body, ctx.options)
     if body.type == APPLY_PATCH:
-        return _Apply(await offload(Configuration, body, ctx.options.field_validation), target=target)
+        return _ApplyChange(
+            await offload(ApplyConfiguration, body, ctx.options.field_validation), target=target
+        )
     mode, is_custom = ctx.options.field_validation, ctx.resource.is_custom
-    return _Patch(await offload(patch.Patcher, body, target.objects, mode, is_custom), target=target)
+    return _PatchChange(await offload(patch.Patcher, body, target.objects, mode, is_custom), target=target)
 
 
-def _at_url(obj: Any, ctx: Context) -> Any:
+def _check_against_url(obj: Any, ctx: Context) -> Any:
     """Sets the object's namespace from the URL. Raises ApiError (400) if its namespace or name conflicts with
     the URL.
     """

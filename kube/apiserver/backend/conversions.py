@@ -21,13 +21,13 @@ Key = tuple[str, str, bytes]
 """(target API version, source API version, encoded object)."""
 
 
-class _MissingError(Exception):
+class _ConversionNeededError(Exception):
     def __init__(self, key: Key) -> None:
         super().__init__()
         self.key = key
 
 
-class Conversions:
+class WebhookConversions:
     """Performs webhook conversions for one kind on behalf of synchronous code."""
 
     def __init__(self, registry: Registry, kind: str) -> None:
@@ -36,28 +36,30 @@ class Conversions:
         self._known: dict[Key, JsonTree] = {}
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """Returns a conversion result, or aborts the caller so that `run` can fetch it. Only valid inside `run`."""
+        """Returns a conversion result, or aborts the caller so that `run_with_conversions` can fetch it. Only
+        valid inside `run_with_conversions`.
+        """
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)
         if found is None:
-            raise _MissingError(key)
+            raise _ConversionNeededError(key)
         return found
 
-    async def run(self, ctx: Context, work: Callable[[], T]) -> T:
+    async def run_with_conversions(self, ctx: Context, work: Callable[[], T]) -> T:
         """Calls `work`, retrying it after each conversion that it needs. Raises ApiError if the webhook fails."""
         added: list[Key] = []
         try:
             while True:
                 try:
                     return await offload(work)
-                except _MissingError as missing:
-                    self._known[missing.key] = await self._convert(ctx, *missing.key)
+                except _ConversionNeededError as missing:
+                    self._known[missing.key] = await self._convert_via_webhook(ctx, *missing.key)
                     added.append(missing.key)
         finally:
             for key in added:
                 self._known.pop(key, None)
 
-    async def _convert(self, ctx: Context, wanted: str, given: str, data: bytes) -> JsonTree:
+    async def _convert_via_webhook(self, ctx: Context, wanted: str, given: str, data: bytes) -> JsonTree:
         table = self._registry.table
         source, row = (table.by_api_version(version, self._kind) for version in (given, wanted))
         assert source is not None
@@ -67,4 +69,4 @@ class Conversions:
         named = replace(bare, name=ctx.name, namespace=ctx.namespace)
         converted = await self._registry.find(row).rest.storage.converted(replace(obj, metadata=named))
         meta = replace(converted.metadata, name=bare.name, namespace=bare.namespace)
-        return row.objects.tree(replace(converted, metadata=meta))
+        return row.objects.to_json_tree(replace(converted, metadata=meta))

@@ -8,14 +8,14 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.resources import Objects
-from kube.api.resources.objects import with_fields_of
+from kube.api.resources import ObjectHandler
+from kube.api.resources.objects import copy_fields_from
 from kube.apimachinery.json.text import JsonTree
 
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
-def has_excerpt(patch: JsonTree) -> bool:
+def can_patch_excerpt(patch: JsonTree) -> bool:
     """Returns whether a merge or strategic merge patch changes only the fields it names. A `$` directive may
     change other fields.
     """
@@ -23,20 +23,20 @@ def has_excerpt(patch: JsonTree) -> bool:
     return isinstance(metadata, dict) and "$" not in "".join((*patch, *metadata))
 
 
-def excerpt(document: bytes, patch: JsonTree) -> bytes:
+def extract_excerpt(document: bytes, patch: JsonTree) -> bytes:
     """Returns the object's JSON reduced to kind, apiVersion and the fields named in the patch."""
-    part: dict[str, Any] = _named(document, ("kind", "apiVersion", *patch))
+    part: dict[str, Any] = _pick_json_fields(document, ("kind", "apiVersion", *patch))
     if "metadata" in part:
-        part["metadata"] = _named(part["metadata"], patch["metadata"])
+        part["metadata"] = _pick_json_fields(part["metadata"], patch["metadata"])
     return msgspec.json.encode(part)
 
 
-def _named(document: bytes, names: tuple[str, ...]) -> dict[str, msgspec.Raw]:
+def _pick_json_fields(document: bytes, names: tuple[str, ...]) -> dict[str, msgspec.Raw]:
     members = _MEMBERS(document)
     return {name: members[name] for name in names if name in members}
 
 
-def completed(part: Any, old: Any, patch: JsonTree, objects: Objects) -> Any:
+def merge_excerpt(part: Any, old: Any, patch: JsonTree, objects: ObjectHandler) -> Any:
     """Returns the patched excerpt combined with all other fields of ``old``."""
-    metadata = with_fields_of(old.metadata, part.metadata, patch.get("metadata", ()))
-    return msgspec.structs.replace(objects.with_fields_of(old, part, patch), metadata=metadata)
+    metadata = copy_fields_from(old.metadata, part.metadata, patch.get("metadata", ()))
+    return msgspec.structs.replace(objects.copy_fields_from(old, part, patch), metadata=metadata)

@@ -3,7 +3,7 @@
 from typing import Any, Protocol
 
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.registry.context import Observation
+from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
 from kube.client.interface import Request, WatchHandle
@@ -48,7 +48,7 @@ class DirectBackend(Backend, Protocol):
         manager: str = "",
         *,
         is_permitted: bool = False,
-        observation: Observation | None = None,
+        observation: RequestTelemetry | None = None,
     ) -> Result:
         """``is_permitted`` means that the HTTP filter chain has already authorized the request."""
         ...
@@ -60,9 +60,9 @@ class DirectBackend(Backend, Protocol):
         sink: EventSink,
         *,
         is_permitted: bool = False,
-        observation: Observation | None = None,
+        observation: RequestTelemetry | None = None,
     ) -> WatchHandle: ...
 
     async def connect(
-        self, request: Request, user: UserInfo, path: str = "", *, observation: Observation | None = None
+        self, request: Request, user: UserInfo, path: str = "", *, observation: RequestTelemetry | None = None
     ) -> Any: ...

@@ -5,10 +5,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.resources import Objects, Resource, ResourceTable, Subresource
+from kube.api.resources import ObjectHandler, Resource, ResourceTable, Subresource
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, bad_request
-from kube.apimachinery.json.body_limits import UNCOUNTED, check_growth
+from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, check_growth
 from kube.apimachinery.json.text import JsonTree, parse
 from kube.apimachinery.managedfields import validation
 from kube.apimachinery.managedfields.elements import ElementError
@@ -17,65 +17,72 @@ from kube.apimachinery.managedfields.manager import (
     Entries,
     FieldManager,
     ManagedFieldsError,
-    State,
+    ManagedFieldsState,
 )
 from kube.apimachinery.managedfields.schema import Node
-from kube.apimachinery.managedfields.transitions import Transitions
+from kube.apimachinery.managedfields.transitions import TransitionCache
 from kube.apimachinery.managedfields.updater import RemovedVersionError, Updater
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 from kube.apimachinery.time import Time, from_seconds
 from kube.apiserver.backend import patch
-from kube.apiserver.backend.conversions import Conversions
+from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import split_api_version
-from kube.apiserver.registry.given_lists import ALWAYS_PRESENT, GIVEN_EMPTY, ListPath, taken_out
-from kube.apiserver.registry.metadata import with_entries
-from kube.apiserver.registry.reset_fields import everything, reset_fields
+from kube.apiserver.registry.given_lists import (
+    ALWAYS_PRESENT,
+    EXPLICIT_EMPTY,
+    ListPath,
+    pop_explicit_empty_lists,
+)
+from kube.apiserver.registry.metadata import with_managed_fields
+from kube.apiserver.registry.reset_fields import keep_all_fields, reset_fields_filter
 from kube.base.cache import memoize
 from kube.base.cost import spend
 from kube.base.on_demand import cached_property
 
 
-class _Versions:
-    """Implements ``updater.Versions`` for the API versions of one kind.
+class _KindVersions:
+    """Implements ``updater.VersionConverter`` for the API versions of one kind.
 
     Upstream cannot compare fields across API groups. An Event written through ``events.k8s.io/v1`` therefore
     loses those managedFields entries when it is next written through ``v1``, and vice versa.
     """
 
-    def __init__(self, table: ResourceTable, body: Resource | Subresource, conversions: Conversions) -> None:
+    def __init__(
+        self, table: ResourceTable, body: Resource | Subresource, conversions: WebhookConversions
+    ) -> None:
         self._table = table
         self._conversions = conversions
         self._kind = body.kind
         self._group, _ = split_api_version(body.api_version)
         self._own = body.objects
-        self._objects: dict[str, Objects] = {body.api_version: body.objects}
+        self._objects: dict[str, ObjectHandler] = {body.api_version: body.objects}
 
-    def of(self, api_version: str) -> Objects:
+    def objects_for_version(self, api_version: str) -> ObjectHandler:
         """Returns the codec and schema for an API version. Raises MissingVersionError or RemovedVersionError."""
         found = self._objects.get(api_version)
         if found is None:
             row = self._table.by_api_version(api_version, self._kind)
             if row is None or row.group != self._group:
-                found = self._own.in_unserved_version(api_version)
+                found = self._own.for_unserved_version(api_version)
             else:
                 found = row.objects
             self._objects[api_version] = found
         return found
 
-    def node(self, api_version: str) -> Node:
-        return self.of(api_version).merge_schema
+    def schema_for(self, api_version: str) -> Node:
+        return self.objects_for_version(api_version).merge_schema
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
         given = tree.get("apiVersion", "")
         if given == api_version:
             return tree
-        wanted = self.of(api_version)
+        wanted = self.objects_for_version(api_version)
         if wanted.is_converted_by_webhook:
             return self._conversions.convert(tree, api_version)
-        return wanted.converted(tree, self.of(given))
+        return wanted.convert_tree(tree, self.objects_for_version(given))
 
 
 class ManagedFields:
@@ -87,7 +94,7 @@ class ManagedFields:
         resource: Resource,
         body: Resource | Subresource,
         subresource: str,
-        conversions: Conversions,
+        conversions: WebhookConversions,
     ) -> None:
         """``body`` describes the kind being written: the resource itself, or its Scale subresource."""
         self._kind = body.kind
@@ -95,45 +102,49 @@ class ManagedFields:
         self._objects = body.objects
         self._subresource = subresource
         self._lists = ALWAYS_PRESENT.get((self._version, self._kind), ())
-        self._versions = _Versions(table, body, conversions)
-        keep = reset_fields(resource, subresource)
+        self._versions = _KindVersions(table, body, conversions)
+        keep = reset_fields_filter(resource, subresource)
         is_same_elsewhere = table.is_builtin(resource) or subresource == "status"
-        updater = Updater(self._versions, self._version, keep, keep if is_same_elsewhere else everything)
+        updater = Updater(self._versions, self._version, keep, keep if is_same_elsewhere else keep_all_fields)
         self._manager = FieldManager(updater, self._version, subresource)
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
         # The percentages below are the share of a benchmark's CPU time that each cache saves.
-        self._transitions = Transitions()
+        self._transitions = TransitionCache()
         """Caches the results of pod status updates. Saves 12 % in the cluster/rollout benchmark."""
-        self._of_known_content = memoize(256)(self._of_content)
+        self._cached_entries_for_content = memoize(256)(self._entries_for_content)
         """Caches entries for new objects with identical content. Saves 0.13 ms per pod of a template, over 10
         % in the apiserver/create benchmark.
         """
 
-    def write(self, old: Any, new: Any, manager: str, now: float) -> Any:
+    def record_write(self, old: Any, new: Any, manager: str, now: float) -> Any:
         """Returns ``new`` with its managed fields. ``old`` is the object that it replaces, or None."""
         if self._lists:
-            new, given = taken_out(new, self._lists)
+            new, given = pop_explicit_empty_lists(new, self._lists)
             if given:
-                return self.update(old, new, manager, now, given)
-        elif new.__class__ is Pod and new.status.resource_claim_statuses is GIVEN_EMPTY:
+                return self.record_update(old, new, manager, now, given)
+        elif new.__class__ is Pod and new.status.resource_claim_statuses is EXPLICIT_EMPTY:
             # No field manager owns this empty list, but the strategy has to see it.
             cleared = replace(new, status=replace(new.status, resource_claim_statuses=()))
-            return replace(self.write(old, cleared, manager, now), status=new.status)
-        return self.create(new, manager, now) if old is None else self.update(old, new, manager, now)
+            return replace(self.record_write(old, cleared, manager, now), status=new.status)
+        return (
+            self.record_create(new, manager, now)
+            if old is None
+            else self.record_update(old, new, manager, now)
+        )
 
-    def create(self, new: Any, manager: str, now: float) -> Any:
+    def record_create(self, new: Any, manager: str, now: float) -> Any:
         """Returns ``new`` with a managedFields entry for its creator."""
         meta = new.metadata
         if meta.managed_fields:
-            return self.update(None, new, manager, now)
-        entries = self._of_new(new)
+            return self.record_update(None, new, manager, now)
+        entries = self._entries_for_new_object(new)
         if not entries:
             return new
         entry = replace(entries[0], manager=manager or entries[0].manager, time=from_seconds(now))
         return with_metadata(new, "managed_fields", (entry,))
 
-    def _of_new(self, new: Any) -> Entries:
+    def _entries_for_new_object(self, new: Any) -> Entries:
         """Returns the managedFields entry for a new object, without manager name and time."""
         if self._resets_status:  # a Node is created with a large status
             new = replace(new, status=self._objects.zero.status)
@@ -144,20 +155,24 @@ class ManagedFields:
         for name in ("labels", "annotations"):
             if texts := getattr(bare.metadata, name):
                 bare = with_metadata(bare, name, dict.fromkeys(texts, ""))
-        return self._of_known_content(encode(bare))
+        return self._cached_entries_for_content(encode(bare))
 
-    def _of_content(self, data: bytes) -> Entries:
+    def _entries_for_content(self, data: bytes) -> Entries:
         """Computes the managedFields entry for a new object with this encoded content."""
         spend(len(data))
-        trees = self._zero, parse(data)
+        trees = self._empty_object_tree, parse(data)
         try:
-            return self._manager.update(State(), lambda _: trees, "", from_seconds(0)).entries()
+            return self._manager.update(
+                ManagedFieldsState(), lambda _: trees, "", from_seconds(0)
+            ).to_entries()
         except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
             return ()
 
-    def update(self, old: Any, new: Any, manager: str, now: float, given: Sequence[ListPath] = ()) -> Any:
-        """The general implementation of ``write``. ``create`` is a fast path for new objects without managed
-        fields.
+    def record_update(
+        self, old: Any, new: Any, manager: str, now: float, given: Sequence[ListPath] = ()
+    ) -> Any:
+        """The general implementation of ``record_write``. ``record_create`` is a fast path for new objects
+        without managed fields.
 
         ``given`` holds the paths of lists that the client explicitly sent as empty.
         """
@@ -169,76 +184,89 @@ class ManagedFields:
             left, right = _without_system_fields(before), _without_system_fields(new)
         time = from_seconds(now)
         if given or not held or not (self._subresource or not wanted or wanted == held):
-            state = self._state(held, wanted)
+            state = self._initial_state(held, wanted)
             if old is not None and not state.owners:
-                return with_entries(new, ())
-            return with_entries(new, self._updated(state, left, right, manager, time, given=given))
-        return with_entries(new, self._changed(held, left, right, manager, time))
+                return with_managed_fields(new, ())
+            return with_managed_fields(
+                new, self._compute_updated_entries(state, left, right, manager, time, given=given)
+            )
+        return with_managed_fields(new, self._update_entries_cached(held, left, right, manager, time))
 
-    def _changed(self, held: Entries, left: Any, right: Any, manager: str, time: Time) -> Entries:
+    def _update_entries_cached(
+        self, held: Entries, left: Any, right: Any, manager: str, time: Time
+    ) -> Entries:
         """Returns the entries after ``left`` is replaced by ``right``, using caches. For requests that do not
         set managedFields.
         """
         changed = self._objects.replaced_values(left, right)
-        entries = None if changed is None else self._manager.renewed(held, changed, manager, time)
+        entries = None if changed is None else self._manager.try_fast_update(held, changed, manager, time)
         if entries is not None:
             return entries
-        return self._transitions.entries(
+        return self._transitions.get_or_compute(
             held,
-            self._objects.changes(left, right),
+            self._objects.encode_changes(left, right),
             manager,
             time,
-            lambda at: self._updated(self._state(held, held), left, right, manager, at),
+            lambda at: self._compute_updated_entries(
+                self._initial_state(held, held), left, right, manager, at
+            ),
         )
 
-    def _updated(
-        self, state: State, left: Any, right: Any, manager: str, time: Time, *, given: Sequence[ListPath] = ()
+    def _compute_updated_entries(
+        self,
+        state: ManagedFieldsState,
+        left: Any,
+        right: Any,
+        manager: str,
+        time: Time,
+        *,
+        given: Sequence[ListPath] = (),
     ) -> Entries:
         """Computes the managedFields entries after ``left`` is replaced by ``right``."""
 
-        def trees(version: str) -> tuple[JsonTree, JsonTree]:
+        def trees_in_version(version: str) -> tuple[JsonTree, JsonTree]:
             if version == self._version:
-                before, after = map(parse, self._objects.differing(left, right))
+                before, after = map(parse, self._objects.encode_differing_fields(left, right))
                 for path in given:
-                    _make_null(before, path)
+                    _set_empty_list_to_null(before, path)
                 return before, after
-            convert, tree = self._versions.convert, self._objects.tree
+            convert, tree = self._versions.convert, self._objects.to_json_tree
             return convert(tree(left), version), convert(tree(right), version)
 
         try:
-            return self._manager.update(state, trees, manager, time).entries()
+            return self._manager.update(state, trees_in_version, manager, time).to_entries()
         except RemovedVersionError:
             return ()
         except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
             return ()
 
-    def _state(self, held: Entries, given: Entries) -> State:
+    def _initial_state(self, held: Entries, given: Entries) -> ManagedFieldsState:
         """Returns the state to start from: the request's managedFields if they are valid, otherwise the
         stored entries.
         """
         if not self._subresource and given and given != held:
             if given == RESET:
-                return State()
+                return ManagedFieldsState()
             try:
-                return State(given, are_stored=False)
+                return ManagedFieldsState(given, are_stored=False)
             except ManagedFieldsError:
                 pass
         try:
-            return State(held)
+            return ManagedFieldsState(held)
         except ManagedFieldsError:
-            return State()
+            return ManagedFieldsState()
 
     def apply(self, old: Any, config: JsonTree, manager: str, now: float, *, force: bool) -> Any:
         """Merges the apply configuration into ``old`` (None for a new object). Defaults are not applied.
 
         Returns ``old`` itself if nothing changes. Raises ApiError (400, 409, 500).
         """
-        self._check(config)
-        zero = self._zero
-        live = zero if old is None else self._objects.tree(with_entries(old, ()))
+        self._validate_apply_config(config)
+        zero = self._empty_object_tree
+        live = zero if old is None else self._objects.to_json_tree(with_managed_fields(old, ()))
         held: Entries = () if old is None else old.metadata.managed_fields
         try:
-            state = State(held)
+            state = ManagedFieldsState(held)
         except ManagedFieldsError as error:
             raise ApiError(500, "", f"failed to decode managed fields: {error}") from None
         try:
@@ -250,52 +278,54 @@ class ManagedFields:
         except (ElementError, RecursionError) as error:
             raise ApiError(500, "", f"failed to merge config: {error}") from None
         if merged is live and old is not None:
-            return with_entries(old, after.entries())
+            return with_managed_fields(old, after.to_entries())
         data = encode(merged)
-        if len(data) > UNCOUNTED:
+        if len(data) > COUNT_THRESHOLD_BYTES:
             check_growth(data, encode(live), self._objects.max_objects)
         try:
             new = self._objects.decode_strict(data, encoded=True, converts=True).object
         except DecodeError as error:
-            what = f"failed to convert new object ({self._name_of(config)}) to proper version"
-            why = f"unable to convert unstructured object to {_gvk(self._version, self._kind)}"
-            raise ApiError(500, "", f"{what}: {why}: {patch.converter_message(error)}") from None
-        return with_entries(new, after.entries())
+            what = f"failed to convert new object ({self._describe_object(config)}) to proper version"
+            why = f"unable to convert unstructured object to {_format_gvk(self._version, self._kind)}"
+            raise ApiError(500, "", f"{what}: {why}: {patch.converter_error_message(error)}") from None
+        return with_managed_fields(new, after.to_entries())
 
     @cached_property
-    def _zero(self) -> JsonTree:
-        return self._objects.tree(self._objects.zero)
+    def _empty_object_tree(self) -> JsonTree:
+        return self._objects.to_json_tree(self._objects.zero)
 
-    def _check(self, config: JsonTree) -> None:
+    def _validate_apply_config(self, config: JsonTree) -> None:
         """Raises ApiError (400, 500)."""
-        given, kind = _text(config, "apiVersion"), _text(config, "kind")
+        given, kind = _get_string_field(config, "apiVersion"), _get_string_field(config, "kind")
         if (given, kind) != (self._version, self._kind):
-            raise bad_request(f"invalid object type: {_gvk(given, kind)}")
-        if _metadata(config).get("managedFields") is not None:
+            raise bad_request(f"invalid object type: {_format_gvk(given, kind)}")
+        if _get_metadata(config).get("managedFields") is not None:
             raise bad_request("metadata.managedFields must be nil")
-        if found := validation.problems(self._objects.merge_schema, config):
-            why = validation.complaint(found)
-            raise ApiError(500, "", f"failed to create typed patch object ({self._name_of(config)}): {why}")
+        if found := validation.find_schema_errors(self._objects.merge_schema, config):
+            why = validation.format_errors(found)
+            raise ApiError(
+                500, "", f"failed to create typed patch object ({self._describe_object(config)}): {why}"
+            )
 
-    def _name_of(self, config: JsonTree) -> str:
-        metadata = _metadata(config)
-        where = f"{_text(metadata, 'namespace')}/{_text(metadata, 'name')}"
-        return f"{where}; {_gvk(self._version, self._kind)}"
+    def _describe_object(self, config: JsonTree) -> str:
+        metadata = _get_metadata(config)
+        where = f"{_get_string_field(metadata, 'namespace')}/{_get_string_field(metadata, 'name')}"
+        return f"{where}; {_format_gvk(self._version, self._kind)}"
 
 
-def _metadata(config: JsonTree) -> JsonTree:
+def _get_metadata(config: JsonTree) -> JsonTree:
     """Returns the unvalidated configuration's metadata, or an empty dict if it is not a JSON object."""
     found = config.get("metadata")
     return found if isinstance(found, dict) else {}
 
 
-def _text(tree: JsonTree, name: str) -> str:
+def _get_string_field(tree: JsonTree, name: str) -> str:
     """The value of a field, or "" if it is not a string."""
     found = tree.get(name)
     return found if isinstance(found, str) else ""
 
 
-def _gvk(api_version: str, kind: str) -> str:
+def _format_gvk(api_version: str, kind: str) -> str:
     group, version = split_api_version(api_version)
     return f"{group}/{version}, Kind={kind}"
 
@@ -317,7 +347,7 @@ def _without_system_fields(obj: Any) -> Any:
     return replace(obj, metadata=bare)
 
 
-def _make_null(tree: JsonTree, path: ListPath) -> None:
+def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
     """Replaces an empty list with null, which is how upstream distinguishes an unset list from an explicitly
     empty list.
     """
@@ -327,20 +357,20 @@ def _make_null(tree: JsonTree, path: ListPath) -> None:
     tree[name] = tree[name] or None
 
 
-def with_valid_managers(admitted: Any, before: Any, ctx: Context) -> Any:
+def restore_invalid_managed_fields(admitted: Any, before: Any, ctx: Context) -> Any:
     """Returns the admitted object, restoring the managedFields of ``before`` if a mutating webhook corrupted them."""
     entries, held = admitted.metadata.managed_fields, before.metadata.managed_fields
     if entries is held or entries == held:
         return admitted
     try:
-        State(entries)
+        ManagedFieldsState(entries)
     except ManagedFieldsError as error:
-        ctx.warn(_SPOILT.format(error))
-        return with_entries(admitted, held)
+        ctx.warn(_INVALID_AFTER_ADMISSION.format(error))
+        return with_managed_fields(admitted, held)
     return admitted
 
 
-_SPOILT: Final = (
+_INVALID_AFTER_ADMISSION: Final = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating"
     " admission controller; please fix your requests: {}"
 )

@@ -13,20 +13,25 @@ from msgspec.structs import replace
 from kube.api.go_types import declared_type
 from kube.api.releases import gated_fields
 from kube.api.releases.features import LATEST
-from kube.api.resources import Objects, builtin_table
+from kube.api.resources import ObjectHandler, builtin_table
 from kube.apimachinery import errors, field, serializer
 from kube.apimachinery.field import Path
-from kube.apimachinery.gofmt import plain
+from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json import text as jsontext
-from kube.apimachinery.json.body_limits import UNCOUNTED, check_growth
-from kube.apimachinery.json.text import JsonTree, kind_of
+from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, check_growth
+from kube.apimachinery.json.text import JsonTree, json_type_name
 from kube.apimachinery.patch import json_patch, merge, strategic
 from kube.apimachinery.patch.errors import PatchError
 from kube.apiserver.backend.apply import APPLY_PATCH
-from kube.apiserver.backend.excerpt import completed, excerpt, has_excerpt
+from kube.apiserver.backend.excerpt import can_patch_excerpt, extract_excerpt, merge_excerpt
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.errors import kind_is_missing, other_kind, split_api_version, unconvertible
-from kube.apiserver.registry.given_lists import as_given
+from kube.apiserver.registry.errors import (
+    conversion_error_message,
+    kind_mismatch_error,
+    missing_kind_message,
+    split_api_version,
+)
+from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
 from kube.apiserver.storage.interface import Entry
 from kube.base.cost import spend
 from kube.client.interface import Patch
@@ -48,7 +53,7 @@ class Patcher:
     """
 
     def __init__(
-        self, patch: Patch, objects: Objects, field_validation: str, is_custom: bool = False
+        self, patch: Patch, objects: ObjectHandler, field_validation: str, is_custom: bool = False
     ) -> None:
         """``objects`` describes the kind being patched. Raises ApiError (400, 415).
 
@@ -63,11 +68,11 @@ class Patcher:
         self._mode = field_validation or serializer.WARN
         self._type = patch.type
         self._size = len(patch.data)
-        self._patch, problems = _parsed(patch, self._mode)
+        self._patch, problems = _parse_patch(patch, self._mode)
         prefix = "json patch " if patch.type == JSON_PATCH else ""
         self._problems = tuple(f"{prefix}{problem}" for problem in problems)
 
-    def _merged(self, document: JsonTree) -> JsonTree:
+    def _apply_to_tree(self, document: JsonTree) -> JsonTree:
         """Raises PatchError."""
         if self._type == JSON_PATCH:
             return json_patch.apply(document, self._patch)
@@ -80,18 +85,22 @@ class Patcher:
     def apply(self, current: Entry, ctx: Context) -> Any:
         """Returns the patched object. Removed fields are not defaulted here. Raises ApiError (400, 413, 422)."""
         document, patch = current.encoded, self._patch
-        if self._type != JSON_PATCH and len(document) + self._size <= UNCOUNTED and has_excerpt(patch):
+        if (
+            self._type != JSON_PATCH
+            and len(document) + self._size <= COUNT_THRESHOLD_BYTES
+            and can_patch_excerpt(patch)
+        ):
             with suppress(errors.ApiError):  # raised again below, with the whole object in the message
-                part = self._patched(excerpt(document, patch), ctx)
-                return completed(part, current.object, patch, self._objects)
-        return self._patched(document, ctx)
+                part = self._apply_and_decode(extract_excerpt(document, patch), ctx)
+                return merge_excerpt(part, current.object, patch, self._objects)
+        return self._apply_and_decode(document, ctx)
 
-    def _patched(self, current: bytes, ctx: Context) -> Any:
+    def _apply_and_decode(self, current: bytes, ctx: Context) -> Any:
         spend(2 * (self._size + len(current)))
         converts = self._type == STRATEGIC_MERGE_PATCH
         document = jsontext.parse(current, verbatim=True)
         try:
-            data = msgspec.json.encode(_in_order(self._merged(document), document))
+            data = msgspec.json.encode(_sort_changed_keys(self._apply_to_tree(document), document))
         except PatchError as error:
             raise error.to_api_error() from None
         except RecursionError:
@@ -100,18 +109,18 @@ class Patcher:
         try:
             decoded = self._objects.decode_strict(data, self._mode, encoded=True, converts=converts)
         except serializer.DecodeError as error:
-            why = converter_message(error) if converts else str(error)
-            raise self._refusal(data, why) from None
+            why = converter_error_message(error) if converts else str(error)
+            raise self._invalid_patch_error(data, why) from None
         if ctx.features is not LATEST and not ctx.resource.is_custom:
-            decoded = gated_fields.decoded_by(ctx.features.version, decoded)
+            decoded = gated_fields.drop_fields_unknown_to_version(ctx.features.version, decoded)
         problems = (*self._problems, *decoded.problems)
         if problems and self._mode == serializer.STRICT:
-            raise self._refusal(data, serializer.strict_failure(problems))
+            raise self._invalid_patch_error(data, serializer.strict_decoding_message(problems))
         if self._mode == serializer.WARN:
             ctx.warn(*problems)
-        return as_given(self._of_own_kind(decoded.object, data), data)
+        return mark_explicit_empty_lists(self._restore_type_meta(decoded.object, data), data)
 
-    def _of_own_kind(self, obj: Any, data: bytes) -> Any:
+    def _restore_type_meta(self, obj: Any, data: bytes) -> Any:
         """Returns the patched object with its original kind and apiVersion.
 
         A strategic merge patch's changes to these fields are ignored. Other patch types fail if they change
@@ -121,33 +130,35 @@ class Patcher:
         if obj.kind == own.kind and obj.api_version == own.api_version:
             return obj
         if self._objects.must_name_kind:
-            raise self._misnamed(obj, data)
+            raise self._type_meta_error(obj, data)
         kind, api_version = obj.kind or own.kind, obj.api_version or own.api_version
         if self._type in _UNTYPED and (kind, api_version) != (own.kind, own.api_version):
             known = builtin_table().by_api_version(api_version, kind) is not None
             group, _ = split_api_version(own.api_version)
-            raise self._refusal(data, unconvertible(api_version, kind, group, own.kind, known=known))
+            raise self._invalid_patch_error(
+                data, conversion_error_message(api_version, kind, group, own.kind, known=known)
+            )
         return replace(obj, kind=own.kind, api_version=own.api_version)
 
-    def _misnamed(self, obj: Any, data: bytes) -> errors.ApiError:
+    def _type_meta_error(self, obj: Any, data: bytes) -> errors.ApiError:
         """Returns the error for a patch that removed or changed a custom resource's kind or apiVersion."""
         if not obj.kind:
-            return self._refusal(data, kind_is_missing(data))
+            return self._invalid_patch_error(data, missing_kind_message(data))
         if not obj.api_version:
             return errors.internal_error("Object 'apiVersion' is missing in 'object has no apiVersion field'")
         own = self._objects.zero
-        return other_kind(obj, own.kind, own.api_version)
+        return kind_mismatch_error(obj, own.kind, own.api_version)
 
-    def _refusal(self, data: bytes, why: str) -> errors.ApiError:
+    def _invalid_patch_error(self, data: bytes, why: str) -> errors.ApiError:
         """Returns a 422 error that quotes the patched object, or the patch itself for a strategic merge patch."""
         if self._type == STRATEGIC_MERGE_PATCH:
-            shown = plain(self._patch)
+            shown = format_value(self._patch)
         else:
             shown = data.decode()
         return errors.invalid("", "", [field.invalid(Path("patch"), shown, why)])
 
 
-def _in_order(patched: JsonTree, before: JsonTree) -> JsonTree:
+def _sort_changed_keys(patched: JsonTree, before: JsonTree) -> JsonTree:
     """Orders keys as in upstream's error messages: objects changed by the patch are sorted, and the rest keep
     their order.
     """
@@ -155,14 +166,14 @@ def _in_order(patched: JsonTree, before: JsonTree) -> JsonTree:
         return patched
     if isinstance(patched, dict):
         held = before if isinstance(before, dict) else {}
-        return {name: _in_order(patched[name], held.get(name)) for name in sorted(patched)}
+        return {name: _sort_changed_keys(patched[name], held.get(name)) for name in sorted(patched)}
     if isinstance(patched, list):
         elements = chain(before if isinstance(before, list) else (), repeat(None))
-        return list(map(_in_order, patched, elements))
+        return list(map(_sort_changed_keys, patched, elements))
     return patched
 
 
-def converter_message(error: serializer.DecodeError) -> str:
+def converter_error_message(error: serializer.DecodeError) -> str:
     """Returns the type mismatch message of upstream's unstructured converter, which differs from the JSON
     decoder's.
 
@@ -184,7 +195,7 @@ def converter_message(error: serializer.DecodeError) -> str:
     return f"unrecognized type: {wanted}"
 
 
-def _parsed(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
+def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     """Returns the parsed patch and messages about its duplicate and unknown fields. Raises ApiError (400)."""
     spend(2 * len(patch.data))
     strict = mode != serializer.IGNORE
@@ -209,6 +220,6 @@ def _parsed(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
             raise errors.bad_request("Invalid JSON Patch")
         go_type = "map[string]interface {}"
         raise errors.bad_request(
-            f"{prefix}json: cannot unmarshal {kind_of(tree)} into Go value of type {go_type}"
+            f"{prefix}json: cannot unmarshal {json_type_name(tree)} into Go value of type {go_type}"
         )
     return tree if tree is not None else {}, decoded.problems

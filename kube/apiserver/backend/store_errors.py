@@ -5,15 +5,15 @@ from kube.apiserver.storage.errors import CorruptListError, CorruptObjectError
 from kube.client.interface import Request
 from kube.store.errors import NoLeaderError, StoreError, TooManyRequestsError
 
-UNUSABLE = (StoreError, CorruptObjectError, CorruptListError)
+STORE_FAILURES = (StoreError, CorruptObjectError, CorruptListError)
 """Store failures that are not the client's fault."""
 
 
-def interpret(error: Exception, request: Request) -> ApiError:
+def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
     """Converts a store failure to an ApiError. It includes a retry delay if the request certainly had no
     effect.
 
-    ``error`` is one of ``UNUSABLE``. A corrupt object is reported here when the request needed it only
+    ``error`` is one of ``STORE_FAILURES``. A corrupt object is reported here when the request needed it only
     indirectly, such as a Service's IP allocations or an eviction's PodDisruptionBudgets.
     """
     if isinstance(error, CorruptObjectError | CorruptListError):

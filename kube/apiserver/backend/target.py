@@ -9,14 +9,14 @@ from msgspec.structs import replace
 from kube.api.releases import gated_fields
 from kube.api.releases.features import LATEST
 from kube.api.resources import Resource, Subresource
-from kube.apimachinery.errors import ApiError, generic, method_not_allowed
+from kube.apimachinery.errors import ApiError, generic_server_response, method_not_allowed
 from kube.apimachinery.json.text import JsonTree
-from kube.apiserver.backend.conversions import Conversions
+from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.backend.managed_fields import ManagedFields
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.metadata import with_entries
+from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.rest import METHODS, Registry, Result, StatusResult
-from kube.apiserver.registry.selection import Selectors
+from kube.apiserver.registry.selection import SelectorCompiler
 from kube.apiserver.storage.interface import Entry, ListOptions, ListResult, Selection, StoredEvent
 from kube.base.checkpoints import batches
 from kube.base.offload import offload
@@ -29,7 +29,7 @@ _TOO_LARGE: Final = (
 )
 
 
-class Target:
+class ResourceTarget:
     """The REST handler, field manager and version conversion for one served resource or subresource.
 
     ``body`` describes the kind used in request and response bodies, and ``objects`` is that kind's codec.
@@ -40,7 +40,7 @@ class Target:
         try:
             found = registry.find(resource)
         except LookupError:
-            raise generic(404, "") from None
+            raise generic_server_response(404, "") from None
         self.resource = resource
         self.rest: Any = found.rest
         self.body: Resource | Subresource = resource
@@ -52,7 +52,7 @@ class Target:
         if subresource:
             row = resource.subresource(subresource)
             if row is None or subresource not in found.subresources:
-                raise generic(404, "")
+                raise generic_server_response(404, "")
             self.rest = found.subresources[subresource]
             self.verbs = frozenset(row.verbs)
             if row.kind != resource.kind:
@@ -64,15 +64,15 @@ class Target:
     # These helpers are created lazily, because most resources are only ever watched.
 
     @cached_property
-    def _selectors(self) -> Selectors:
-        return Selectors(self.resource, self._stored)
+    def _selectors(self) -> SelectorCompiler:
+        return SelectorCompiler(self.resource, self._stored)
 
     @cached_property
-    def _conversions(self) -> Conversions:
-        return Conversions(self._registry, self.body.kind)
+    def _conversions(self) -> WebhookConversions:
+        return WebhookConversions(self._registry, self.body.kind)
 
     @cached_property
-    def _fields(self) -> ManagedFields | None:
+    def _field_manager(self) -> ManagedFields | None:
         if self.body.kind in _WITHOUT_MANAGERS:
             return None
         table = self._registry.table
@@ -83,7 +83,7 @@ class Target:
         if verb not in self._served:
             raise method_not_allowed()
 
-    def selection(self, ctx: Context) -> Awaitable[Selection]:
+    def compile_selection(self, ctx: Context) -> Awaitable[Selection]:
         """Compiles the namespace, name and selectors of a list or watch request. Raises ApiError (400)."""
         labels, fields = ctx.options.label_selector, ctx.options.field_selector
         return offload(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
@@ -91,107 +91,115 @@ class Target:
     async def list_options(self, ctx: Context) -> ListOptions:
         asked = ctx.options
         return ListOptions(
-            selection=await self.selection(ctx),
+            selection=await self.compile_selection(ctx),
             resource_version=asked.resource_version or "",
             match=asked.resource_version_match,
             limit=max(asked.limit, 0),
             continue_=asked.continue_,
         )
 
-    def completed(self, ctx: Context, old: Any, new: Any, *, has_managers: bool = True) -> Awaitable[Any]:
+    def default_and_track_fields(
+        self, ctx: Context, old: Any, new: Any, *, has_managers: bool = True
+    ) -> Awaitable[Any]:
         """Returns ``new`` in the storage version, with defaults and managed fields. ``old`` is the object it
         replaces, or None.
         """
-        fields = self._fields if has_managers else None
+        fields = self._field_manager if has_managers else None
         if fields is not None and self.is_stored_version and not self.objects.is_converted_by_webhook:
-            return offload(self._managed, ctx, fields, old, new)
-        return self._converted_and_managed(ctx, fields, old, new)
+            return offload(self._track_fields_unconverted, ctx, fields, old, new)
+        return self._convert_and_track_fields(ctx, fields, old, new)
 
-    async def _converted_and_managed(
+    async def _convert_and_track_fields(
         self, ctx: Context, fields: ManagedFields | None, old: Any, new: Any
     ) -> Any:
         if self.objects.has_defaults or not self.is_stored_version:
-            new = await offload(self._to_storage, new, self.objects.default)
+            new = await offload(self._default_and_convert, new, self.objects.default)
         if fields is None:
-            return with_entries(new, ())
-        return await self._with_converted_managers(ctx, fields, old, new)
+            return with_managed_fields(new, ())
+        return await self._track_fields_across_versions(ctx, fields, old, new)
 
-    def _to_storage(self, obj: Any, default: Callable[[Any], Any]) -> Any:
+    def _default_and_convert(self, obj: Any, default: Callable[[Any], Any]) -> Any:
         obj = default(obj)
         return obj if self.is_stored_version else self._stored.objects.convert(obj)
 
-    def _managed(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
+    def _track_fields_unconverted(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
         if self.objects.has_defaults:
             given, new = new, self.objects.default(new)
             # don't default feature-gated fields that are disabled.
             if ctx.features is not LATEST and not self.resource.is_custom:
-                new = gated_fields.disabled(new.__class__, ctx.features).dropped(new, given)
-        return fields.write(old, new, ctx.field_manager, ctx.now)
+                new = gated_fields.disabled_field_matcher(new.__class__, ctx.features).drop_from(new, given)
+        return fields.record_write(old, new, ctx.field_manager, ctx.now)
 
-    async def _with_converted_managers(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
+    async def _track_fields_across_versions(
+        self, ctx: Context, fields: ManagedFields, old: Any, new: Any
+    ) -> Any:
         if self.objects.is_converted_by_webhook:
             try:
-                return await self._conversions.run(
-                    ctx, partial(fields.write, old, new, ctx.field_manager, ctx.now)
+                return await self._conversions.run_with_conversions(
+                    ctx, partial(fields.record_write, old, new, ctx.field_manager, ctx.now)
                 )
             except ApiError:
                 # The write itself does not need the webhook, so drop managedFields and continue, as upstream
                 # does.
-                return with_entries(new, ())
+                return with_managed_fields(new, ())
         convert = self.objects.convert
         before, after = None if old is None else convert(old), convert(new)
-        served = await offload(fields.write, before, after, ctx.field_manager, ctx.now)
-        return with_entries(new, served.metadata.managed_fields)
+        served = await offload(fields.record_write, before, after, ctx.field_manager, ctx.now)
+        return with_managed_fields(new, served.metadata.managed_fields)
 
-    async def applied(self, ctx: Context, old: Any, config: JsonTree, *, has_managers: bool) -> Any:
+    async def apply_configuration(
+        self, ctx: Context, old: Any, config: JsonTree, *, has_managers: bool
+    ) -> Any:
         """Returns the result of applying ``config`` to ``old``. Both objects are in the storage version.
         Raises ApiError.
         """
-        fields = self._fields
+        fields = self._field_manager
         if fields is None:
             raise method_not_allowed()
         before = old if old is None or self.is_stored_version else self.objects.convert(old)
         force = ctx.options.force is True
         apply = partial(fields.apply, before, config, ctx.field_manager, ctx.now, force=force)
         new = await (
-            self._conversions.run(ctx, apply) if self.objects.is_converted_by_webhook else offload(apply)
+            self._conversions.run_with_conversions(ctx, apply)
+            if self.objects.is_converted_by_webhook
+            else offload(apply)
         )
         if not has_managers:  # retrying because the object was too large to store
             ctx.warn(_TOO_LARGE)
-            new = with_entries(
+            new = with_managed_fields(
                 new, tuple(each for each in new.metadata.managed_fields if each.operation == "Apply")
             )
         if new is before:
             return old
-        return await offload(self._to_storage, new, self.objects.default_merged)
+        return await offload(self._default_and_convert, new, self.objects.default_merged)
 
-    async def served(self, result: Result) -> Result:
+    async def to_served_result(self, result: Result) -> Result:
         """Converts a registry result to the served version."""
         if isinstance(result, StatusResult):
             return result
         if isinstance(result, ListResult):
             entries: list[Entry] = []
             async for batch in batches(result.entries, cost=20):
-                entries += map(self.entry, batch)
+                entries += map(self.to_served_entry, batch)
             return replace(result, entries=entries)
         if result.entry is None:
             obj = self.resource.objects.convert(result.object)
             return replace(result, object=obj)
-        entry = self.entry(result.entry)
+        entry = self.to_served_entry(result.entry)
         return replace(result, object=entry.object, entry=entry)
 
-    def entry(self, entry: Entry) -> Entry:
+    def to_served_entry(self, entry: Entry) -> Entry:
         """Returns the entry in the served version. The conversion is cached and shared."""
-        return entry if self.is_stored_version else entry.view(self.resource.gvr, self._converted)
+        return entry if self.is_stored_version else entry.view(self.resource.gvr, self._convert_entry)
 
-    def _converted(self, entry: Entry) -> Entry:
+    def _convert_entry(self, entry: Entry) -> Entry:
         obj = self.resource.objects.convert(entry.object)
         return Entry(entry.key, entry.revision, obj, cause=entry.cause)
 
-    def event(self, event: StoredEvent) -> StoredEvent:
+    def to_served_event(self, event: StoredEvent) -> StoredEvent:
         """Returns the event in the served version. The conversion is cached and shared."""
-        return event if self.is_stored_version else event.view(self.resource.gvr, self._converted_event)
+        return event if self.is_stored_version else event.view(self.resource.gvr, self._convert_event)
 
-    def _converted_event(self, event: StoredEvent) -> StoredEvent:
-        prev = None if event.prev_entry is None else self.entry(event.prev_entry)
-        return StoredEvent(event.type, self.entry(event.entry), prev)
+    def _convert_event(self, event: StoredEvent) -> StoredEvent:
+        prev = None if event.prev_entry is None else self.to_served_entry(event.prev_entry)
+        return StoredEvent(event.type, self.to_served_entry(event.entry), prev)

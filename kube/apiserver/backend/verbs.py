@@ -12,22 +12,22 @@ from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
 from kube.apiserver.admission.chain import Chain
-from kube.apiserver.admission.context import for_admission
+from kube.apiserver.admission.context import new_admission_context
 from kube.apiserver.authorization.interface import Authorizer
-from kube.apiserver.backend.changes import parsed_patch, replacement
+from kube.apiserver.backend.changes import change_for_patch, change_for_put
 from kube.apiserver.backend.permissions import authorize
-from kube.apiserver.backend.store_errors import UNUSABLE, interpret
-from kube.apiserver.backend.target import Target
+from kube.apiserver.backend.store_errors import STORE_FAILURES, store_error_to_api_error
+from kube.apiserver.backend.target import ResourceTarget
 from kube.apiserver.backend.watch import ConvertingWatch
-from kube.apiserver.backend.writes import Writes
-from kube.apiserver.registry.context import Context, Observation
+from kube.apiserver.backend.writes import WriteHandler
+from kube.apiserver.registry.context import Context, RequestTelemetry
 from kube.apiserver.registry.metadata import with_namespace, without_duplicate_owners
 from kube.apiserver.registry.rest import Registry, Result
 from kube.apiserver.storage.interface import EventSink, WatchOptions
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
-from kube.base.chance import Chance
-from kube.base.clock import Clock, without_jumps
-from kube.base.on_demand import OnDemand
+from kube.base.chance import SeededRandom
+from kube.base.clock import Clock, get_non_jumping_clock
+from kube.base.on_demand import LazyModule
 from kube.base.tasks import TaskOwner
 from kube.base.timers import Timers
 from kube.client.interface import Request, WatchHandle
@@ -35,7 +35,7 @@ from kube.client.interface import Request, WatchHandle
 if TYPE_CHECKING:
     from kube.api.releases import wording
 else:
-    wording = OnDemand("kube.api.releases.wording")
+    wording = LazyModule("kube.api.releases.wording")
 
 MIN_WATCH_SECONDS: Final = 1800.0
 """A watch without timeoutSeconds lasts between one and two times this long (upstream's --min-request-timeout)."""
@@ -43,7 +43,7 @@ _NAMED: Final = frozenset(("get", "update", "patch", "delete"))
 _VERBS: Final = _NAMED | {"list", "create", "deletecollection"}
 
 
-class Verbs:
+class VerbDispatcher:
     """Implements ``backend.interface.DirectBackend``. ``chance`` is the random source for UIDs and generated names."""
 
     def __init__(
@@ -53,7 +53,7 @@ class Verbs:
         admission: Chain,
         *,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
         features: Features = LATEST,
         tuning: Tuning = DEFAULT_TUNING,
     ) -> None:
@@ -61,14 +61,14 @@ class Verbs:
         self._registry = registry
         self._authorizer = authorizer
         self._admission = admission
-        self._writes = Writes(authorizer, admission)
+        self._writes = WriteHandler(authorizer, admission)
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         self._min_watch_seconds = tuning.min_request_timeout or MIN_WATCH_SECONDS
         self._tasks = TaskOwner("watch timers")
-        self._timers = Timers(without_jumps(clock), self._tasks)
-        self._targets: dict[tuple[str, str, str, str], Target] = {}
-        self._targets_of = -1
+        self._timers = Timers(get_non_jumping_clock(clock), self._tasks)
+        self._targets: dict[tuple[str, str, str, str], ResourceTarget] = {}
+        self._targets_revision = -1
 
     async def aclose(self) -> None:
         """Stops the watch timeout timers. The watches themselves are closed by the storage layer."""
@@ -82,28 +82,28 @@ class Verbs:
         manager: str = "",
         *,
         is_permitted: bool = False,
-        observation: Observation | None = None,
+        observation: RequestTelemetry | None = None,
     ) -> Result:
         if request.verb not in _VERBS:
             raise method_not_allowed()
-        ctx = self._context(request, user, warnings, manager, observation)
+        ctx = self._build_context(request, user, warnings, manager, observation)
         if not is_permitted:
             await authorize(self._authorizer, ctx, request.verb)
-        target = self._target(request.resource, request.subresource)
+        target = self._get_target(request.resource, request.subresource)
         if request.resource.deprecation:
             warnings.append(request.resource.deprecation)
-        _check_url(target, ctx)
+        _check_verb_and_scope(target, ctx)
         writes, body = self._writes, request.body
         result: Result
         try:
             match request.verb:
                 case "create":
-                    result = await writes.create(target, ctx, _received(target, ctx, body))
+                    result = await writes.create(target, ctx, _normalize_body(target, ctx, body))
                 case "update":
-                    change = replacement(target, ctx, _received(target, ctx, body))
+                    change = change_for_put(target, ctx, _normalize_body(target, ctx, body))
                     result = await writes.update(target, ctx, change)
                 case "patch":
-                    result = await writes.update(target, ctx, await parsed_patch(target, ctx, body))
+                    result = await writes.update(target, ctx, await change_for_patch(target, ctx, body))
                 case "delete":
                     result = await writes.delete(target, ctx)
                 case "deletecollection":
@@ -112,18 +112,20 @@ class Verbs:
                     result = await target.rest.get(ctx)
                 case _:
                     result = await target.rest.list(ctx, await target.list_options(ctx))
-            return result if target.is_stored_version else await target.served(result)
-        except UNUSABLE as error:
-            raise interpret(error, request) from error
+            return result if target.is_stored_version else await target.to_served_result(result)
+        except STORE_FAILURES as error:
+            raise store_error_to_api_error(error, request) from error
         except ApiError as error:
             if self._features is LATEST:
                 raise
-            raise wording.reworded(error, self._features, is_custom=request.resource.is_custom) from None
+            raise wording.reword_error_for_version(
+                error, self._features, is_custom=request.resource.is_custom
+            ) from None
         finally:
             if warnings and self._features is not LATEST:
-                warnings[:] = wording.known_warnings(warnings, self._features)
+                warnings[:] = wording.warnings_for_version(warnings, self._features)
 
-    async def add(self, obj: Any, user: UserInfo, field_manager: str) -> None:
+    async def add_default_object(self, obj: Any, user: UserInfo, field_manager: str) -> None:
         """Stores one of the server's built-in default objects, skipping admission and validation. Tests
         validate these objects instead.
 
@@ -132,12 +134,12 @@ class Verbs:
         resource = self._registry.table.by_api_version(obj.api_version, obj.kind)
         assert resource is not None
         request = Request(verb="create", resource=resource)
-        ctx = self._context(request, user, [], field_manager, None)
-        target = self._target(resource, "")
+        ctx = self._build_context(request, user, [], field_manager, None)
+        target = self._get_target(resource, "")
         try:
-            await target.rest.add(ctx, await target.completed(ctx, None, obj))
-        except UNUSABLE as error:
-            raise interpret(error, request) from error
+            await target.rest.add(ctx, await target.default_and_track_fields(ctx, None, obj))
+        except STORE_FAILURES as error:
+            raise store_error_to_api_error(error, request) from error
 
     async def watch(
         self,
@@ -146,76 +148,76 @@ class Verbs:
         sink: EventSink,
         *,
         is_permitted: bool = False,
-        observation: Observation | None = None,
+        observation: RequestTelemetry | None = None,
     ) -> WatchHandle:
-        ctx = self._context(request, user, [], "", observation)
+        ctx = self._build_context(request, user, [], "", observation)
         if not is_permitted:
             await authorize(self._authorizer, ctx, "watch")
-        target = self._target(request.resource, request.subresource)
+        target = self._get_target(request.resource, request.subresource)
         target.check_verb("watch")
         asked = request.options
         options = WatchOptions(
-            selection=await target.selection(ctx),
+            selection=await target.compile_selection(ctx),
             resource_version=asked.resource_version or "",
             send_initial_events=asked.send_initial_events,
             bookmarks=asked.allow_watch_bookmarks,
         )
-        watch = ConvertingWatch(sink, None if target.is_stored_version else target.event)
+        watch = ConvertingWatch(sink, None if target.is_stored_version else target.to_served_event)
         try:
             handle = await target.rest.watch(ctx, options, watch)
-        except UNUSABLE as error:
-            raise interpret(error, request) from error
+        except STORE_FAILURES as error:
+            raise store_error_to_api_error(error, request) from error
         if self._tasks.closed:
             handle.finish()
         else:
-            seconds = asked.timeout_seconds or self._min_watch_seconds * (1 + self._chance.random())
-            watch.begin(handle, self._timers.after(float(seconds), handle.finish).cancel)
+            seconds = asked.timeout_seconds or self._min_watch_seconds * (1 + self._rng.random())
+            watch.attach(handle, self._timers.call_later(float(seconds), handle.finish).cancel)
         return watch
 
     async def connect(
-        self, request: Request, user: UserInfo, path: str = "", *, observation: Observation | None = None
+        self, request: Request, user: UserInfo, path: str = "", *, observation: RequestTelemetry | None = None
     ) -> Any:
-        ctx = self._context(request, user, [], "", observation)
+        ctx = self._build_context(request, user, [], "", observation)
         await authorize(self._authorizer, ctx, request.verb)
-        target = self._target(request.resource, request.subresource)
+        target = self._get_target(request.resource, request.subresource)
         if request.verb not in target.verbs or not hasattr(target.rest, "connect"):
             raise method_not_allowed()
         options, row = request.body, request.resource.subresource(request.subresource)
         if row is not None and row.is_connection:
-            options = await self._admission.admit(for_admission(ctx, "CONNECT", options, None, []))
-            await self._admission.validate(for_admission(ctx, "CONNECT", options, None, []))
+            options = await self._admission.admit(new_admission_context(ctx, "CONNECT", options, None, []))
+            await self._admission.validate(new_admission_context(ctx, "CONNECT", options, None, []))
         try:
             return await target.rest.connect(ctx, options, path)
-        except UNUSABLE as error:
-            raise interpret(error, request) from error
+        except STORE_FAILURES as error:
+            raise store_error_to_api_error(error, request) from error
 
-    def _target(self, resource: Resource, subresource: str) -> Target:
+    def _get_target(self, resource: Resource, subresource: str) -> ResourceTarget:
         """Returns the cached Target for a resource and subresource. Raises ApiError (404)."""
-        if self._targets_of != self._registry.revision:
+        if self._targets_revision != self._registry.revision:
             self._targets.clear()
-            self._targets_of = self._registry.revision
+            self._targets_revision = self._registry.revision
         key = (resource.group, resource.version, resource.plural, subresource)
         target = self._targets.get(key)
         if target is None:
             # An in-process client may still hold an outdated description of a custom resource.
             row = self._registry.table.get(*resource.gvr) or resource
-            target = self._targets[key] = Target(self._registry, row, subresource)
+            target = self._targets[key] = ResourceTarget(self._registry, row, subresource)
         return target
 
-    def _context(
+    def _build_context(
         self,
         request: Request,
         user: UserInfo,
         warnings: list[str],
         manager: str,
-        observation: Observation | None,
+        observation: RequestTelemetry | None,
     ) -> Context:
         resource, options = request.resource, request.options
         return Context(
             user=user,
             resource=resource,
             now=self._clock.now(),
-            chance=self._chance,
+            chance=self._rng,
             verb=request.verb,
             namespace=request.namespace if resource.namespaced else "",
             name=request.name,
@@ -229,7 +231,7 @@ class Verbs:
         )
 
 
-def _check_url(target: Target, ctx: Context) -> None:
+def _check_verb_and_scope(target: ResourceTarget, ctx: Context) -> None:
     """Raises ApiError (400, 405) if the verb can't be used with this resource, namespace and name."""
     target.check_verb(ctx.verb)
     if ctx.verb in _NAMED:
@@ -239,9 +241,9 @@ def _check_url(target: Target, ctx: Context) -> None:
         raise method_not_allowed()
 
 
-def _received(target: Target, ctx: Context, body: Any) -> Any:
+def _normalize_body(target: ResourceTarget, ctx: Context, body: Any) -> Any:
     """Checks the body's type and sets its namespace from the request. Raises ApiError (400)."""
-    if not target.objects.includes(body):
+    if not target.objects.is_instance(body):
         wanted, given = target.body.kind, type(body).__name__
         raise bad_request(f"the object provided is unrecognized (must be of type {wanted}): {given}")
     metadata = body.metadata

@@ -23,28 +23,28 @@ class ConvertingWatch:
             sink.deliver if convert is None else self._deliver_converted
         )
 
-    def begin(self, handle: WatchHandle, ended: Callable[[], object]) -> None:
+    def attach(self, handle: WatchHandle, ended: Callable[[], object]) -> None:
         """Attaches the started watch. ``ended`` is called exactly once, when the watch closes."""
         self._handle = handle
         self._ended = ended
         if self.is_over:
-            self._end()
+            self._mark_closed()
 
     def _deliver_converted(self, events: Sequence[StoredEvent]) -> bool:
         assert self._convert is not None
         return self._sink.deliver([self._convert(event) for event in events])
 
     def closed(self, error: ApiError | None) -> None:
-        self._end()
+        self._mark_closed()
         self._sink.closed(error)
 
     def cancel(self) -> None:
         """Cancels the watch without calling ``closed``. Idempotent."""
-        self._end()
+        self._mark_closed()
         if self._handle is not None:
             self._handle.cancel()
 
-    def _end(self) -> None:
+    def _mark_closed(self) -> None:
         self.is_over = True
         ended, self._ended = self._ended, None
         if ended is not None:

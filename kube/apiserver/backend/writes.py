@@ -13,16 +13,16 @@ from kube.apimachinery import field
 from kube.apimachinery.errors import ApiError, forbidden, invalid, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.admission.chain import Chain
-from kube.apiserver.admission.context import for_admission
-from kube.apiserver.authorization.interface import Authorizer, Decision, settled
+from kube.apiserver.admission.context import new_admission_context
+from kube.apiserver.authorization.interface import Authorizer, Decision, run_with_authz_webhooks
 from kube.apiserver.backend.changes import Change
-from kube.apiserver.backend.managed_fields import with_valid_managers
-from kube.apiserver.backend.permissions import attributes, authorize
-from kube.apiserver.backend.target import Target
+from kube.apiserver.backend.managed_fields import restore_invalid_managed_fields
+from kube.apiserver.backend.permissions import authorize, build_authz_attributes
+from kube.apiserver.backend.target import ResourceTarget
 from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
-from kube.apiserver.registry.errors import interpret
-from kube.apiserver.registry.metadata import with_entries, without_duplicate_owners
+from kube.apiserver.registry.errors import storage_error_to_api_error
+from kube.apiserver.registry.metadata import with_managed_fields, without_duplicate_owners
 from kube.apiserver.registry.rest import Action, Deleted, ObjectResult, Result
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.subresources import ScaleRest
@@ -35,26 +35,26 @@ MAX_NAME_ATTEMPTS: Final = 8
 """The number of generated names to try for one metadata.generateName."""
 
 
-class Writes:
+class WriteHandler:
     """Executes writes that have already been authorized. All methods may raise ApiError or store errors."""
 
     def __init__(self, authorizer: Authorizer, admission: Chain) -> None:
         self._authorizer = authorizer
         self._admission = admission
 
-    async def create(self, target: Target, ctx: Context, body: Any) -> Result:
-        new = await target.completed(ctx, None, body)
-        new = await self._admit(ctx, new, None)
+    async def create(self, target: ResourceTarget, ctx: Context, body: Any) -> Result:
+        new = await target.default_and_track_fields(ctx, None, body)
+        new = await self._run_mutating_admission(ctx, new, None)
         store = target.rest
         if not isinstance(store, Store):
-            return await self._act(target.rest, ctx, new)
-        await store.strategy.check_rights(ctx, new, None)
+            return await self._run_action(target.rest, ctx, new)
+        await store.strategy.check_permissions(ctx, new, None)
         names_left = MAX_NAME_ATTEMPTS if new.metadata.generate_name and not new.metadata.name else 1
         undo: Undo = []
         while True:
             try:
-                prepared = await _prepared_new(store, ctx, new, undo)
-                await self._validate(ctx, prepared, None, undo)
+                prepared = await _prepare_for_create(store, ctx, new, undo)
+                await self._run_validating_admission(ctx, prepared, None, undo)
                 return await store.create(ctx, prepared, undo)
             except ApiError as error:
                 names_left -= 1
@@ -63,15 +63,15 @@ class Writes:
             except RequestTooLargeError:
                 if not new.metadata.managed_fields:
                     raise
-                new = with_entries(new, ())  # as upstream, retry without managed fields
+                new = with_managed_fields(new, ())  # as upstream, retry without managed fields
             finally:
                 while undo:  # roll back; the store clears this list after a successful write
                     await undo.pop()()
 
-    async def update(self, target: Target, ctx: Context, change: Change) -> ObjectResult:
+    async def update(self, target: ResourceTarget, ctx: Context, change: Change) -> ObjectResult:
         """Executes an update, patch or apply. All steps are retried after a conflicting write."""
         update: Update = target.rest.begin_update(ctx, change.preconditions, may_create=change.may_create)
-        attempt = self._try_scale if isinstance(target.rest, ScaleRest) else self._try_update
+        attempt = self._try_update_scale if isinstance(target.rest, ScaleRest) else self._try_update
         undo: Undo = []
         while True:
             try:
@@ -84,7 +84,7 @@ class Writes:
                 if await update.should_retry(error):
                     continue
                 if isinstance(error, StorageError):
-                    raise interpret(error, ctx.resource, ctx.name) from None
+                    raise storage_error_to_api_error(error, ctx.resource, ctx.name) from None
                 raise
             finally:
                 while undo:
@@ -95,18 +95,18 @@ class Writes:
     ) -> ObjectResult:
         stored = await update.read()
         old = None if stored is None else stored.object
-        new = await change.applied_to(stored, ctx)
-        new = await self._admit(ctx, new, old)
-        await store.strategy.check_rights(ctx, new, old)
+        new = await change.compute_new_object(stored, ctx)
+        new = await self._run_mutating_admission(ctx, new, old)
+        await store.strategy.check_permissions(ctx, new, old)
         if old is None:  # the update creates the object, so the user needs that permission too
-            new = await _prepared_new(store, ctx, new, undo)
+            new = await _prepare_for_create(store, ctx, new, undo)
             await authorize(self._authorizer, ctx, "create")
         else:
-            new = await _prepared_change(store, ctx, new, old, undo)
-        await self._validate(ctx, new, old, undo)
+            new = await _prepare_for_update(store, ctx, new, old, undo)
+        await self._run_validating_admission(ctx, new, old, undo)
         return await store.finish_update(ctx, update, new, old, undo)
 
-    async def _try_scale(
+    async def _try_update_scale(
         self, rest: ScaleRest, ctx: Context, change: Change, update: Update, undo: Undo
     ) -> ObjectResult:
         """Attempts one update of the scale subresource. The client and admission see a Scale, while the store
@@ -114,33 +114,33 @@ class Writes:
         """
         stored = await update.read()
         assert stored is not None  # a subresource update never creates the object
-        old, old_scale = stored.object, rest.entry(ctx, stored)
-        scale = await change.applied_to(old_scale, ctx)
-        scale = await self._admit(ctx, scale, old_scale.object)
-        new = await _prepared_change(rest.store, ctx, rest.scaled(ctx, old, scale), old, undo)
-        await self._validate(ctx, rest.read(ctx, new), rest.read(ctx, old), undo)
+        old, old_scale = stored.object, rest.get_scale_entry(ctx, stored)
+        scale = await change.compute_new_object(old_scale, ctx)
+        scale = await self._run_mutating_admission(ctx, scale, old_scale.object)
+        new = await _prepare_for_update(rest.store, ctx, rest.apply_scale(ctx, old, scale), old, undo)
+        await self._run_validating_admission(ctx, rest.get_scale(ctx, new), rest.get_scale(ctx, old), undo)
         result = await rest.store.finish_update(ctx, update, new, old, undo)
-        return ObjectResult(rest.read(ctx, result.object), unchanged=result.unchanged)
+        return ObjectResult(rest.get_scale(ctx, result.object), unchanged=result.unchanged)
 
-    async def _act(self, action: Action, ctx: Context, body: Any) -> Result:
+    async def _run_action(self, action: Action, ctx: Context, body: Any) -> Result:
         """Finishes a create request whose body is not stored, such as a Binding or a review."""
-        body = await action.checked(ctx, body)
-        if action.asks_for_dry_run(body):
+        body = await action.validate_body(ctx, body)
+        if action.requests_dry_run(body):
             ctx = replace(ctx, dry_run=True)
-        await self._validate(ctx, body, None, [])
+        await self._run_validating_admission(ctx, body, None, [])
         return await action.create(ctx, body)
 
-    async def delete(self, target: Target, ctx: Context) -> Result:
-        options = _delete_options(ctx)
+    async def delete(self, target: ResourceTarget, ctx: Context) -> Result:
+        options = _effective_delete_options(ctx)
         if isinstance(target.rest, Store):
-            result, is_gone = await self._delete(target.rest, ctx, options, admitted_as=ctx)
+            result, is_gone = await self._delete_object(target.rest, ctx, options, admitted_as=ctx)
         else:  # an extension server runs its own admission
             result, is_gone = await target.rest.delete(ctx, options)
         return result if is_gone or options.orphan_dependents is not False else replace(result, accepted=True)
 
-    async def delete_collection(self, target: Target, ctx: Context) -> Result:
+    async def delete_collection(self, target: ResourceTarget, ctx: Context) -> Result:
         """Deletes the matching objects sequentially and returns them as a list."""
-        options, store = _delete_options(ctx), target.rest
+        options, store = _effective_delete_options(ctx), target.rest
         if options.ignore_store_read_error_with_cluster_breaking_potential:
             why = "is not allowed with DELETECOLLECTION, try again after removing the option"
             fault = field.invalid(corrupt_object_deleter.OPTION, True, why)
@@ -149,70 +149,74 @@ class Writes:
         if not isinstance(store, Store):
             forwarded: Result = await store.delete_collection(ctx, options, list_options)
             return forwarded
-        listed = await store.collection(ctx, options, list_options)
+        listed = await store.list_for_deletion(ctx, options, list_options)
         for entry in listed.entries:
             meta = entry.object.metadata
             one = replace(ctx, namespace=meta.namespace, name=meta.name)
             try:
-                await self._delete(store, one, options, admitted_as=replace(one, name=""))
+                await self._delete_object(store, one, options, admitted_as=replace(one, name=""))
             except ApiError as error:
                 if not is_not_found(error):
                     raise
         return listed
 
-    async def _delete(
+    async def _delete_object(
         self, store: Store, ctx: Context, options: DeleteOptions, *, admitted_as: Context
     ) -> Deleted:
         """Deletes one object by marking it for deletion, removing it, or both. Admission can reject each of
         these writes.
         """
         deleter = await store.begin_delete(ctx, options)
-        while await deleter.plan():
+        while await deleter.plan_step():
             if options.ignore_store_read_error_with_cluster_breaking_potential:
                 await self._authorize_unsafe_deletion(ctx)
-            asked = for_admission(admitted_as, "DELETE", None, deleter.object, [])
+            asked = new_admission_context(admitted_as, "DELETE", None, deleter.object, [])
             await self._admission.admit(asked)
             await self._admission.validate(asked)
-            await deleter.carry_out()
+            await deleter.execute_step()
         assert deleter.outcome is not None
         return deleter.outcome
 
     async def _authorize_unsafe_deletion(self, ctx: Context) -> None:
-        asked = attributes(ctx, corrupt_object_deleter.UNSAFE_DELETE)
-        verdict = await settled(lambda: self._authorizer.authorize(asked))
+        asked = build_authz_attributes(ctx, corrupt_object_deleter.UNSAFE_DELETE)
+        verdict = await run_with_authz_webhooks(lambda: self._authorizer.authorize(asked))
         if verdict.decision is not Decision.ALLOW:
             why = f'not permitted to do "{asked.verb}", reason: {verdict.reason}'
             raise forbidden(ctx.resource.group_resource, ctx.name, why)
 
-    async def _admit(self, ctx: Context, new: Any, old: Any) -> Any:
+    async def _run_mutating_admission(self, ctx: Context, new: Any, old: Any) -> Any:
         """Run mutating admission and return the resulting object. Pass ``old=None`` when the object is created."""
-        asked = for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, [])
+        asked = new_admission_context(ctx, "CREATE" if old is None else "UPDATE", new, old, [])
         admitted = await self._admission.admit(asked)
         if len(admitted.metadata.owner_references) > 1:
             admitted = without_duplicate_owners(admitted, ctx.warnings, after_admission=True)
-        return admitted if admitted.metadata is new.metadata else with_valid_managers(admitted, new, ctx)
+        return (
+            admitted
+            if admitted.metadata is new.metadata
+            else restore_invalid_managed_fields(admitted, new, ctx)
+        )
 
-    async def _validate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> None:
+    async def _run_validating_admission(self, ctx: Context, new: Any, old: Any, undo: Undo) -> None:
         """Runs validating admission, which also charges resource quotas."""
-        asked = for_admission(ctx, "CREATE" if old is None else "UPDATE", new, old, undo)
+        asked = new_admission_context(ctx, "CREATE" if old is None else "UPDATE", new, old, undo)
         await self._admission.validate(asked)
 
 
-async def _prepared_new(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:
+async def _prepare_for_create(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:
     """Fills in a new object's name, UID and allocated addresses, and validates it with its strategy."""
     new = store.with_system_fields(ctx, new)
     new = await store.strategy.allocate(ctx, new, None, undo)
-    return await offload(store.checked_new, ctx, new)
+    return await offload(store.prepare_and_validate_create, ctx, new)
 
 
-async def _prepared_change(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+async def _prepare_for_update(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
     """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is stale."""
-    new = store.with_checked_version(ctx, new, old)
+    new = store.check_resource_version(ctx, new, old)
     new = await store.strategy.allocate(ctx, new, old, undo)
-    return await offload(store.checked_change, ctx, new, old)
+    return await offload(store.prepare_and_validate_update, ctx, new, old)
 
 
-def _delete_options(ctx: Context) -> DeleteOptions:
+def _effective_delete_options(ctx: Context) -> DeleteOptions:
     found = ctx.options.delete or DeleteOptions()
     if "AllowUnsafeMalformedObjectDeletion" not in ctx.features:
         found = replace(found, ignore_store_read_error_with_cluster_breaking_potential=None)

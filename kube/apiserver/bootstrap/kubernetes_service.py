@@ -31,7 +31,7 @@ class Address(Struct, frozen=True, order=True):
     ip: str
 
 
-def service(service_ip: str, port: int) -> Service:
+def build_service(service_ip: str, port: int) -> Service:
     return Service(
         metadata=ObjectMeta(
             name=NAME, namespace=NAMESPACE, labels={"component": "apiserver", "provider": "kubernetes"}
@@ -45,7 +45,7 @@ def service(service_ip: str, port: int) -> Service:
     )
 
 
-def merged_service(existing: Service, wanted: Service) -> Service | None:
+def merge_service(existing: Service, wanted: Service) -> Service | None:
     """Returns the existing Service updated to the server's current port, or None if it is already up to date."""
     ports = tuple(
         replace(port, node_port=old.node_port)
@@ -56,7 +56,7 @@ def merged_service(existing: Service, wanted: Service) -> Service | None:
     return replace(existing, spec=replace(existing.spec, ports=ports))
 
 
-def endpoints(addresses: Iterable[Address]) -> Endpoints:
+def build_endpoints(addresses: Iterable[Address]) -> Endpoints:
     """Endpoints with one subset for each port."""
     return Endpoints(
         metadata=ObjectMeta(
@@ -72,13 +72,15 @@ def endpoints(addresses: Iterable[Address]) -> Endpoints:
     )
 
 
-def slices(addresses: Iterable[Address]) -> tuple[EndpointSlice, ...]:
+def build_endpoint_slices(addresses: Iterable[Address]) -> tuple[EndpointSlice, ...]:
     """Builds one EndpointSlice per port and address family, named ``kubernetes``, ``kubernetes-2`` and so on."""
 
-    def kind(address: Address) -> tuple[int, str]:
+    def port_and_family(address: Address) -> tuple[int, str]:
         return address.port, "IPv6" if ":" in address.ip else "IPv4"
 
-    groups = groupby(sorted(addresses, key=lambda address: (kind(address), address)), kind)
+    groups = groupby(
+        sorted(addresses, key=lambda address: (port_and_family(address), address)), port_and_family
+    )
     return tuple(
         EndpointSlice(
             metadata=ObjectMeta(name=_slice_name(number), namespace=NAMESPACE, labels=_LABELS),
@@ -97,14 +99,16 @@ def _slice_name(number: int) -> str:
     return NAME if number == 1 else f"{NAME}-{number}"
 
 
-def superfluous(existing: Iterable[EndpointSlice], wanted: Sequence[EndpointSlice]) -> list[EndpointSlice]:
+def find_stale_slices(
+    existing: Iterable[EndpointSlice], wanted: Sequence[EndpointSlice]
+) -> list[EndpointSlice]:
     """Returns the EndpointSlices for ports that no API server uses any more."""
     names = {found.metadata.name for found in wanted}
     others = [found for found in existing if found.metadata.name not in names]
     return [found for found in others if found.metadata.name.removeprefix(f"{NAME}-").isdecimal()]
 
 
-def merged_endpoints(existing: Any, wanted: Any) -> Any:
+def merge_endpoints(existing: Any, wanted: Any) -> Any:
     """Returns the existing Endpoints or EndpointSlice with the wanted addresses, or None if it is already up
     to date.
     """

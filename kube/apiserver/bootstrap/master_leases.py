@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 
 from kube.api.types.core_v1 import Endpoints
-from kube.apimachinery.serializer import encode, prepared
-from kube.apiserver.bootstrap.kubernetes_service import Address, endpoints
+from kube.apimachinery.serializer import encode, ensure_decoder
+from kube.apiserver.bootstrap.kubernetes_service import Address, build_endpoints
 from kube.apiserver.coordination.session import Session
 from kube.store.kv import Store, prefix_end
 
@@ -28,19 +28,19 @@ class MasterLeases:
         self._session = session
         self._own = own
 
-    async def alive(self) -> tuple[Address, ...]:
+    async def register_and_list(self) -> tuple[Address, ...]:
         """Ensures that this server's lease exists, and returns the addresses of all servers with a lease."""
-        held = await self._held()
+        held = await self._list_addresses()
         if self._own is None or self._own in held:
             return held
-        await self._session.hold(_key(self._own), encode(endpoints((self._own,))))
-        return await self._held()
+        await self._session.put_key(_lease_key(self._own), encode(build_endpoints((self._own,))))
+        return await self._list_addresses()
 
-    async def _held(self) -> tuple[Address, ...]:
+    async def _list_addresses(self) -> tuple[Address, ...]:
         found = await self._store.range(PREFIX, prefix_end(PREFIX))
-        return tuple(address for kv in found.kvs for address in _addresses(kv.value))
+        return tuple(address for kv in found.kvs for address in _decode_addresses(kv.value))
 
-    async def changes(self) -> AsyncGenerator[None, None]:
+    async def watch_changes(self) -> AsyncGenerator[None, None]:
         """Yields immediately, and again whenever a lease key is added or removed."""
         stream = await self._store.watch(PREFIX, prefix_end(PREFIX))
         try:
@@ -50,24 +50,24 @@ class MasterLeases:
         finally:
             stream.cancel()
 
-    async def move(self, address: Address) -> None:
+    async def change_address(self, address: Address) -> None:
         """Change this server's address."""
-        await self.leave()
+        await self.release()
         self._own = address
 
-    async def leave(self) -> None:
+    async def release(self) -> None:
         if self._own is not None:
-            await self._session.drop(_key(self._own))
+            await self._session.delete_key(_lease_key(self._own))
 
 
-def _key(address: Address) -> bytes:
+def _lease_key(address: Address) -> bytes:
     return PREFIX + f"{address.ip}:{address.port}".encode()
 
 
-def _addresses(value: bytes) -> list[Address]:
+def _decode_addresses(value: bytes) -> list[Address]:
     """Decodes the addresses in a lease value. Returns an empty list if the value is in another program's format."""
     try:
-        found = msgspec.json.decode(value, type=prepared(Endpoints))
+        found = msgspec.json.decode(value, type=ensure_decoder(Endpoints))
     except msgspec.DecodeError:
         return []
     return [

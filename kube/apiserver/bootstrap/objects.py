@@ -16,7 +16,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict, replace
 
-from kube.api.helpers.legacy_tokens import SINCE, TRACKING, TRACKING_NAMESPACE, day_of, start_of
+from kube.api.helpers.legacy_tokens import SINCE, TRACKING, TRACKING_NAMESPACE, format_date, parse_date
 from kube.api.helpers.services import RANGE_FINALIZER
 from kube.api.resources import POD_GROUPS
 from kube.api.types.core_v1 import ConfigMap, Endpoints, Namespace, Service
@@ -27,7 +27,7 @@ from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, i
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.authentication.request_header import RequestHeader
-from kube.apiserver.authorization.default_roles import default_objects, reconcile
+from kube.apiserver.authorization.default_roles import default_rbac_objects, reconcile
 from kube.apiserver.bootstrap import kubernetes_service as kubernetes
 from kube.apiserver.flowcontrol import default_objects as flow_control
 from kube.client.interface import ObjectList, Options, Request
@@ -71,7 +71,7 @@ Add = Callable[..., Awaitable[object]]
 """Stores a new object, accepting the same options as `create`. Raises ApiError."""
 
 
-class Alarm(asyncio.Event):
+class ChangeSignal(asyncio.Event):
     """A watch sink that sets itself whenever an event arrives or a watch closes."""
 
     has_ended = False
@@ -91,14 +91,16 @@ class Bootstrap:
         self._client = client
         self._add = add or client.create
 
-    async def namespaces(self) -> None:
+    async def ensure_namespaces(self) -> None:
         """Raises ApiError."""
-        await self._ensure([Namespace(metadata=ObjectMeta(name=name)) for name in NAMESPACES], _keep)
+        await self._ensure_objects(
+            [Namespace(metadata=ObjectMeta(name=name)) for name in NAMESPACES], _keep_existing
+        )
 
     @asynccontextmanager
-    async def watching(self) -> AsyncIterator[Alarm]:
+    async def watch_system_objects(self) -> AsyncIterator[ChangeSignal]:
         """Yields an event that is set whenever one of the objects that the server restores may have changed."""
-        alarm = Alarm()
+        alarm = ChangeSignal()
         with ExitStack() as watches:
             try:
                 for kind, namespace, name in _RESTORED:
@@ -112,32 +114,32 @@ class Bootstrap:
                 alarm.closed(error)
             yield alarm
 
-    async def roles(self, *, aggregated: bool = True) -> None:
+    async def ensure_roles(self, *, aggregated: bool = True) -> None:
         """Write the default roles and bindings. The namespaces must exist. Raises ApiError."""
-        wanted = default_objects(POD_GROUPS in self._client.resources, aggregated=aggregated)
+        wanted = default_rbac_objects(POD_GROUPS in self._client.resources, aggregated=aggregated)
         await self._ensure_defaults(wanted, reconcile)
 
-    async def priority_classes(self) -> None:
+    async def ensure_priority_classes(self) -> None:
         """Raises ApiError."""
-        await self._ensure(PRIORITY_CLASSES, _keep)
+        await self._ensure_objects(PRIORITY_CLASSES, _keep_existing)
 
-    async def flow_control(self) -> None:
+    async def ensure_flow_control(self) -> None:
         """Ensures that the default priority levels and flow schemas exist. Raises ApiError."""
         wanted = tuple(flow_control.default_objects())
-        await self._ensure_defaults(wanted, flow_control.merged, field_manager=_FLOW_CONTROL)
+        await self._ensure_defaults(wanted, flow_control.merge_default_spec, field_manager=_FLOW_CONTROL)
 
-    async def kubernetes_service(self, service_ip: str, port: int, *, update: bool = True) -> None:
+    async def ensure_kubernetes_service(self, service_ip: str, port: int, *, update: bool = True) -> None:
         """Ensures that the `kubernetes` Service exists. Its port is only changed if `update` is true. Raises
         ApiError.
         """
-        merge = kubernetes.merged_service if update else _keep
-        await self._ensure([kubernetes.service(service_ip, port)], merge)
+        merge = kubernetes.merge_service if update else _keep_existing
+        await self._ensure_objects([kubernetes.build_service(service_ip, port)], merge)
 
-    async def service_range(self, cidrs: str, now: float) -> None:
+    async def ensure_service_cidr(self, cidrs: str, now: float) -> None:
         """Ensures that the default ServiceCIDR, `kubernetes`, exists and is ready. Raises ApiError."""
         metadata = ObjectMeta(name=kubernetes.NAME, finalizers=(RANGE_FINALIZER,))
         wanted = ServiceCIDR(metadata=metadata, spec=ServiceCIDRSpec(cidrs=tuple(cidrs.split(","))))
-        await self._ensure([wanted], _keep)
+        await self._ensure_objects([wanted], _keep_existing)
         stored = await self._client.get(ServiceCIDR, kubernetes.NAME)
         if not any(condition.type == "Ready" for condition in stored.status.conditions):
             ready = Condition(
@@ -148,25 +150,27 @@ class Bootstrap:
             )
             await self._client.update_status(replace(stored, status=ServiceCIDRStatus(conditions=(ready,))))
 
-    async def kubernetes_endpoints(
+    async def ensure_kubernetes_endpoints(
         self, addresses: Sequence[kubernetes.Address], *, tidy: bool = True
     ) -> None:
         """Sets the endpoints of the `kubernetes` Service to these API server addresses.
 
         If `tidy` is true, EndpointSlices of other API servers are deleted. Raises ApiError.
         """
-        slices = kubernetes.slices(addresses)
-        await self._ensure([kubernetes.endpoints(addresses), *slices], kubernetes.merged_endpoints)
+        slices = kubernetes.build_endpoint_slices(addresses)
+        await self._ensure_objects(
+            [kubernetes.build_endpoints(addresses), *slices], kubernetes.merge_endpoints
+        )
         if not tidy:
             return
         labels = ",".join(f"{name}={value}" for name, value in slices[0].metadata.labels.items())
         existing = await self._client.list(
             EndpointSlice, namespace=kubernetes.NAMESPACE, label_selector=labels
         )
-        for superfluous in kubernetes.superfluous(existing, slices):
+        for superfluous in kubernetes.find_stale_slices(existing, slices):
             await self._delete(superfluous)
 
-    async def authentication(self, client_ca: str, proxies: RequestHeader) -> None:
+    async def ensure_authentication_config(self, client_ca: str, proxies: RequestHeader) -> None:
         """Writes the `extension-apiserver-authentication` ConfigMap. ``client_ca`` is in PEM format. Raises
         ApiError.
         """
@@ -175,35 +179,39 @@ class Bootstrap:
             if name != "client_ca" and (value or name != "uid_headers"):
                 data[f"requestheader-{name.replace('_', '-')}"] = msgspec.json.encode(value).decode()
         metadata = ObjectMeta(name=_AUTHENTICATION, namespace="kube-system")
-        await self._ensure([ConfigMap(metadata=metadata, data=data)], _merge_authentication)
+        await self._ensure_objects([ConfigMap(metadata=metadata, data=data)], _merge_authentication)
 
-    async def legacy_token_tracking(self, now: float) -> None:
+    async def ensure_legacy_token_tracking(self, now: float) -> None:
         """Writes the ConfigMap that records when tracking of legacy token use began. Raises ApiError."""
         metadata = ObjectMeta(name=TRACKING, namespace=TRACKING_NAMESPACE)
-        await self._ensure([ConfigMap(metadata=metadata, data={SINCE: day_of(now)})], _with_day)
+        await self._ensure_objects(
+            [ConfigMap(metadata=metadata, data={SINCE: format_date(now)})], _merge_tracking_date
+        )
 
     async def _ensure_defaults(self, wanted: Sequence[Any], merge: Merge, field_manager: str = "") -> None:
-        existing = await self._existing(wanted)
+        existing = await self._list_existing(wanted)
         add: Add = partial(self._add, field_manager=field_manager) if field_manager else self._add
-        await _all(self._ensure_one(obj, existing.get(_identity(obj)), merge, add) for obj in wanted)
+        await _await_all(
+            self._ensure_object(obj, existing.get(_object_key(obj)), merge, add) for obj in wanted
+        )
 
-    async def _ensure(self, wanted: Sequence[Any], merge: Merge) -> None:
+    async def _ensure_objects(self, wanted: Sequence[Any], merge: Merge) -> None:
         """Creates or updates the wanted objects. Tasks are only started for writes, because this runs on
         every namespace change and rarely finds work.
         """
-        found = [(obj, await self._get(obj)) for obj in wanted]
+        found = [(obj, await self._get_existing(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
-        await _all(self._ensure_one(obj, old, merge) for obj, old in due)
+        await _await_all(self._ensure_object(obj, old, merge) for obj, old in due)
 
-    async def _existing(self, wanted: Iterable[Any]) -> dict[tuple[str, str, str], Any]:
+    async def _list_existing(self, wanted: Iterable[Any]) -> dict[tuple[str, str, str], Any]:
         """Lists the existing objects of the wanted kinds, keyed by kind, namespace and name."""
         found: dict[tuple[str, str, str], Any] = {}
         for kind in dict.fromkeys(map(type, wanted)):
             objects: ObjectList[Any] = await self._client.list(kind)
-            found.update((_identity(obj), obj) for obj in objects)
+            found.update((_object_key(obj), obj) for obj in objects)
         return found
 
-    async def _ensure_one(self, wanted: Any, existing: Any, merge: Merge, add: Add | None = None) -> None:
+    async def _ensure_object(self, wanted: Any, existing: Any, merge: Merge, add: Add | None = None) -> None:
         """Creates or updates one object. Raises ApiError, such as a conflict if other writers keep changing it."""
         refused: ApiError | None = None
         for _ in range(_ATTEMPTS):
@@ -222,7 +230,7 @@ class Bootstrap:
                 return
             except ApiError as error:
                 refused, before = error, existing
-                existing = await self._get(wanted)
+                existing = await self._get_existing(wanted)
                 # If another API server has just created the Service, the error is "IP already allocated"
                 # rather than a conflict.
                 is_new = before is None and existing is not None
@@ -231,7 +239,7 @@ class Bootstrap:
         assert refused is not None
         raise refused
 
-    async def _get(self, wanted: Any) -> Any:
+    async def _get_existing(self, wanted: Any) -> Any:
         """Returns the stored object with the same name, or None."""
         meta = wanted.metadata
         try:
@@ -250,24 +258,24 @@ class Bootstrap:
                 raise
 
 
-async def _all(writes: Iterable[Awaitable[None]]) -> None:
+async def _await_all(writes: Iterable[Awaitable[None]]) -> None:
     """Waits for all writes to finish, then raises the first error, if any."""
     for result in await asyncio.gather(*writes, return_exceptions=True):
         if result is not None:
             raise result
 
 
-def _identity(obj: Any) -> tuple[str, str, str]:
+def _object_key(obj: Any) -> tuple[str, str, str]:
     return (obj.kind, obj.metadata.namespace, obj.metadata.name)
 
 
-def _keep(_existing: Any, _wanted: Any) -> None:
+def _keep_existing(_existing: Any, _wanted: Any) -> None:
     """A merge function that leaves the existing object unchanged."""
 
 
-def _with_day(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
+def _merge_tracking_date(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
     """A merge function that only replaces the stored date if it is invalid."""
-    if start_of(existing.data.get(SINCE, "")) is not None:
+    if parse_date(existing.data.get(SINCE, "")) is not None:
         return None
     return replace(existing, data={**existing.data, **wanted.data})
 

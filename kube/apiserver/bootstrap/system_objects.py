@@ -10,7 +10,7 @@ from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.bootstrap.kubernetes_service import Address
 from kube.apiserver.bootstrap.master_leases import MasterLeases
 from kube.apiserver.bootstrap.objects import Bootstrap
-from kube.apiserver.http.address import NOWHERE
+from kube.apiserver.http.address import PLACEHOLDER_IP
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -18,7 +18,7 @@ from kube.store.errors import StoreError
 
 PERIOD: Final = 10.0
 """Upstream's DefaultEndpointReconcilerInterval. Upstream checks namespaces once a minute."""
-NO_SERVER: Final = Address(port=6443, ip=NOWHERE)
+NO_SERVER: Final = Address(port=6443, ip=PLACEHOLDER_IP)
 """A placeholder, because the Endpoints need an address even if no API server is listening."""
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
 
@@ -49,37 +49,44 @@ class SystemObjects:
         self._errors: dict[object, str] = {}
         self._log = get_logger(__name__)
 
-    async def authentication(self) -> None:
+    async def ensure_authentication_config(self) -> None:
         """Raises ApiError."""
-        await self._bootstrap.authentication(*self._authorities)
+        await self._bootstrap.ensure_authentication_config(*self._authorities)
 
-    async def service(self) -> None:
+    async def ensure_service(self) -> None:
         """Writes the `kubernetes` Service. Raises ApiError."""
-        await self._bootstrap.kubernetes_service(self._service_ip, self._address.port)
+        await self._bootstrap.ensure_kubernetes_service(self._service_ip, self._address.port)
 
-    async def move(self, address: Address) -> None:
+    async def change_address(self, address: Address) -> None:
         """Changes the address that this server advertises in later writes. Raises StoreError."""
         self._address = address
         if self._leases is not None:
-            await self._leases.move(address)
+            await self._leases.change_address(address)
 
-    async def endpoints(self) -> None:
+    async def ensure_endpoints(self) -> None:
         """Writes the endpoints of the `kubernetes` Service. Raises ApiError or StoreError."""
         async with self._lock:
-            alive = (self._address,) if self._leases is None else await self._leases.alive()
-            await self._bootstrap.kubernetes_endpoints(alive or (NO_SERVER,), tidy=alive != self._alive)
+            alive = (self._address,) if self._leases is None else await self._leases.register_and_list()
+            await self._bootstrap.ensure_kubernetes_endpoints(
+                alive or (NO_SERVER,), tidy=alive != self._alive
+            )
             self._alive = alive
 
-    async def keep(self) -> None:
+    async def run_repair_loop(self) -> None:
         """Runs until cancelled, restoring the system objects at the end of each period in which any of them changed."""
         began = self._clock.monotonic()
-        repairs = (self._bootstrap.namespaces, self.authentication, self._service_again, self.endpoints)
+        repairs = (
+            self._bootstrap.ensure_namespaces,
+            self.ensure_authentication_config,
+            self._recreate_missing_service,
+            self.ensure_endpoints,
+        )
         await self._clock.sleep(PERIOD)
         while True:
-            async with self._bootstrap.watching() as changed:
+            async with self._bootstrap.watch_system_objects() as changed:
                 while True:
                     for repair in repairs:
-                        await self._attempt(repair)
+                        await self._run_and_log_errors(repair)
                     if not self._errors:
                         await changed.wait()
                     await self._clock.sleep(PERIOD - (self._clock.monotonic() - began) % PERIOD)
@@ -87,24 +94,24 @@ class SystemObjects:
                         break
                     changed.clear()
 
-    async def _service_again(self) -> None:
-        await self._bootstrap.kubernetes_service(self._service_ip, self._address.port, update=False)
+    async def _recreate_missing_service(self) -> None:
+        await self._bootstrap.ensure_kubernetes_service(self._service_ip, self._address.port, update=False)
 
-    async def follow(self, leases: MasterLeases) -> None:
+    async def watch_api_servers(self, leases: MasterLeases) -> None:
         """Update the Service's endpoints when API servers start or stop."""
         attempt = 0
         while True:
             try:
-                async with aclosing(leases.changes()) as changes:
+                async with aclosing(leases.watch_changes()) as changes:
                     async for _ in changes:
                         attempt = 0
-                        await self._attempt(self.endpoints)
+                        await self._run_and_log_errors(self.ensure_endpoints)
             except StoreError as error:
                 self._log.debug("API servers cannot be watched", error=str(error))
             await self._clock.sleep(_RETRY.delay(attempt))
             attempt += 1
 
-    async def _attempt(self, work: Callable[[], Awaitable[None]]) -> None:
+    async def _run_and_log_errors(self, work: Callable[[], Awaitable[None]]) -> None:
         """Runs `work` and logs each distinct error once. The next period or change triggers a retry."""
         try:
             await work()

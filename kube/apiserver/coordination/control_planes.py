@@ -14,10 +14,10 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from kube.apimachinery.serializer import prepared
+from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.coordination.session import Session
 from kube.base.clock import Clock
-from kube.base.processes import has_ended
+from kube.base.processes import has_exited
 from kube.store.errors import CorruptError, LeaseNotFoundError
 from kube.store.kv import KeyValue, Store, prefix_end
 
@@ -30,7 +30,7 @@ _MAX_PREDECESSORS: Final = 4
 
 
 class ControlPlane(Struct, frozen=True, kw_only=True):
-    """A registered control plane. ``process`` is its ``process_mark``. ``predecessors`` lists earlier
+    """A registered control plane. ``process`` is its ``process_identity``. ``predecessors`` lists earlier
     identities at the same place, newest first.
 
     ``nodes`` holds its node numbers as inclusive (first, last) ranges.
@@ -42,11 +42,11 @@ class ControlPlane(Struct, frozen=True, kw_only=True):
     predecessors: tuple[str, ...] = ()
     nodes: tuple[tuple[int, int], ...] = ()
 
-    def numbers(self) -> list[int]:
+    def node_numbers(self) -> list[int]:
         return [number for first, last in self.nodes for number in range(first, last + 1)]
 
 
-def ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
+def to_ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
     """Compresses numbers into the inclusive ranges used by ``ControlPlane.nodes``, preserving their order.
 
     >>> ranges([0, 1, 2, 7, 5, 6])
@@ -61,7 +61,7 @@ def ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
     return tuple(found)
 
 
-def enter(
+def add_control_plane(
     table: Sequence[ControlPlane],
     new: ControlPlane,
     wanted: int,
@@ -77,18 +77,18 @@ def enter(
     """
     others = []
     for each in table:
-        kept = [number for number in each.numbers() if each.identity in alive or number in existing]
+        kept = [number for number in each.node_numbers() if each.identity in alive or number in existing]
         if each is not before and (kept or each.identity in alive):
-            others.append(msgspec.structs.replace(each, nodes=ranges(kept)))
-    own = [] if before is None else before.numbers()
-    taken = {number for each in others for number in each.numbers()}.union(existing, own)
+            others.append(msgspec.structs.replace(each, nodes=to_ranges(kept)))
+    own = [] if before is None else before.node_numbers()
+    taken = {number for each in others for number in each.node_numbers()}.union(existing, own)
     free = (number for number in count() if number not in taken)
     own += [next(free) for _ in range(wanted - len(own))]
     predecessors = () if before is None else (before.identity, *before.predecessors)[:_MAX_PREDECESSORS]
-    return *others, msgspec.structs.replace(new, predecessors=predecessors, nodes=ranges(own))
+    return *others, msgspec.structs.replace(new, predecessors=predecessors, nodes=to_ranges(own))
 
 
-class Register:
+class ControlPlaneRegistry:
     """The stored list of control planes. ``session`` is None if no other process can reach the store."""
 
     def __init__(self, store: Store, session: Session | None, clock: Clock) -> None:
@@ -96,55 +96,59 @@ class Register:
         self._session = session
         self._clock = clock
 
-    async def enter(
+    async def register(
         self, new: ControlPlane, wanted: int, existing: Callable[[], Awaitable[Collection[int]]]
     ) -> ControlPlane:
         """Registers a control plane with at least ``wanted`` node numbers. Raises StoreError and any error
         from ``existing``.
         """
         if self._session is not None:
-            await self._session.hold(ALIVE + new.identity.encode(), b"")
+            await self._session.put_key(ALIVE + new.identity.encode(), b"")
         while True:
             found = await self._store.range(TABLE)
-            table = _read(found.kvs[0]) if found.kvs else ()
-            before = await self._ended_at(new, table)
+            table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
+            before = await self._find_predecessor(new, table)
             # A store without this table predates it and had a single control plane, whose Nodes the new
             # control plane takes over.
             nodes = await existing() if found.kvs else ()
-            entered = enter(table, new, wanted, before=before, alive=await self._alive(), existing=nodes)
+            entered = add_control_plane(
+                table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes
+            )
             revision = found.kvs[0].mod_revision if found.kvs else 0
             result = await self._store.optimistic_put(TABLE, msgspec.json.encode(entered), revision)
             if result.succeeded:
                 return entered[-1]
 
-    async def _alive(self) -> frozenset[str]:
+    async def _live_identities(self) -> frozenset[str]:
         found = await self._store.range(ALIVE, prefix_end(ALIVE), keys_only=True)
         return frozenset(kv.key.removeprefix(ALIVE).decode() for kv in found.kvs)
 
-    async def _ended_at(self, new: ControlPlane, table: Sequence[ControlPlane]) -> ControlPlane | None:
+    async def _find_predecessor(
+        self, new: ControlPlane, table: Sequence[ControlPlane]
+    ) -> ControlPlane | None:
         for each in table:
             if each.place == new.place and (
-                new.place == AT_THE_STORE or await self._has_ended(each, new.process)
+                new.place == AT_THE_STORE or await self._has_exited(each, new.process)
             ):
                 return each
         return None
 
-    async def _has_ended(self, other: ControlPlane, own_process: str) -> bool:
+    async def _has_exited(self, other: ControlPlane, own_process: str) -> bool:
         """Returns whether a control plane has exited. On the same host this checks its process; otherwise it
         waits until its liveness key expires or is renewed.
         """
-        ended, is_here = has_ended(other.process), other.process == own_process != ""
+        ended, is_here = has_exited(other.process), other.process == own_process != ""
         if ended is not None and not is_here:
             return ended
         last = math.inf
-        while left := await self._seconds_left(other):
+        while left := await self._remaining_ttl(other):
             if is_here or left > last:
                 return False
             last = left
             await self._clock.sleep(1.0)
         return True
 
-    async def _seconds_left(self, other: ControlPlane) -> float:
+    async def _remaining_ttl(self, other: ControlPlane) -> float:
         found = await self._store.range(ALIVE + other.identity.encode())
         try:
             return (await self._store.time_to_live(found.kvs[0].lease)).ttl if found.kvs else 0.0
@@ -152,8 +156,8 @@ class Register:
             return 0.0
 
 
-def _read(kv: KeyValue) -> tuple[ControlPlane, ...]:
+def _decode_control_planes(kv: KeyValue) -> tuple[ControlPlane, ...]:
     try:
-        return msgspec.json.decode(kv.value, type=prepared(tuple[ControlPlane, ...]))
+        return msgspec.json.decode(kv.value, type=ensure_decoder(tuple[ControlPlane, ...]))
     except msgspec.DecodeError as error:
         raise CorruptError(f"{kv.key.decode()} holds no valid list of control planes: {error}") from None

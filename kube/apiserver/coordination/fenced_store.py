@@ -12,8 +12,8 @@ import msgspec
 
 from kube.api.types.coordination_v1 import Lease
 from kube.apimachinery.errors import ApiError, service_unavailable
-from kube.apimachinery.serializer import prepared
-from kube.client.leaderelection.elector import LOST, LeaderElector, acting_leader
+from kube.apimachinery.serializer import ensure_decoder
+from kube.client.leaderelection.elector import LEASE_LOST_MESSAGE, LeaderElector, current_elector
 from kube.store.kv import (
     Compare,
     CompareResult,
@@ -43,50 +43,50 @@ class FencedStore:
     def optimistic_put(
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
     ) -> Awaitable[OptimisticResult]:
-        leader = acting_leader()
+        leader = current_elector()
         if leader is None:
             return self._store.optimistic_put(key, value, mod_revision, lease, note=note)
-        return self._fenced(leader, Put(key, value, lease, note=note), mod_revision)
+        return self._write_fenced(leader, Put(key, value, lease, note=note), mod_revision)
 
     def optimistic_delete(self, key: bytes, mod_revision: int) -> Awaitable[OptimisticResult]:
-        leader = acting_leader()
+        leader = current_elector()
         if leader is None:
             return self._store.optimistic_delete(key, mod_revision)
-        return self._fenced(leader, DeleteRange(key), mod_revision)
+        return self._write_fenced(leader, DeleteRange(key), mod_revision)
 
-    async def _fenced(
+    async def _write_fenced(
         self, leader: LeaderElector, op: Put | DeleteRange, mod_revision: int
     ) -> OptimisticResult:
         """Raises ApiError if another process holds the Lease."""
         fence, revision = f"/registry/leases/{leader.key}".encode(), leader.revision
         while True:
-            compares = (_unchanged(op.key, mod_revision), _unchanged(fence, revision))
+            compares = (_compare_mod_revision(op.key, mod_revision), _compare_mod_revision(fence, revision))
             result = await self._store.txn(Txn(compares, (op,), (Range(op.key), Range(fence))))
             if result.succeeded:
                 return OptimisticResult(True, result.revision)
-            found, lease = [_only(response) for response in result.responses]
+            found, lease = [_first_key_value(response) for response in result.responses]
             if lease is not None and lease.mod_revision == revision:
                 return OptimisticResult(False, result.revision, found)
-            if lease is None or _holder(lease) != leader.identity:
-                raise _lost()
+            if lease is None or _lease_holder(lease) != leader.identity:
+                raise _leadership_lost_error()
             revision = lease.mod_revision  # the Lease was renewed concurrently
 
 
-def _unchanged(key: bytes, revision: int) -> Compare:
+def _compare_mod_revision(key: bytes, revision: int) -> Compare:
     return Compare(key, CompareTarget.MOD, CompareResult.EQUAL, revision)
 
 
-def _only(response: Any) -> KeyValue | None:
+def _first_key_value(response: Any) -> KeyValue | None:
     assert isinstance(response, RangeResult)
     return response.kvs[0] if response.kvs else None
 
 
-def _holder(kv: KeyValue) -> str | None:
+def _lease_holder(kv: KeyValue) -> str | None:
     try:
-        return msgspec.json.decode(kv.value, type=prepared(Lease)).spec.holder_identity
+        return msgspec.json.decode(kv.value, type=ensure_decoder(Lease)).spec.holder_identity
     except msgspec.DecodeError:  # a leader wrote it as protobuf through kube-apiserver
         return None
 
 
-def _lost() -> ApiError:
-    return service_unavailable(LOST)
+def _leadership_lost_error() -> ApiError:
+    return service_unavailable(LEASE_LOST_MESSAGE)

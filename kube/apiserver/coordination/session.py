@@ -13,7 +13,7 @@ from kube.store.kv import Store
 
 TTL: Final = 15
 """Seconds until the keys of a killed process expire: upstream's DefaultEndpointReconcilerTTL."""
-GOODBYE_SECONDS: Final = 0.5
+REVOKE_TIMEOUT_SECONDS: Final = 0.5
 
 
 class Session:
@@ -33,15 +33,15 @@ class Session:
         self._lease = (await self._store.grant(self.ttl)).id
         self._tasks.start(self._keep_alive(), name="keep alive")
 
-    async def hold(self, key: bytes, value: bytes) -> None:
+    async def put_key(self, key: bytes, value: bytes) -> None:
         """Writes a key that exists until it is deleted or this process exits. Raises StoreError."""
         self._keys[key] = value
         try:
             await self._store.put(key, value, self._lease)
         except LeaseNotFoundError:
-            await self._begin_anew()
+            await self._recreate_lease()
 
-    async def drop(self, key: bytes) -> None:
+    async def delete_key(self, key: bytes) -> None:
         """Raises StoreError."""
         if self._keys.pop(key, None) is not None:
             await self._store.delete_range(key)
@@ -51,7 +51,7 @@ class Session:
         await self._tasks.aclose()
         if self._lease:
             try:
-                async with asyncio.timeout(GOODBYE_SECONDS):
+                async with asyncio.timeout(REVOKE_TIMEOUT_SECONDS):
                     await self._store.revoke(self._lease)
             except (StoreError, TimeoutError) as error:
                 self._log.info("failed to revoke the session's lease", error=str(error))
@@ -62,17 +62,17 @@ class Session:
             try:
                 await self._store.keep_alive(self._lease)
             except LeaseNotFoundError:
-                await self._try_anew()
+                await self._try_recreate_lease()
             except StoreError as error:
                 self._log.info("session could not be renewed", error=str(error))
 
-    async def _try_anew(self) -> None:
+    async def _try_recreate_lease(self) -> None:
         try:
-            await self._begin_anew()
+            await self._recreate_lease()
         except StoreError as error:
             self._log.info("session could not be renewed", error=str(error))
 
-    async def _begin_anew(self) -> None:
+    async def _recreate_lease(self) -> None:
         """Replace a lease that expired while the process or the store was stopped. Raises StoreError."""
         self._lease = (await self._store.grant(self.ttl)).id
         for key, value in self._keys.items():

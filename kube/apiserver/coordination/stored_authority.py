@@ -11,9 +11,16 @@ import msgspec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from msgspec import Struct
 
-from kube.apimachinery.serializer import prepared
-from kube.apiserver.pki import CLUSTER, FRONT_PROXY, CertificateAuthority, KeyPair, is_due, token_key
-from kube.base.chance import Chance
+from kube.apimachinery.serializer import ensure_decoder
+from kube.apiserver.pki import (
+    CLUSTER,
+    FRONT_PROXY,
+    CertificateAuthority,
+    KeyPair,
+    generate_token_key,
+    needs_renewal,
+)
+from kube.base.chance import SeededRandom
 from kube.store.errors import CorruptError
 from kube.store.kv import KV, KeyValue
 
@@ -24,15 +31,15 @@ TOKEN_KEY: Final = b"/kube-actors/pki/sa"
 """The store key of the service account signing key, named after kubeadm's ``pki/sa.key``."""
 
 
-class _Stored(Struct, frozen=True):
+class _StoredCA(Struct, frozen=True):
     """A CA's certificate and private key, both in PEM format."""
 
     certificate: str
     key: str
 
 
-async def stored_authority(
-    store: KV, now: float, chance: Chance, common_name: str = CLUSTER
+async def load_or_create_stored_ca(
+    store: KV, now: float, chance: SeededRandom, common_name: str = CLUSTER
 ) -> CertificateAuthority:
     """Returns the stored CA, creating it if it is missing. Ten-year CAs from earlier releases are renewed.
 
@@ -41,33 +48,35 @@ async def stored_authority(
     key = KEYS[common_name]
     found = await store.range(key)
     if found.kvs:
-        stored = _read(found.kvs[0], chance)
-        if not is_due(stored.certificate, now):
+        stored = _decode_ca(found.kvs[0], chance)
+        if not needs_renewal(stored.certificate, now):
             return stored
-        made, revision = stored.renewed(), found.kvs[0].mod_revision
+        made, revision = stored.renew(), found.kvs[0].mod_revision
     else:
         made, revision = CertificateAuthority.create(now, chance, common_name), 0
-    result = await store.optimistic_put(key, stored_form(made), revision)
-    return made if result.kv is None else _read(result.kv, chance)  # another process stored its CA first
+    result = await store.optimistic_put(key, encode_ca(made), revision)
+    return made if result.kv is None else _decode_ca(result.kv, chance)  # another process stored its CA first
 
 
-def stored_form(authority: CertificateAuthority) -> bytes:
-    return msgspec.json.encode(_Stored(authority.pair.certificate.decode(), authority.pair.key.decode()))
+def encode_ca(authority: CertificateAuthority) -> bytes:
+    return msgspec.json.encode(_StoredCA(authority.pair.certificate.decode(), authority.pair.key.decode()))
 
 
-async def stored_token_key(store: KV, chance: Chance) -> bytes:
+async def load_or_create_token_key(store: KV, chance: SeededRandom) -> bytes:
     """Returns the stored service account signing key in PEM format, creating it if it is missing. Raises
     StoreError, or CorruptError if it cannot be parsed.
     """
     found = await store.range(TOKEN_KEY)
     if found.kvs:
-        return _checked(found.kvs[0])
-    made = token_key(chance)
+        return _validate_private_key(found.kvs[0])
+    made = generate_token_key(chance)
     result = await store.optimistic_put(TOKEN_KEY, made, 0)
-    return made if result.kv is None else _checked(result.kv)  # another process stored its key first
+    return (
+        made if result.kv is None else _validate_private_key(result.kv)
+    )  # another process stored its key first
 
 
-def _checked(kv: KeyValue) -> bytes:
+def _validate_private_key(kv: KeyValue) -> bytes:
     try:
         load_pem_private_key(kv.value, password=None)
     except (ValueError, TypeError) as error:
@@ -75,9 +84,9 @@ def _checked(kv: KeyValue) -> bytes:
     return kv.value
 
 
-def _read(kv: KeyValue, chance: Chance) -> CertificateAuthority:
+def _decode_ca(kv: KeyValue, chance: SeededRandom) -> CertificateAuthority:
     try:
-        stored = msgspec.json.decode(kv.value, type=prepared(_Stored))
+        stored = msgspec.json.decode(kv.value, type=ensure_decoder(_StoredCA))
         return CertificateAuthority(KeyPair(stored.certificate.encode(), stored.key.encode()), chance)
     except (ValueError, msgspec.DecodeError) as error:
         raise CorruptError(f"{kv.key.decode()} holds no valid certificate authority: {error}") from None

@@ -7,7 +7,7 @@ from typing import Final
 from kube.apiserver.authentication.interface import Credentials
 from kube.apiserver.authorization.interface import DecisionTimer
 from kube.base.cache import memoize
-from kube.base.clock import Clock, stopwatch_of
+from kube.base.clock import Clock, get_stopwatch
 from kube.base.metrics import Family, Histogram, Metrics, Reading
 
 _BUCKETS: Final = tuple(0.001 * 2**power for power in range(15))
@@ -20,28 +20,28 @@ class AccessMetrics:
     """Records the results and durations of authenticating and authorizing HTTP requests."""
 
     def __init__(self, metrics: Metrics, clock: Clock) -> None:
-        self.stopwatch = stopwatch_of(clock)
+        self.stopwatch = get_stopwatch(clock)
         self._users = metrics.counter(
             "authenticated_user_requests", "Authenticated requests by username category.", ("username",)
         )
-        self._logins = _measured(
+        self._logins = _register_attempt_metrics(
             metrics, "authentication", "authentication_attempts", "Authentication attempts."
         )
-        self._decisions = _measured(
+        self._decisions = _register_attempt_metrics(
             metrics, "authorization", "authorization_attempts_total", "Authorization attempts."
         )
         self._success, self._allowed = self._logins.child("success"), self._decisions.child("allowed")
 
-    def authenticated(self, username: str, began: float) -> None:
+    def record_authn_success(self, username: str, began: float) -> None:
         """Records a successful authentication that started at stopwatch time ``began``."""
         self._success.recent.append(self.stopwatch() - began)
-        self._users.child(_kind_of_user(username)).inc()
+        self._users.child(_username_label(username)).inc()
 
-    def unauthenticated(self, credentials: Credentials, began: float) -> None:
+    def record_authn_failure(self, credentials: Credentials, began: float) -> None:
         result = "error" if credentials.authorization or credentials.certificate else "failure"
         self._logins.child(result).observe(self.stopwatch() - began)
 
-    def decided(self, timer: DecisionTimer | None) -> None:
+    def record_authz_decision(self, timer: DecisionTimer | None) -> None:
         """Records the authorization decision of a finished request, if an authorizer was consulted."""
         if timer is not None and timer.result == "allowed":
             self._allowed.recent.append(timer.seconds)
@@ -49,21 +49,21 @@ class AccessMetrics:
             self._decisions.child(timer.result).observe(timer.seconds)
 
 
-def _measured(metrics: Metrics, step: str, attempts: str, help_: str) -> Family[Histogram]:
+def _register_attempt_metrics(metrics: Metrics, step: str, attempts: str, help_: str) -> Family[Histogram]:
     """Registers a duration histogram labelled by result, and an attempts counter derived from it."""
     family = metrics.histogram(
         f"{step}_duration_seconds", f"Time that the {step} of a request took.", ("result",), _BUCKETS
     )
 
-    def counts() -> Reading:
+    def read_counts() -> Reading:
         return [(labels, seconds.count) for labels, seconds in family.children()]
 
-    metrics.reading(attempts, help_, counts, labels=("result",), kind="counter")
+    metrics.register_callback(attempts, help_, read_counts, labels=("result",), kind="counter")
     return family
 
 
 @memoize(1024)
-def _kind_of_user(username: str) -> str:
+def _username_label(username: str) -> str:
     """Reduces a username to a few categories, so that metrics reveal no users and keep a low cardinality."""
     if username in _KNOWN_USERS:
         return username

@@ -17,15 +17,20 @@ from kube.api.resources import Resource, ResourceTable, Subresource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.body_limits import MAX_OBJECTS, check_content, most_values
+from kube.apimachinery.json.body_limits import MAX_OBJECTS, check_content, max_value_count
 from kube.apimachinery.meta.v1 import DeleteOptions
-from kube.apimachinery.yaml import YamlError, warnings_of, yaml_to_json
-from kube.apiserver.backend.apply import APPLY_PATCH, as_json, undecodable
-from kube.apiserver.endpoints.negotiation import body_media, patch_type
+from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
+from kube.apiserver.backend.apply import APPLY_PATCH, apply_body_to_json, patch_decode_error
+from kube.apiserver.endpoints.negotiation import parse_patch_type, request_body_format
 from kube.apiserver.registry.context import add_warnings
 from kube.apiserver.registry.deletion import check_delete_options
-from kube.apiserver.registry.errors import kind_is_missing, other_kind, split_api_version, unconvertible
-from kube.apiserver.registry.given_lists import as_given
+from kube.apiserver.registry.errors import (
+    conversion_error_message,
+    kind_mismatch_error,
+    missing_kind_message,
+    split_api_version,
+)
+from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
 from kube.base.cost import spend
 from kube.base.offload import offload
 from kube.client.interface import Patch
@@ -66,29 +71,36 @@ class BodyReader:
         )
         decoded = await offload(partial(self._decode, data, expected, mode))
         if self._features is not LATEST and not expected.objects.must_name_kind:
-            older = await offload(gated_fields.decoded_by, self._features.version, decoded)
+            older = await offload(
+                gated_fields.drop_fields_unknown_to_version, self._features.version, decoded
+            )
             # Protobuf silently ignores unknown fields.
-            decoded = replace(older, problems=()) if body_media(content_type) == "protobuf" else older
+            decoded = (
+                replace(older, problems=()) if request_body_format(content_type) == "protobuf" else older
+            )
         if (version := decoded.object.api_version).count("/") > 1:
-            raise serializer.is_unrecognized(
+            raise serializer.unrecognized_body_error(
                 expected.kind, f"unexpected GroupVersion string: {version}", body
             )
         if expected.objects.must_name_kind and not decoded.object.kind:
-            raise serializer.is_unrecognized(expected.kind, kind_is_missing(body), body)
+            raise serializer.unrecognized_body_error(expected.kind, missing_kind_message(body), body)
         problems = (*repeated, *decoded.problems) if mode != serializer.IGNORE else ()
         if problems and mode == serializer.STRICT:
-            raise serializer.cannot_be_handled(
-                expected.kind, expected.version, expected.kind, serializer.strict_failure(tuple(problems))
+            raise serializer.undecodable_body_error(
+                expected.kind,
+                expected.version,
+                expected.kind,
+                serializer.strict_decoding_message(tuple(problems)),
             )
         if problems:
-            add_warnings(warnings, (each for text in repeated for each in warnings_of(text)))
+            add_warnings(warnings, (each for text in repeated for each in duplicate_key_warnings(text)))
             add_warnings(warnings, decoded.problems)
-        return as_given(self._checked(decoded.object, expected), data)
+        return mark_explicit_empty_lists(self._check_type_meta(decoded.object, expected), data)
 
     async def read_delete_options(self, data: bytes, content_type: str) -> DeleteOptions:
         """Decodes the DeleteOptions in a request body. Raises ApiError 400, 415 or 422."""
         data, _ = await self._to_json(data, content_type, "DeleteOptions")
-        return await offload(partial(_delete_options, data))
+        return await offload(partial(_decode_delete_options, data))
 
     async def read_patch(self, data: bytes, content_type: str, *, is_custom: bool = False) -> Patch:
         """Returns the body as a Patch. Large YAML is converted here in a thread, because parsing it later
@@ -96,7 +108,7 @@ class BodyReader:
 
         Raises ApiError 400, 413 or 415.
         """
-        kind: Any = patch_type(content_type, is_custom=is_custom)
+        kind: Any = parse_patch_type(content_type, is_custom=is_custom)
         if kind != APPLY_PATCH:
             await offload(partial(check_content, data))
             return Patch(type=kind, data=data)
@@ -104,31 +116,31 @@ class BodyReader:
             return Patch(type=kind, data=data)
         try:
             async with self._long_yaml:
-                data, repeated = await asyncio.to_thread(as_json, data)
+                data, repeated = await asyncio.to_thread(apply_body_to_json, data)
         except YamlError as error:
-            raise undecodable(error) from None
+            raise patch_decode_error(error) from None
         return Patch(type=kind, data=data, repeated=repeated)
 
     async def _to_json(
         self, data: bytes, content_type: str, kind: str, max_objects: int = MAX_OBJECTS, stored: bytes = b""
     ) -> tuple[bytes, list[str]]:
         """Returns the body as JSON, and any errors about duplicate YAML keys. Raises ApiError 400, 413 or 415."""
-        media = body_media(content_type)
+        media = request_body_format(content_type)
         repeated: list[str] = []
         try:
             if media == "protobuf":
-                data = await offload(partial(_from_protobuf, data, stored))
+                data = await offload(partial(_protobuf_to_json, data, stored))
             elif media == "yaml" and len(data) <= INLINE_YAML:
                 data = yaml_to_json(data, repeated)
             elif media == "yaml":
                 async with self._long_yaml:
                     data = await asyncio.to_thread(
-                        yaml_to_json, data, repeated, max_values=most_values(stored)
+                        yaml_to_json, data, repeated, max_values=max_value_count(stored)
                     )
         except serializer.DecodeError as error:
-            raise serializer.is_unrecognized(kind, error, data) from None
+            raise serializer.unrecognized_body_error(kind, error, data) from None
         except YamlError as error:
-            raise serializer.is_unrecognized(kind, error.answer, data) from None
+            raise serializer.unrecognized_body_error(kind, error.answer, data) from None
         await offload(partial(check_content, data, max_objects, stored))
         return data, repeated
 
@@ -138,57 +150,59 @@ class BodyReader:
             return expected.objects.decode_strict(data, mode)
         except serializer.DecodeError as error:
             try:
-                said = serializer.peek(data)
+                said = serializer.peek_type_meta(data)
             except serializer.DecodeError as unreadable:
-                raise serializer.is_unrecognized(expected.kind, unreadable, data) from None
+                raise serializer.unrecognized_body_error(expected.kind, unreadable, data) from None
             if said.kind and said.kind != expected.kind:
-                raise self._wrong_kind(
+                raise self._wrong_kind_error(
                     said.api_version or expected.api_version, said.kind, expected
                 ) from None
-            raise serializer.cannot_be_handled(
+            raise serializer.undecodable_body_error(
                 expected.kind, expected.version, expected.kind, error
             ) from None
 
-    def _checked(self, obj: Any, expected: Row) -> Any:
+    def _check_type_meta(self, obj: Any, expected: Row) -> Any:
         """Checks that the object has the expected kind, and normalizes an equivalent apiVersion to the
         expected version.
         """
         if expected.objects.must_name_kind:
             if obj.api_version != expected.api_version:
-                raise _wrong_version(obj.api_version, expected)
+                raise _wrong_version_error(obj.api_version, expected)
             if obj.kind != expected.kind:
-                raise other_kind(obj, expected.kind, expected.api_version)
+                raise kind_mismatch_error(obj, expected.kind, expected.api_version)
             return obj
         kind, api_version = obj.kind or expected.kind, obj.api_version or expected.api_version
         also = expected.also_accepts if isinstance(expected, Subresource) else ()
         if kind == expected.kind and also and split_api_version(api_version) in also:
             api_version = expected.api_version
         if kind != expected.kind or api_version != expected.api_version:
-            raise self._wrong_kind(api_version, kind, expected)
+            raise self._wrong_kind_error(api_version, kind, expected)
         if obj.kind != kind or obj.api_version != api_version:
             return replace(obj, kind=kind, api_version=api_version)
         return obj
 
-    def _wrong_kind(self, api_version: str, kind: str, expected: Row) -> ApiError:
+    def _wrong_kind_error(self, api_version: str, kind: str, expected: Row) -> ApiError:
         """Returns the 400 error for a body whose kind does not match the URL."""
         row = self._table.by_api_version(api_version, kind)
         group, version = split_api_version(api_version)
         if row is not None and (group, kind) == (expected.group, expected.kind):
-            return _wrong_version(api_version, expected)
-        why = unconvertible(api_version, kind, expected.group, expected.kind, known=row is not None)
-        return serializer.cannot_be_handled(kind, version, expected.kind, why)
+            return _wrong_version_error(api_version, expected)
+        why = conversion_error_message(
+            api_version, kind, expected.group, expected.kind, known=row is not None
+        )
+        return serializer.undecodable_body_error(kind, version, expected.kind, why)
 
 
-def _from_protobuf(data: bytes, stored: bytes) -> bytes:
+def _protobuf_to_json(data: bytes, stored: bytes) -> bytes:
     spend(len(data))
-    return protobuf.protobuf_to_json(data, most_values(stored))
+    return protobuf.protobuf_to_json(data, max_value_count(stored))
 
 
-def _delete_options(data: bytes) -> DeleteOptions:
+def _decode_delete_options(data: bytes) -> DeleteOptions:
     """Raises ApiError 400 or 422."""
     spend(2 * len(data))
     try:
-        said = serializer.peek(data)
+        said = serializer.peek_type_meta(data)
         if said.kind and said.kind != "DeleteOptions":
             version = said.api_version or "meta.k8s.io/v1"
             raise bad_request(
@@ -202,7 +216,7 @@ def _delete_options(data: bytes) -> DeleteOptions:
     return options
 
 
-def _wrong_version(api_version: str, expected: Row) -> ApiError:
+def _wrong_version_error(api_version: str, expected: Row) -> ApiError:
     """Returns the 400 error for a body whose API version does not match the URL."""
     return bad_request(
         f"the API version in the data ({api_version}) does not match"

@@ -16,13 +16,13 @@ from kube.apimachinery.errors import not_acceptable
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints import negotiation
 from kube.apiserver.endpoints.encoding import encode_document
-from kube.apiserver.endpoints.requestinfo import not_found
+from kube.apiserver.endpoints.requestinfo import not_found_error
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 
 _LIST: Final = "APIGroupDiscoveryList"
 
 
-def aggregated_version(accept: str) -> str:
+def negotiate_aggregated_version(accept: str) -> str:
     """Returns the aggregated discovery version that the client prefers, or "" for legacy discovery.
 
     Raises ApiError 406 if the client accepts neither format.
@@ -32,9 +32,9 @@ def aggregated_version(accept: str) -> str:
         if "as" in asked:
             version = asked.get("v", "")
             wanted = (asked["as"], asked.get("g")) == (_LIST, AGGREGATED_GROUP)
-            if wanted and version in AGGREGATED_VERSIONS and clause.takes(negotiation.MEDIA_TYPES[0]):
+            if wanted and version in AGGREGATED_VERSIONS and clause.matches(negotiation.MEDIA_TYPES[0]):
                 return version
-        elif any(clause.takes(media_type) for media_type in negotiation.MEDIA_TYPES):
+        elif any(clause.matches(media_type) for media_type in negotiation.MEDIA_TYPES):
             return ""
     if accept:
         raise not_acceptable(negotiation.MEDIA_TYPES)
@@ -54,9 +54,9 @@ class DiscoveryHandler:
         """
         match parts := request.path.strip("/").split("/"):
             case ["api" | "apis" as root]:
-                version = aggregated_version(request.header("Accept"))
+                version = negotiate_aggregated_version(request.header("Accept"))
                 if version:
-                    return self._aggregated(request, root == "api", version)
+                    return self._serve_aggregated(request, root == "api", version)
                 document: Any = (
                     self._discovery.api_versions(self._address())
                     if root == "api"
@@ -72,9 +72,9 @@ class DiscoveryHandler:
                 return None
         if document is None:
             if parts[0] == "api" or self._discovery.has_builtin_group(parts[1]):
-                raise not_found()
+                raise not_found_error()
             return None
-        form = negotiation.with_pretty(
+        form = negotiation.apply_pretty_option(
             negotiation.negotiate(request.header("Accept"), transforms=False),
             request.query,
             request.header("User-Agent"),
@@ -86,8 +86,8 @@ class DiscoveryHandler:
             200, encode_document(encode(document), form), form.content_type, document=document
         )
 
-    def _aggregated(self, request: HttpRequest, core: bool, version: str) -> HttpResponse:
-        found = self._discovery.aggregated(core=core, version=version)
+    def _serve_aggregated(self, request: HttpRequest, core: bool, version: str) -> HttpResponse:
+        found = self._discovery.aggregated_document(core=core, version=version)
         headers = (("ETag", found.etag), ("Vary", "Accept"), ("Cache-Control", "public"))
         if request.header("If-None-Match") == found.etag:
             return HttpResponse(304, content_type="", headers=headers)

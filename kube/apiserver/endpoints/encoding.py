@@ -17,31 +17,31 @@ from kube.api.resources import FOLDERS, Resource
 from kube.apimachinery.json.text import parse
 from kube.apimachinery.meta.v1 import ListMeta, Status
 from kube.apimachinery.serializer import encode
-from kube.apiserver.endpoints.negotiation import PLAIN, Representation, no_list_is_metadata
-from kube.apiserver.endpoints.tables import META_GROUP, TableMaker, partial_metadata, printer_of_list
+from kube.apiserver.endpoints.negotiation import PLAIN, Representation, metadata_mismatch_error
+from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata, printer_for_list
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.storage.interface import Entry, ListResult
 from kube.base.checkpoints import checkpoint
-from kube.base.cost import load, spend
+from kube.base.cost import import_off_loop, spend
 from kube.base.offload import offload
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
     from kube.apimachinery.yaml import writer as yaml_writer
-    from kube.apiserver.audit.events import Record
+    from kube.apiserver.audit.events import AuditRecord
 else:
-    yaml_writer = OnDemand("kube.apimachinery.yaml.writer")
+    yaml_writer = LazyModule("kube.apimachinery.yaml.writer")
 
 Body = bytes | Iterator[Piece]
 
 PIECE: Final = 256 * 1024
 """The chunk size of a long response, in bytes. Producing a chunk takes at most a few milliseconds."""
-_YAML_WORK: Final = 5
+_YAML_COST_PER_BYTE: Final = 5
 """The cost of converting one byte of JSON to YAML, in `kube.base.cost` units."""
-_YAML_AT_ONCE: Final = 128 * 1024
+_YAML_SPLIT_THRESHOLD: Final = 128 * 1024
 """Objects whose JSON is larger than this are split up before being converted to YAML."""
-_MEMBERS: Final = 1000
+_YAML_BATCH_MEMBERS: Final = 1000
 """The number of list items or map entries converted to YAML per batch."""
 _SHORT_KEY: Final = 100
 """Fields with longer keys are not split, because YAML writes long keys in a different syntax."""
@@ -51,11 +51,11 @@ _PROTOBUF_BYTES: Final = 2
 """The number of JSON bytes that can be encoded as protobuf for one `kube.base.cost` unit."""
 _PROTOBUF_PIECE: Final = 64 * 1024
 """The number of JSON bytes converted to protobuf per event loop iteration."""
-_ITEM: Final = 4 * 1024
+_DEFAULT_ITEM_SIZE: Final = 4 * 1024
 """The assumed size of a list item whose encoded size is not known."""
 
 
-class _List(msgspec.Struct, frozen=True, rename={"api_version": "apiVersion"}):
+class _ListEnvelope(msgspec.Struct, frozen=True, rename={"api_version": "apiVersion"}):
     """A list without its items."""
 
     kind: str
@@ -77,8 +77,8 @@ def encode_result(result: Result, resource: Resource, form: Representation, incl
             return encode_document(result.encoded, form)
 
 
-async def audited_document(
-    record: "Record",
+async def encode_for_audit(
+    record: "AuditRecord",
     result: Result,
     resource: Resource,
     form: Representation = PLAIN,
@@ -89,17 +89,17 @@ async def audited_document(
     """Returns the response body for an audit event. It is always JSON, whichever format the client receives."""
     if isinstance(result, StatusResult):
         return result.status
-    if not record.shows_answer:
+    if not record.logs_response_body:
         return None
     as_json = msgspec.structs.replace(form, media="json", pretty=False)
     body = await offload(encode_result, result, resource, as_json, include, now)
     if isinstance(body, bytes):
-        return await record.shown(body)
+        return await record.prepare_response_body(body)
     pieces = []
     for piece in body:
         pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
         await checkpoint()
-    return await record.shown(b"".join(pieces))
+    return await record.prepare_response_body(b"".join(pieces))
 
 
 def encode_status(status: Status, form: Representation) -> bytes:
@@ -118,34 +118,34 @@ def encode_document(document: bytes, form: Representation) -> bytes:
 
 def to_yaml(document: bytes) -> bytes:
     """Converts JSON to YAML in the style of sigs.k8s.io/yaml: block style with sorted keys."""
-    spend(_YAML_WORK * len(document))
-    load("kube.apimachinery.yaml.writer")
+    spend(_YAML_COST_PER_BYTE * len(document))
+    import_off_loop("kube.apimachinery.yaml.writer")
     tree = parse(document)
-    if len(document) <= _YAML_AT_ONCE or not isinstance(tree, dict):
-        return _dumped(tree)
-    return b"".join(_yaml_portions(tree))
+    if len(document) <= _YAML_SPLIT_THRESHOLD or not isinstance(tree, dict):
+        return _dump_yaml(tree)
+    return b"".join(_iter_yaml_chunks(tree))
 
 
-def _yaml_portions(tree: dict[str, Any]) -> Iterator[bytes]:
+def _iter_yaml_chunks(tree: dict[str, Any]) -> Iterator[bytes]:
     """Yields the YAML of a large object one field at a time, splitting large fields into batches.
 
     This limits memory use, because the YAML writer needs about 50 times the size of its output.
     """
     for key in sorted(tree):
         value = tree[key]
-        if not isinstance(value, dict | list) or len(value) <= _MEMBERS or len(key) > _SHORT_KEY:
-            yield _dumped({key: value})
+        if not isinstance(value, dict | list) or len(value) <= _YAML_BATCH_MEMBERS or len(key) > _SHORT_KEY:
+            yield _dump_yaml({key: value})
             continue
         members = sorted(value) if isinstance(value, dict) else value
-        for start in range(0, len(members), _MEMBERS):
-            portion = members[start : start + _MEMBERS]
-            text = _dumped(
+        for start in range(0, len(members), _YAML_BATCH_MEMBERS):
+            portion = members[start : start + _YAML_BATCH_MEMBERS]
+            text = _dump_yaml(
                 {key: {name: value[name] for name in portion} if isinstance(value, dict) else portion}
             )
             yield text[text.index(b"\n") + 1 :] if start else text
 
 
-def _dumped(tree: Any) -> bytes:
+def _dump_yaml(tree: Any) -> bytes:
     return yaml_writer.write(tree).encode()
 
 
@@ -157,20 +157,22 @@ def _encode_object(
     obj = result.object
     if form.transform == "Table":
         printer = resource.printer if obj.kind == resource.kind else printer_for(*_group_kind(obj))
-        maker = TableMaker(printer, include, form.version)
-        return encode_document(encode(maker.of_object(obj, None, now)), form)
+        maker = TableBuilder(printer, include, form.version)
+        return encode_document(encode(maker.build_for_object(obj, None, now)), form)
     if form.transform == "PartialObjectMetadata":
         return encode_document(encode(partial_metadata(obj, f"{META_GROUP}/{form.version}")), form)
     if form.transform:
-        raise no_list_is_metadata(list_wanted=True, kind=_go_type(resource, obj.kind, "Unstructured"))
+        raise metadata_mismatch_error(
+            list_wanted=True, kind=_go_type_name(resource, obj.kind, "Unstructured")
+        )
     if form.media == "protobuf":
         stored = 0 if result.entry is None else result.entry.size
         spend((stored or len(result.encoded)) // _PROTOBUF_BYTES)
-        return protobuf.envelope(obj.api_version, obj.kind, protobuf.message(obj))
+        return protobuf.wrap_in_envelope(obj.api_version, obj.kind, protobuf.encode_message(obj))
     return encode_document(result.encoded, form)
 
 
-def _go_type(resource: Resource, kind: str, custom: str) -> str:
+def _go_type_name(resource: Resource, kind: str, custom: str) -> str:
     """Returns the name of upstream's internal Go type, for use in an error message."""
     if resource.is_custom:
         return f"unstructured.{custom}"
@@ -192,30 +194,32 @@ def _encode_list(
     )
     entries = result.entries
     if form.transform == "Table" and not entries:
-        table = TableMaker(resource.printer, include, form.version).of_nothing(metadata)
+        table = TableBuilder(resource.printer, include, form.version).build_for_empty_list(metadata)
         return encode_document(encode(table), form)
-    head, item = _list_parts(resource, form, include, now, metadata, entries=entries)
+    head, item = _list_head_and_item_encoder(resource, form, include, now, metadata, entries=entries)
     if form.media == "protobuf":
         if form.transform:
             version = f"{META_GROUP}/{form.version}"
-            return _protobuf_list(
-                head, entries, lambda entry: protobuf.message(partial_metadata(entry.object, version))
+            return _encode_protobuf_list(
+                head, entries, lambda entry: protobuf.encode_message(partial_metadata(entry.object, version))
             )
-        return _protobuf_list(head, entries, protobuf_item)
+        return _encode_protobuf_list(head, entries, cached_protobuf_message)
     if form.media == "yaml":
-        load("kube.apimachinery.yaml.writer")
-        return _yaml_list(head, entries, item)
+        import_off_loop("kube.apimachinery.yaml.writer")
+        return _encode_yaml_list(head, entries, item)
     if form.pretty:
-        return _pretty_list(head, entries, item)
+        return _encode_pretty_list(head, entries, item)
     if form.transform or not entries:
-        pieces = _json_list(head, entries, item)
+        pieces = _encode_json_list(head, entries, item)
     else:
-        pieces = _stored_list(head, entries, 1 if resource.is_custom else len(type_prefix(resource)))
+        pieces = _encode_list_from_stored_json(
+            head, entries, 1 if resource.is_custom else len(type_meta_prefix(resource))
+        )
     first = next(pieces)
     return first if first.endswith(b"\n") else chain((first,), pieces)
 
 
-def _list_parts(
+def _list_head_and_item_encoder(
     resource: Resource,
     form: Representation,
     include: str,
@@ -227,36 +231,38 @@ def _list_parts(
     """Returns the JSON of the empty list, which ends in `[]}`, and a function that encodes one item."""
     match form.transform:
         case "Table":
-            maker = TableMaker(printer_of_list(resource.printer, entries), include, form.version)
-            return encode(maker.head(metadata)), lambda entry: encode(maker.entry_row(entry, now))
+            maker = TableBuilder(printer_for_list(resource.printer, entries), include, form.version)
+            return encode(maker.build_header(metadata)), lambda entry: encode(
+                maker.build_entry_row(entry, now)
+            )
         case "PartialObjectMetadataList":
             version = f"{META_GROUP}/{form.version}"
-            head = _List("PartialObjectMetadataList", version, metadata)
+            head = _ListEnvelope("PartialObjectMetadataList", version, metadata)
             return encode(head), lambda entry: encode(partial_metadata(entry.object, version))
         case "":
             if resource.is_custom:  # items keep their kind and apiVersion, and `continue` is always present
                 always = {"continue": "", **msgspec.to_builtins(metadata)}
-                head = _List(resource.list_kind, resource.api_version, always)
+                head = _ListEnvelope(resource.list_kind, resource.api_version, always)
                 return encode(head), lambda entry: entry.encoded
-            head = _List(resource.list_kind, resource.api_version, metadata)
-            skip = len(type_prefix(resource)) - 1
+            head = _ListEnvelope(resource.list_kind, resource.api_version, metadata)
+            skip = len(type_meta_prefix(resource)) - 1
             return encode(head), lambda entry: b"{" + entry.encoded[skip + 1 :]
         case _:
-            raise no_list_is_metadata(
-                list_wanted=False, kind=_go_type(resource, resource.list_kind, "UnstructuredList")
+            raise metadata_mismatch_error(
+                list_wanted=False, kind=_go_type_name(resource, resource.list_kind, "UnstructuredList")
             )
 
 
-def protobuf_item(entry: Entry) -> bytes:
+def cached_protobuf_message(entry: Entry) -> bytes:
     """Returns an object's protobuf message, cached and shared by all readers and watches."""
-    return entry.view(_message, _message)
+    return entry.view(_encode_protobuf_message, _encode_protobuf_message)
 
 
-def _message(entry: Entry) -> bytes:
-    return protobuf.message(entry.object)
+def _encode_protobuf_message(entry: Entry) -> bytes:
+    return protobuf.encode_message(entry.object)
 
 
-def _protobuf_list(
+def _encode_protobuf_list(
     head: bytes, entries: Sequence[Entry], message: Callable[[Entry], bytes]
 ) -> Iterator[Piece]:
     """Yields a protobuf list. It starts with its total size, so empty chunks are yielded until all items are
@@ -264,35 +270,35 @@ def _protobuf_list(
     """
     made: dict[int, bytes] = {}
 
-    def make(number: int, batch: Sequence[Entry]) -> bytes:
-        spend(sum(map(_size, batch)) // _PROTOBUF_BYTES)
-        made[number] = b"".join(map(protobuf.list_item, map(message, batch)))
+    def encode_batch(number: int, batch: Sequence[Entry]) -> bytes:
+        spend(sum(map(_estimate_size, batch)) // _PROTOBUF_BYTES)
+        made[number] = b"".join(map(protobuf.encode_list_item, map(message, batch)))
         return b""
 
-    for number, batch in enumerate(_batches(entries, _PROTOBUF_PIECE)):
-        yield partial(make, number, batch)
-    before, after = protobuf.around_items(head, sum(map(len, made.values())))
-    yield from _in_pieces((before, *made.values(), after))
+    for number, batch in enumerate(_split_into_batches(entries, _PROTOBUF_PIECE)):
+        yield partial(encode_batch, number, batch)
+    before, after = protobuf.list_prefix_and_suffix(head, sum(map(len, made.values())))
+    yield from _coalesce_chunks((before, *made.values(), after))
 
 
-def _size(entry: Entry) -> int:
+def _estimate_size(entry: Entry) -> int:
     """The approximate size of an entry in JSON."""
-    return entry.size or _ITEM
+    return entry.size or _DEFAULT_ITEM_SIZE
 
 
-def _batches(entries: Sequence[Entry], limit: int) -> Iterator[Sequence[Entry]]:
+def _split_into_batches(entries: Sequence[Entry], limit: int) -> Iterator[Sequence[Entry]]:
     """Splits the entries into batches of at most ``limit`` bytes. A larger entry gets its own batch."""
     start = size = 0
     for at, entry in enumerate(entries):
-        size += _size(entry)
+        size += _estimate_size(entry)
         if size > limit and at > start:
             yield entries[start:at]
-            start, size = at, _size(entry)
+            start, size = at, _estimate_size(entry)
     if start < len(entries):
         yield entries[start:]
 
 
-def _in_pieces(parts: Iterable[bytes]) -> Iterator[bytes]:
+def _coalesce_chunks(parts: Iterable[bytes]) -> Iterator[bytes]:
     """Joins small byte strings into chunks of about ``PIECE`` bytes."""
     joined: list[bytes] = []
     size = 0
@@ -306,17 +312,19 @@ def _in_pieces(parts: Iterable[bytes]) -> Iterator[bytes]:
     yield b"".join(joined)
 
 
-def type_prefix(resource: Resource) -> bytes:
+def type_meta_prefix(resource: Resource) -> bytes:
     """Returns the kind and apiVersion prefix of an object's JSON. List items omit it, except for the opening brace."""
     return b'{"kind":%b,"apiVersion":%b,' % (encode(resource.kind), encode(resource.api_version))
 
 
-def _json_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]) -> Iterator[bytes]:
+def _encode_json_list(
+    head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]
+) -> Iterator[bytes]:
     """Yields a JSON list by inserting the items into the empty array at the end of `head`. Only the last
     chunk ends with a newline.
     """
     before, left = head[:-2], len(entries)
-    for batch in _batches(entries, PIECE):
+    for batch in _split_into_batches(entries, PIECE):
         left -= len(batch)
         yield b"".join((before, b",".join(map(item, batch)), b"," if left else b"]}\n"))
         before = b""
@@ -324,7 +332,7 @@ def _json_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], by
         yield head + b"\n"
 
 
-def _stored_list(head: bytes, entries: Sequence[Entry], start: int) -> Iterator[bytes]:
+def _encode_list_from_stored_json(head: bytes, entries: Sequence[Entry], start: int) -> Iterator[bytes]:
     """Yields a non-empty JSON list directly from stored bytes, skipping the first `start` bytes of each
     object. Copying each object only once makes listing pods 25 % faster.
     """
@@ -334,13 +342,15 @@ def _stored_list(head: bytes, entries: Sequence[Entry], start: int) -> Iterator[
         if size >= PIECE:
             yield b"".join(parts)
             parts, size = [], 0
-        beginning, version, rest = entry.parts(start)
+        beginning, version, rest = entry.encoded_chunks(start)
         parts += before, beginning, version, rest
         before, size = b",{", size + len(rest)
     yield b"".join((*parts, b"]}\n"))
 
 
-def _pretty_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]) -> Iterator[Piece]:
+def _encode_pretty_list(
+    head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]
+) -> Iterator[Piece]:
     """Yields an indented JSON list. Each batch of items is formatted inside a dummy list to get the right
     indentation.
     """
@@ -353,21 +363,23 @@ def _pretty_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], 
         yield empty + b"\n"
         return
     yield empty[: empty.rindex(b",") + 1]
-    for batch in _batches(entries, PIECE):
+    for batch in _split_into_batches(entries, PIECE):
         document = b"{%b%b]}" % (array, b",".join(map(item, batch)))
         yield separator + msgspec.json.format(document, indent=2)[len(opening) : -len(closing)]
         separator = b"," + opening[opening.rindex(b"\n") :]
     yield closing + b"\n"
 
 
-def _yaml_list(head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]) -> Iterator[Piece]:
+def _encode_yaml_list(
+    head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]
+) -> Iterator[Piece]:
     """Yields a list as one YAML document. Keys are sorted, so the items appear between the other fields."""
     outer = msgspec.json.decode(head)
     array = "rows" if "rows" in outer else "items"
     before = {key: value for key, value in outer.items() if key < array}
     after = {key: value for key, value in outer.items() if key > array}
     yield to_yaml(encode(before)) + f"{array}:{'' if entries else ' []'}\n".encode()
-    for batch in _batches(entries, _YAML_PIECE):
+    for batch in _split_into_batches(entries, _YAML_PIECE):
         yield partial(to_yaml, b"[%b]" % b",".join(map(item, batch)))
     if after:
         yield to_yaml(encode(after))

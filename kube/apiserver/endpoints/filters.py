@@ -22,50 +22,50 @@ from kube.apimachinery.meta.v1 import StatusCause
 from kube.apimachinery.time import duration_nanoseconds
 from kube.apiserver.authentication.interface import ANONYMOUS, MASTERS, Credentials
 from kube.apiserver.authentication.union import RequestAuthenticator
-from kube.apiserver.authentication.websocket import take_authorization
+from kube.apiserver.authentication.websocket import pop_subprotocol_token
 from kube.apiserver.authorization.interface import (
     Attributes,
+    AuthorizationDeniedError,
     Authorizer,
     AuthorizerError,
     DecisionTimer,
-    RefusedError,
-    permit,
+    authorize_or_raise,
 )
 from kube.apiserver.endpoints.access_metrics import AccessMetrics
 from kube.apiserver.endpoints.encoding import encode_status
 from kube.apiserver.endpoints.impersonation import Impersonator, has_impersonation
 from kube.apiserver.endpoints.measure import TOO_MANY, RequestMetrics
-from kube.apiserver.endpoints.negotiation import negotiate_error, with_pretty
-from kube.apiserver.endpoints.paths import PathHandler, not_found
+from kube.apiserver.endpoints.negotiation import apply_pretty_option, negotiate_error_format
+from kube.apiserver.endpoints.paths import PathHandler, not_found_response
 from kube.apiserver.endpoints.requestinfo import RequestInfo, find_route, request_info
 from kube.apiserver.endpoints.resources import ResourceHandler
 from kube.apiserver.endpoints.warnings import warning_headers
 from kube.apiserver.flowcontrol.controller import FlowController, RejectedError
-from kube.apiserver.flowcontrol.matching import Digest
+from kube.apiserver.flowcontrol.matching import RequestDigest
 from kube.apiserver.http.deadlines import Deadline
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first, text
-from kube.apiserver.registry.context import Observation
+from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first_query_value, text_response
+from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
-from kube.base.cause import Causes, because
-from kube.base.chance import Chance
+from kube.base.cause import CauseFactory, because
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.cost import IS_LENGTHY
 from kube.base.logging import get_logger
 from kube.base.offload import offload
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor
     from kube.apiserver.flowcontrol import max_in_flight
 else:
-    max_in_flight = OnDemand("kube.apiserver.flowcontrol.max_in_flight")
+    max_in_flight = LazyModule("kube.apiserver.flowcontrol.max_in_flight")
 
 REQUEST_TIMEOUT: Final = 60.0
 """The time limit of a request in seconds, except for watches (upstream's --request-timeout)."""
 
 _AUDIT_ID: Final = "Audit-ID"
 _MAX_AUDIT_ID: Final = 64
-_BOUNDED: Final = frozenset({"get", "list", "watch"})
+_READ_VERBS: Final = frozenset({"get", "list", "watch"})
 """Read verbs, which are limited by the store's deadline or the watch timeout instead of the request timeout."""
 _LONG_RUNNING: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources that are exempt from priority and fairness, because their requests can stay open indefinitely."""
@@ -93,13 +93,13 @@ FindServer = Callable[[str, str], ExtensionServer | None]
 _AS_HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 
 
-class Exchange(Struct, frozen=True):
+class RequestState(Struct, frozen=True):
     """The state of a request as it passes through the filter chain."""
 
     request: HttpRequest
     info: RequestInfo
     audit_id: str
-    observation: Observation
+    observation: RequestTelemetry
     warnings: list[str]
     headers: list[tuple[str, str]]
     """Headers to add to the response, even if it is an error."""
@@ -109,9 +109,9 @@ class Exchange(Struct, frozen=True):
     """Empty before authentication."""
 
 
-Inner = Callable[[Exchange], Awaitable[Answer]]
+Inner = Callable[[RequestState], Awaitable[Answer]]
 """The rest of the chain."""
-Filter = Callable[[Inner, Exchange], Awaitable[Answer]]
+Filter = Callable[[Inner, RequestState], Awaitable[Answer]]
 
 
 class FilterChain:
@@ -130,8 +130,8 @@ class FilterChain:
         access: AccessMetrics,
         flows: FlowController,
         clock: Clock,
-        chance: Chance,
-        causes: Causes,
+        chance: SeededRandom,
+        causes: CauseFactory,
         auditor: "Auditor | None" = None,
         trace: Filter | None = None,
         test_bench: Sequence[Filter] = (),
@@ -148,11 +148,11 @@ class FilterChain:
         self._access = access
         self._flows = flows
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         self._causes = causes
         self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
         self._deadline = Deadline(self._timeout)
-        limit: Filter = self._wait_for_seat
+        limit: Filter = self._apply_flow_control
         if not tuning.enable_priority_and_fairness:
             slots = max_in_flight.MaxInFlight(
                 tuning.max_requests_inflight, tuning.max_mutating_requests_inflight
@@ -160,10 +160,10 @@ class FilterChain:
             limit = partial(self._limit_in_flight, slots)
         self._log = get_logger(__name__)
         filters: list[Filter | None] = [
-            self._measure,
-            None if auditor is None else partial(_audit_answer, auditor),
-            self._answer_errors,
-            self._limit_time,
+            self._record_metrics,
+            None if auditor is None else partial(_audit_response, auditor),
+            self._handle_errors,
+            self._apply_timeout,
             self._authenticate,
             None if auditor is None else partial(_audit_request, auditor),
             self._impersonate,
@@ -180,31 +180,31 @@ class FilterChain:
     async def handle(self, request: HttpRequest) -> Answer:
         """Handles one request. All errors except CancelledError become responses."""
         IS_LENGTHY.set(False)  # reset, because requests on one connection share a task
-        audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._chance.uid()
+        audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._rng.uid()
         info = request_info(request.method, request.path, request.query)
-        request.observation = Observation(decisions=DecisionTimer(self._access.stopwatch))
-        exchange = Exchange(
+        request.observation = RequestTelemetry(decisions=DecisionTimer(self._access.stopwatch))
+        exchange = RequestState(
             request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)], self._deadline
         )
-        with because(self._causes.root(f"{request.method} {request.path}")):
+        with because(self._causes.new_root(f"{request.method} {request.path}")):
             answer = await self._chain(exchange)
         answer.headers += exchange.headers
         if exchange.warnings:
             answer.headers += warning_headers(exchange.warnings)
         return answer
 
-    async def _measure(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _record_metrics(self, inner: Inner, exchange: RequestState) -> Answer:
         request, info, observation = exchange.request, exchange.info, exchange.observation
         started = self._clock.monotonic()
-        in_flight = self._metrics.began(info)
+        in_flight = self._metrics.record_start(info)
         try:
             answer = await inner(exchange)
         finally:
             in_flight.dec()
-            self._access.decided(observation.decisions)
+            self._access.record_authz_decision(observation.decisions)
         seconds = self._clock.monotonic() - started
         if request.served:
-            self._metrics.answered(info, request, answer, seconds, observation.waited)
+            self._metrics.record_response(info, request, answer, seconds, observation.waited)
         if self._log.is_enabled_for(logging.DEBUG):
             self._log.debug(
                 "HTTP",
@@ -218,43 +218,43 @@ class FilterChain:
             )
         return answer
 
-    async def _answer_errors(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _handle_errors(self, inner: Inner, exchange: RequestState) -> Answer:
         """Converts every exception to a response, usually a Status."""
         request, info = exchange.request, exchange.info
         try:
             return await inner(exchange)
-        except RefusedError as error:
+        except AuthorizationDeniedError as error:
             request.served = False
-            answer = await _failure(request, error)
+            answer = await _error_response(request, error)
             answer.headers.append(("X-Content-Type-Options", "nosniff"))
             return answer
         except AuthorizerError as error:
             why = f"Internal Server Error: {gofmt.quote(request.target)}: {error.message}"
-            return text(500, f"{why.translate(_AS_HTML)}\n")
+            return text_response(500, f"{why.translate(_AS_HTML)}\n")
         except ApiError as error:
-            return await _failure(request, error)
+            return await _error_response(request, error)
         except TimeoutError:
-            self._metrics.terminated(info, 504)
+            self._metrics.record_termination(info, 504)
             message = "request did not complete within requested timeout - context deadline exceeded"
-            return await _failure(request, timeout(message))
+            return await _error_response(request, timeout(message))
         except Exception as error:  # noqa: BLE001  # last resort: fail this request, not the server
             self._log.error("request panicked", URI=request.target, verb=info.verb, exc_info=error)
-            return await _failure(request, internal_error(_PANIC))
+            return await _error_response(request, internal_error(_PANIC))
 
-    async def _limit_time(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _apply_timeout(self, inner: Inner, exchange: RequestState) -> Answer:
         if "timeout" in exchange.request.query:
-            async with asyncio.timeout(_time_allowed(exchange.request, self._timeout)):
+            async with asyncio.timeout(_request_timeout(exchange.request, self._timeout)):
                 return await inner(exchange)
-        if exchange.info.verb in _BOUNDED:
+        if exchange.info.verb in _READ_VERBS:
             return await inner(exchange)
         with exchange.deadline:
             return await inner(exchange)
 
-    async def _authenticate(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _authenticate(self, inner: Inner, exchange: RequestState) -> Answer:
         request = exchange.request
         authorization = request.header("Authorization")
         if request.upgrade == "websocket" and not authorization:
-            authorization = take_authorization(request.headers)
+            authorization = pop_subprotocol_token(request.headers)
         credentials = Credentials(
             request.certificate, authorization, request.path, exchange.warnings, request.headers
         )
@@ -262,77 +262,77 @@ class FilterChain:
         try:
             user = await self._authenticator.authenticate(credentials)
         except ApiError:
-            self._access.unauthenticated(credentials, began)
+            self._access.record_authn_failure(credentials, began)
             raise
         request.is_authenticated = True
-        self._access.authenticated(user.username, began)
+        self._access.record_authn_success(user.username, began)
         if authorization:
-            credentials.warn_of_ignored_token()
+            credentials.warn_if_token_ignored()
         try:
             return await inner(replace(exchange, user=user))
-        except RefusedError as error:
+        except AuthorizationDeniedError as error:
             if user.username == ANONYMOUS and request.remote in _LOOPBACK:
                 error.details = error.with_causes(_NO_CREDENTIAL).details
             raise
 
-    async def _impersonate(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _impersonate(self, inner: Inner, exchange: RequestState) -> Answer:
         request = exchange.request
         if has_impersonation(request.headers):
-            asked = attributes_of(exchange.user, exchange.info)
-            found = await self._impersonator.impersonated(request.headers, asked)
+            asked = build_request_attributes(exchange.user, exchange.info)
+            found = await self._impersonator.impersonate(request.headers, asked)
             if found is not None:
                 exchange = replace(exchange, user=found.user)
                 if request.audit is not None:
-                    request.audit.impersonate(found.user, found.constraint)
+                    request.audit.record_impersonation(found.user, found.constraint)
         return await inner(exchange)
 
-    async def _wait_for_seat(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _apply_flow_control(self, inner: Inner, exchange: RequestState) -> Answer:
         """Applies API Priority and Fairness to the request."""
         if exchange.info.subresource in _LONG_RUNNING:
             return await inner(exchange)
-        flow = await self._flows.flow(_digest(exchange.user, exchange.info))
+        flow = await self._flows.get_flow(_build_request_digest(exchange.user, exchange.info))
         exchange.headers.extend(flow.headers)
         arrived = self._clock.monotonic()
         try:
-            waiter = await self._flows.enter(flow)
+            waiter = await self._flows.acquire_seat(flow)
         except RejectedError:
-            return self._too_many(exchange)
+            return self._too_many_requests_response(exchange)
         started = arrived if waiter is None else self._clock.monotonic()
         exchange.observation.waited += started - arrived
         try:
             answer = await inner(exchange)
         finally:
-            self._flows.leave(flow, waiter, self._clock.monotonic() - started)
+            self._flows.release_seat(flow, waiter, self._clock.monotonic() - started)
         if isinstance(answer, HttpResponse) and isinstance(answer.body, Iterator):
-            answer.body = self._flows.counted(flow, answer.body)
+            answer.body = self._flows.meter_response_chunks(flow, answer.body)
         return answer
 
     async def _limit_in_flight(
-        self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: Exchange
+        self, slots: "max_in_flight.MaxInFlight", inner: Inner, exchange: RequestState
     ) -> Answer:
         """Applies the max-in-flight limit, which is used when priority and fairness is disabled."""
         info = exchange.info
         if info.subresource in _LONG_RUNNING or info.verb == "watch":
             return await inner(exchange)
-        with slots.slot(is_write=info.verb not in _BOUNDED) as is_free:
+        with slots.try_acquire(is_write=info.verb not in _READ_VERBS) as is_free:
             if is_free or MASTERS in exchange.user.groups:
                 return await inner(exchange)
-        return self._too_many(exchange)
+        return self._too_many_requests_response(exchange)
 
-    def _too_many(self, exchange: Exchange) -> Answer:
-        self._metrics.terminated(exchange.info, TOO_MANY)
+    def _too_many_requests_response(self, exchange: RequestState) -> Answer:
+        self._metrics.record_termination(exchange.info, TOO_MANY)
         exchange.headers.append(("Retry-After", "1"))
-        return text(TOO_MANY, "Too many requests, please try again later.\n")
+        return text_response(TOO_MANY, "Too many requests, please try again later.\n")
 
-    async def _authorize(self, inner: Inner, exchange: Exchange) -> Answer:
+    async def _authorize(self, inner: Inner, exchange: RequestState) -> Answer:
         """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs little."""
         if exchange.request.audit is not None:
             exchange.request.audit.is_decided = True
-        asked = attributes_of(exchange.user, exchange.info)
-        await permit(self._authorizer, asked, exchange.observation.decisions)
+        asked = build_request_attributes(exchange.user, exchange.info)
+        await authorize_or_raise(self._authorizer, asked, exchange.observation.decisions)
         return await inner(exchange)
 
-    async def _dispatch(self, exchange: Exchange) -> Answer:
+    async def _dispatch(self, exchange: RequestState) -> Answer:
         """Routes the request to an extension server, a non-resource path handler, or a local resource."""
         request, info, user = exchange.request, exchange.info, exchange.user
         if not info.is_resource_request:
@@ -349,47 +349,49 @@ class FilterChain:
         except ApiError as error:
             is_unknown = error.code == 404 and not (error.details and error.details.kind)
             if is_unknown and not self._table.has_builtin_group(info.group):
-                return not_found()
+                return not_found_response()
             raise
         if route.resource.deprecation:
-            self._metrics.deprecated(route.resource, info.subresource)
+            self._metrics.record_deprecated_use(route.resource, info.subresource)
         request.served = True
         return await self._resources.handle(request, info, route, user, exchange.warnings)
 
 
-async def _audit_answer(auditor: "Auditor", inner: Inner, exchange: Exchange) -> Answer:
+async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
     """Writes the response to the audit log, even if authentication failed."""
     request = exchange.request
     try:
         answer = await inner(exchange)
     except asyncio.CancelledError:
         if request.audit is not None:
-            auditor.interrupted(request.audit)
+            auditor.log_interrupted(request.audit)
         raise
     if request.audit is not None:
         if isinstance(answer, HttpResponse) and not isinstance(answer.body, AsyncGenerator):
-            auditor.answered(request.audit, answer.status, answer.document)
+            auditor.log_response(request.audit, answer.status, answer.document)
         else:
-            auditor.started(request.audit, answer.status)
-            request.ended.append(partial(auditor.ended, request.audit))
+            auditor.log_response_started(request.audit, answer.status)
+            request.ended.append(partial(auditor.log_response_complete, request.audit))
     elif not request.is_authenticated and isinstance(answer, HttpResponse):
-        auditor.unauthenticated(
-            request, attributes_of(exchange.user, exchange.info), exchange.audit_id, answer
+        auditor.log_unauthenticated(
+            request, build_request_attributes(exchange.user, exchange.info), exchange.audit_id, answer
         )
     return answer
 
 
-async def _audit_request(auditor: "Auditor", inner: Inner, exchange: Exchange) -> Answer:
+async def _audit_request(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
     """Starts the request's audit record, if the audit policy selects the request."""
     request = exchange.request
-    request.audit = auditor.begin(request, attributes_of(exchange.user, exchange.info), exchange.audit_id)
+    request.audit = auditor.log_request_received(
+        request, build_request_attributes(exchange.user, exchange.info), exchange.audit_id
+    )
     if request.audit is not None:
         exchange.observation.annotations = request.audit.annotations
     return await inner(exchange)
 
 
-def _digest(user: UserInfo, info: RequestInfo) -> Digest:
-    return Digest(
+def _build_request_digest(user: UserInfo, info: RequestInfo) -> RequestDigest:
+    return RequestDigest(
         user=user.username,
         groups=user.groups,
         verb=info.verb,
@@ -400,7 +402,7 @@ def _digest(user: UserInfo, info: RequestInfo) -> Digest:
     )
 
 
-def attributes_of(user: UserInfo, info: RequestInfo) -> Attributes:
+def build_request_attributes(user: UserInfo, info: RequestInfo) -> Attributes:
     if not info.is_resource_request:
         return Attributes(user=user, verb=info.verb, path=info.path, resource_request=False)
     return Attributes(
@@ -417,9 +419,9 @@ def attributes_of(user: UserInfo, info: RequestInfo) -> Attributes:
     )
 
 
-def _time_allowed(request: HttpRequest, limit: float) -> float:
+def _request_timeout(request: HttpRequest, limit: float) -> float:
     """Returns the request timeout in seconds. The `timeout` query parameter can shorten it. Raises ApiError 400."""
-    asked = first(request.query, "timeout")
+    asked = first_query_value(request.query, "timeout")
     if not asked:
         return limit
     try:
@@ -429,8 +431,10 @@ def _time_allowed(request: HttpRequest, limit: float) -> float:
     return min(seconds, limit) if seconds > 0 else limit
 
 
-async def _failure(request: HttpRequest, error: ApiError) -> HttpResponse:
-    form = with_pretty(negotiate_error(request.header("Accept")), request.query, request.header("User-Agent"))
+async def _error_response(request: HttpRequest, error: ApiError) -> HttpResponse:
+    form = apply_pretty_option(
+        negotiate_error_format(request.header("Accept")), request.query, request.header("User-Agent")
+    )
     status = error.to_status()
     body = await offload(encode_status, status, form)
     answer = HttpResponse(error.code, body, form.content_type, document=status)

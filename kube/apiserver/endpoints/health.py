@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from kube.api.releases.features import LATEST, Features
-from kube.apiserver.http.messages import HttpResponse, Query, text
+from kube.apiserver.http.messages import HttpResponse, Query, text_response
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.process_metrics import BUILD, add_process_metrics
@@ -22,11 +22,11 @@ Check = Callable[[], str | Awaitable[str]]
 ENDPOINTS: Final = ("healthz", "livez", "readyz")
 
 
-def healthy() -> str:
+def always_healthy() -> str:
     return ""
 
 
-async def _run(check: Check) -> str:
+async def _run_check(check: Check) -> str:
     result = check()
     return result if isinstance(result, str) else await result
 
@@ -45,8 +45,8 @@ class HealthChecks:
         )
         add_process_metrics(self._metrics, "process_start_time_seconds")
         self._log = get_logger(__name__)
-        self.add("ping", healthy)
-        self.add("log", healthy)
+        self.add("ping", always_healthy)
+        self.add("log", always_healthy)
 
     def add(self, name: str, check: Check, *endpoints: str) -> None:
         """Add a check to the given endpoints, or to all three. Raises ValueError for a repeated name."""
@@ -62,12 +62,12 @@ class HealthChecks:
             found += [f"/{endpoint}", *(f"/{endpoint}/{name}" for name in checks)]
         return found
 
-    def metrics(self) -> bytes:
+    def render_metrics(self) -> bytes:
         """Renders `/metrics/slis`, which reports the results of the health checks that clients triggered (KEP-3466)."""
         return self._metrics.render()
 
     async def is_ready(self) -> bool:
-        return not any([await _run(check) for check in tuple(self._checks["readyz"].values())])
+        return not any([await _run_check(check) for check in tuple(self._checks["readyz"].values())])
 
     async def serve(self, path: str, query: Query) -> HttpResponse | None:
         """Returns the response, or None if the path is not a health endpoint."""
@@ -76,14 +76,20 @@ class HealthChecks:
         if checks is None:
             return None
         if not slash:
-            return await self._all(endpoint, checks, query)
+            return await self._serve_all_checks(endpoint, checks, query)
         check = checks.get(name)
         if check is None:
             return None
-        complaint = await _run(check)
-        return text(500, f"internal server error: {complaint}\n") if complaint else text(200, "ok")
+        complaint = await _run_check(check)
+        return (
+            text_response(500, f"internal server error: {complaint}\n")
+            if complaint
+            else text_response(200, "ok")
+        )
 
-    async def _all(self, endpoint: str, checks: Mapping[str, Check], query: Query) -> HttpResponse:
+    async def _serve_all_checks(
+        self, endpoint: str, checks: Mapping[str, Check], query: Query
+    ) -> HttpResponse:
         excluded = dict.fromkeys(name for values in query.get("exclude", ()) for name in values.split(","))
         lines: list[str] = []
         failed: list[str] = []
@@ -92,7 +98,7 @@ class HealthChecks:
                 del excluded[name]
                 lines.append(f"[+]{name} excluded: ok\n")
                 continue
-            complaint = await _run(check)
+            complaint = await _run_check(check)
             self._last.child(name, endpoint).set(not complaint)
             self._runs.child(name, endpoint, "error" if complaint else "success").inc()
             if complaint:
@@ -105,10 +111,10 @@ class HealthChecks:
             lines.append(f"warn: some health checks cannot be excluded: no matches for {unknown}\n")
         if failed:
             self._log.info("health check failed", endpoint=endpoint, failed=failed)
-            return text(500, f"{''.join(lines)}{endpoint} check failed\n")
+            return text_response(500, f"{''.join(lines)}{endpoint} check failed\n")
         if "verbose" in query:
-            return text(200, f"{''.join(lines)}{endpoint} check passed\n")
-        return text(200, "ok")
+            return text_response(200, f"{''.join(lines)}{endpoint} check passed\n")
+        return text_response(200, "ok")
 
 
 def version_document(features: Features = LATEST) -> bytes:

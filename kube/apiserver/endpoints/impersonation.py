@@ -17,9 +17,15 @@ from multidict import CIMultiDict
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.names import dns1123_subdomain, http_path
+from kube.apimachinery.names import check_dns1123_subdomain, check_http_path
 from kube.apiserver.authentication import interface as identities
-from kube.apiserver.authorization.interface import Attributes, Authorizer, RefusedError, forbidden_to, permit
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    AuthorizationDeniedError,
+    Authorizer,
+    authorize_or_raise,
+    build_forbidden_error,
+)
 from kube.base.cache import LruCache
 
 _USER: Final = "Impersonate-User"
@@ -34,13 +40,13 @@ def has_impersonation(headers: CIMultiDict[str]) -> bool:
     return "\nimpersonate-" in "\n".join(("", *headers)).lower()
 
 
-class Impersonated(Struct, frozen=True):
+class ImpersonationResult(Struct, frozen=True):
     user: UserInfo
     constraint: str
     """The verb that authorized the impersonation, for the audit log. Empty for the legacy `impersonate` verb."""
 
 
-class _Mode(Struct, frozen=True):
+class _ImpersonationMode(Struct, frozen=True):
     """An impersonation mode. Its `verb` is authorized for each impersonated value. The legacy mode has an
     empty name.
     """
@@ -55,25 +61,36 @@ class _Mode(Struct, frozen=True):
 
 def _is_own_node(wanted: UserInfo, caller: UserInfo) -> bool:
     """Returns whether a service account is impersonating the node that its token is bound to."""
-    is_account = _service_account(caller.username) is not None
-    node = _node(wanted.username)
+    is_account = _parse_service_account_username(caller.username) is not None
+    node = _parse_node_username(wanted.username)
     return (
-        _is_bare(wanted) and is_account and bool(node) and caller.extra.get(identities.NODE_NAME) == (node,)
+        _has_only_username(wanted)
+        and is_account
+        and bool(node)
+        and caller.extra.get(identities.NODE_NAME) == (node,)
     )
 
 
 _MODES: Final = (
-    _Mode("associated-node", _is_own_node),
-    _Mode("arbitrary-node", lambda wanted, _: _is_bare(wanted) and bool(_node(wanted.username))),
-    _Mode(
+    _ImpersonationMode("associated-node", _is_own_node),
+    _ImpersonationMode(
+        "arbitrary-node",
+        lambda wanted, _: _has_only_username(wanted) and bool(_parse_node_username(wanted.username)),
+    ),
+    _ImpersonationMode(
         "serviceaccount",
-        lambda wanted, _: _is_bare(wanted) and _service_account(wanted.username) is not None,
+        lambda wanted, _: (
+            _has_only_username(wanted) and _parse_service_account_username(wanted.username) is not None
+        ),
     ),
-    _Mode(
+    _ImpersonationMode(
         "user-info",
-        lambda wanted, _: not _node(wanted.username) and _service_account(wanted.username) is None,
+        lambda wanted, _: (
+            not _parse_node_username(wanted.username)
+            and _parse_service_account_username(wanted.username) is None
+        ),
     ),
-    _Mode("", lambda *_: True),
+    _ImpersonationMode("", lambda *_: True),
 )
 """The impersonation modes in upstream's order. The mode that allows the request determines the user's groups."""
 
@@ -90,9 +107,9 @@ class Impersonator:
 
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
-        self._last: LruCache[str, _Mode] = LruCache(_CACHE_SIZE)
+        self._last: LruCache[str, _ImpersonationMode] = LruCache(_CACHE_SIZE)
 
-    async def impersonated(self, headers: CIMultiDict[str], request: Attributes) -> Impersonated | None:
+    async def impersonate(self, headers: CIMultiDict[str], request: Attributes) -> ImpersonationResult | None:
         """Returns the impersonated user, or None if the headers are empty. ``request.user`` is the caller.
 
         Raises ApiError 403 if not allowed, or 400 if the headers have no username.
@@ -101,39 +118,41 @@ class Impersonator:
             username=headers.get(_USER, ""),
             uid=headers.get(_UID, ""),
             groups=tuple(headers.getall(_GROUP, ())),
-            extra=_extra(headers),
+            extra=_parse_extra_headers(headers),
         )
         if not wanted.username:
-            if _is_bare(wanted):
+            if _has_only_username(wanted):
                 return None
-            error = bad_request(f"requested {_printed(wanted)} without impersonating a user name")
-            raise RefusedError(error.code, error.reason, error.message)
+            error = bad_request(f"requested {_format_user_as_go(wanted)} without impersonating a user name")
+            raise AuthorizationDeniedError(error.code, error.reason, error.message)
         caller, refusal = request.user, None
         last = self._last.get(caller.username)
         for mode in _MODES if last is None else (last, *(mode for mode in _MODES if mode is not last)):
             if mode.fits(wanted, caller):
                 try:
-                    user = await _as(wanted, mode, request, self._authorizer)
+                    user = await _authorize_impersonation(wanted, mode, request, self._authorizer)
                 except ApiError as error:
                     refusal = refusal or error
                 else:
                     self._last[caller.username] = mode
-                    return Impersonated(user, mode.verb if mode.name else "")
+                    return ImpersonationResult(user, mode.verb if mode.name else "")
         assert refusal is not None  # the legacy mode applies to every user
         raise refusal
 
 
-async def _as(wanted: UserInfo, mode: _Mode, request: Attributes, authorizer: Authorizer) -> UserInfo:
+async def _authorize_impersonation(
+    wanted: UserInfo, mode: _ImpersonationMode, request: Attributes, authorizer: Authorizer
+) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
     if mode.name == "associated-node":  # all pods of the service account must get the same decision
         caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})
     if mode.name:
         verb = f"impersonate-on:{mode.name}:{request.verb}"
-        await permit(authorizer, replace(request, user=caller, verb=verb))
-    for asked in _questions(wanted, mode, caller):
-        await permit(authorizer, asked)
-    groups, account = wanted.groups, _service_account(wanted.username)
+        await authorize_or_raise(authorizer, replace(request, user=caller, verb=verb))
+    for asked in _required_permissions(wanted, mode, caller):
+        await authorize_or_raise(authorizer, asked)
+    groups, account = wanted.groups, _parse_service_account_username(wanted.username)
     if account is not None and not groups:
         groups = (identities.ALL_SERVICE_ACCOUNTS, f"{identities.ALL_SERVICE_ACCOUNTS}:{account[0]}")
     elif mode.name.endswith("-node"):
@@ -148,13 +167,18 @@ async def _as(wanted: UserInfo, mode: _Mode, request: Attributes, authorizer: Au
     return replace(wanted, groups=groups)
 
 
-def _questions(wanted: UserInfo, mode: _Mode, caller: UserInfo) -> Iterator[Attributes]:
+def _required_permissions(
+    wanted: UserInfo, mode: _ImpersonationMode, caller: UserInfo
+) -> Iterator[Attributes]:
     """Yields the authorization checks needed for each impersonated value. Raises ApiError for values that are
     never allowed.
     """
     group = _AUTHENTICATION if mode.name else ""
     base = Attributes(user=caller, verb=mode.verb, api_group=group, api_version="v1")
-    account, node = _service_account(wanted.username), _node(wanted.username) if mode.name else ""
+    account, node = (
+        _parse_service_account_username(wanted.username),
+        _parse_node_username(wanted.username) if mode.name else "",
+    )
     if account is not None:
         yield replace(base, resource="serviceaccounts", namespace=account[0], name=account[1])
     elif node:
@@ -169,17 +193,17 @@ def _questions(wanted: UserInfo, mode: _Mode, caller: UserInfo) -> Iterator[Attr
         asked = replace(base, resource="groups", name=each)
         if mode.name and each in ("", identities.MASTERS):
             what = f"the {each} group" if each else "the empty string group"
-            raise forbidden_to(asked, f"impersonating {what} is not allowed")
+            raise build_forbidden_error(asked, f"impersonating {what} is not allowed")
         yield asked
     for key, values in wanted.extra.items():
         asked = replace(extended, resource="userextras", subresource=key)
-        if mode.name and (why := _extra_fault(key, values)):
-            raise forbidden_to(replace(asked, subresource=""), why)
+        if mode.name and (why := _validate_extra(key, values)):
+            raise build_forbidden_error(replace(asked, subresource=""), why)
         for value in values:
             yield replace(asked, name=value)
 
 
-def _extra_fault(key: str, values: tuple[str, ...]) -> str:
+def _validate_extra(key: str, values: tuple[str, ...]) -> str:
     """Returns why an extra key or value is invalid for constrained impersonation, or "" if it is valid."""
     domain, slash, rest = key.partition("/")
     if not key:
@@ -187,13 +211,13 @@ def _extra_fault(key: str, values: tuple[str, ...]) -> str:
     if not (domain and slash and rest):
         why = f'Invalid value: {quote(key)}: must be a domain-prefixed path (such as "acme.io/foo")'
         return f"impersonating an invalid key in extra is not allowed: extra.key: {why}"
-    if complaints := [*dns1123_subdomain(domain), *http_path(rest)]:
+    if complaints := [*check_dns1123_subdomain(domain), *check_http_path(rest)]:
         why = f"Invalid value: {quote(key)}: {complaints[0]}"
         return f"impersonating an invalid key in extra is not allowed: extra.key: {why}"
     return "" if all(values) else "impersonating the empty string value in extra is not allowed"
 
 
-def _extra(headers: CIMultiDict[str]) -> dict[str, tuple[str, ...]]:
+def _parse_extra_headers(headers: CIMultiDict[str]) -> dict[str, tuple[str, ...]]:
     found: dict[str, tuple[str, ...]] = {}
     for header in dict.fromkeys(key.lower() for key in headers):
         if header.startswith(_EXTRA):
@@ -201,32 +225,32 @@ def _extra(headers: CIMultiDict[str]) -> dict[str, tuple[str, ...]]:
     return found
 
 
-def _is_bare(user: UserInfo) -> bool:
+def _has_only_username(user: UserInfo) -> bool:
     return not (user.uid or user.groups or user.extra)
 
 
-def _node(username: str) -> str:
+def _parse_node_username(username: str) -> str:
     """Returns the node name if this is a kubelet's username, otherwise ""."""
     name = username.removeprefix(identities.NODE_PREFIX)
-    return name if name != username and not list(dns1123_subdomain(name)) else ""
+    return name if name != username and not list(check_dns1123_subdomain(name)) else ""
 
 
-def _service_account(name: str) -> tuple[str, str] | None:
+def _parse_service_account_username(name: str) -> tuple[str, str] | None:
     if not name.startswith(identities.SERVICE_ACCOUNT_PREFIX):
         return None
     namespace, colon, account = name[len(identities.SERVICE_ACCOUNT_PREFIX) :].partition(":")
     return (namespace, account) if colon and namespace and account and ":" not in account else None
 
 
-def _printed(user: UserInfo) -> str:
+def _format_user_as_go(user: UserInfo) -> str:
     """Formats the user as Go's ``%#v`` does."""
 
-    def strings(values: tuple[str, ...]) -> str:
+    def format_strings(values: tuple[str, ...]) -> str:
         return f"[]string{{{', '.join(map(quote, values))}}}"
 
-    groups = strings(user.groups) if user.groups else "[]string(nil)"
+    groups = format_strings(user.groups) if user.groups else "[]string(nil)"
     extra = "map[string][]string(nil)"
     if user.extra:
-        entries = (f"{quote(key)}:{strings(values)}" for key, values in sorted(user.extra.items()))
+        entries = (f"{quote(key)}:{format_strings(values)}" for key, values in sorted(user.extra.items()))
         extra = f"map[string][]string{{{', '.join(entries)}}}"
     return f'&user.DefaultInfo{{Name:"", UID:{quote(user.uid)}, Groups:{groups}, Extra:{extra}}}'

@@ -8,7 +8,7 @@ from kube.api.resources import Resource
 from kube.apiserver.endpoints.requestinfo import RequestInfo
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
 from kube.base.cache import LruCache
-from kube.base.metrics import MOST_RECENT, Counter, Gauge, Histogram, Metrics
+from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Counter, Gauge, Histogram, Metrics
 
 _BUCKETS: Final = (
     0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
@@ -30,7 +30,7 @@ TOO_MANY: Final = 429
 _MAX_CHILDREN: Final = 4096
 
 
-class _Children(Struct):
+class _RequestSeries(Struct):
     """The metric series for one combination of request labels."""
 
     total: Counter
@@ -85,32 +85,32 @@ class RequestMetrics:
             f"{prefix}_current_inflight_requests", "Requests currently in flight.", ("request_kind",)
         )
         self._reading, self._writing = inflight.child("readOnly"), inflight.child("mutating")
-        self._children: LruCache[tuple[str | bool | int, ...], _Children] = LruCache(_MAX_CHILDREN)
-        metrics.on_forget("requests", self._children.clear)
+        self._children: LruCache[tuple[str | bool | int, ...], _RequestSeries] = LruCache(_MAX_CHILDREN)
+        metrics.on_series_removed("requests", self._children.clear)
         self._number = 0
         """The number of requests started so far."""
         self._settle = metrics.settle
 
-    def began(self, info: RequestInfo) -> Gauge:
+    def record_start(self, info: RequestInfo) -> Gauge:
         """Increments and returns the in-flight gauge. The caller decrements it when the response is ready."""
         self._number += 1
-        if self._number % MOST_RECENT == 0:
+        if self._number % MAX_BUFFERED_OBSERVATIONS == 0:
             self._settle()
         gauge = self._reading if info.verb in _READING else self._writing
         gauge.inc()
         return gauge
 
-    def terminated(self, info: RequestInfo, code: int) -> None:
+    def record_termination(self, info: RequestInfo, code: int) -> None:
         """Records a request that was throttled (429) or timed out (504)."""
-        labels = _labels(info, is_apply=False)
+        labels = _request_labels(info, is_apply=False)
         self._terminated.child(*labels, str(code)).inc()
         if code == TOO_MANY:
             self._total.child(*labels, "", str(code)).inc()
 
-    def deprecated(self, resource: Resource, subresource: str) -> None:
+    def record_deprecated_use(self, resource: Resource, subresource: str) -> None:
         self._deprecated.child(resource.group, resource.version, resource.plural, subresource, "").set(1)
 
-    def answered(
+    def record_response(
         self, info: RequestInfo, request: HttpRequest, answer: Answer, seconds: float, waited: float = 0.0
     ) -> None:
         """Records a response. ``waited`` is the part of ``seconds`` spent in webhooks or priority and
@@ -124,7 +124,7 @@ class RequestMetrics:
             info.subresource,
             info.namespace != "",
             info.name != "",
-            _dry_run(request) if request.query else "",
+            _dry_run_label(request) if request.query else "",
             info.verb == "patch" and request.header("Content-Type") == _APPLY,
             answer.status,
         )
@@ -132,7 +132,7 @@ class RequestMetrics:
         if found is None:
             if not (info.resource or info.path in _MEASURED_PATHS):
                 return
-            found = self._children[key] = self._make(info, key)
+            found = self._children[key] = self._create_series(info, key)
         found.total.inc()
         found.duration.recent.append(seconds)
         if found.own_duration is not None:
@@ -143,11 +143,11 @@ class RequestMetrics:
         elif found.sizes is not None and isinstance(answer, HttpResponse) and isinstance(answer.body, bytes):
             found.sizes.recent.append(len(answer.body))
 
-    def _make(self, info: RequestInfo, key: tuple[str | bool | int, ...]) -> _Children:
+    def _create_series(self, info: RequestInfo, key: tuple[str | bool | int, ...]) -> _RequestSeries:
         *_, dry_run, is_apply, status = key
-        labels = _labels(info, is_apply=bool(is_apply))
+        labels = _request_labels(info, is_apply=bool(is_apply))
         verb = labels[0]
-        return _Children(
+        return _RequestSeries(
             self._total.child(*labels, str(dry_run), str(status)),
             self._duration.child(*labels, str(dry_run)),
             None if dry_run else self._own_duration.child(*labels),
@@ -156,19 +156,19 @@ class RequestMetrics:
         )
 
 
-def _labels(info: RequestInfo, *, is_apply: bool) -> tuple[str, ...]:
-    verb = _verb(info, is_apply=is_apply)
+def _request_labels(info: RequestInfo, *, is_apply: bool) -> tuple[str, ...]:
+    verb = _verb_label(info, is_apply=is_apply)
     if not info.is_resource_request:
         return verb, "", "", "", _MEASURED_PATHS.get(info.path, ""), "", ""
-    return verb, info.group, info.version, info.resource, info.subresource, _scope(info), "apiserver"
+    return verb, info.group, info.version, info.resource, info.subresource, _scope_label(info), "apiserver"
 
 
-def _dry_run(request: HttpRequest) -> str:
+def _dry_run_label(request: HttpRequest) -> str:
     values = request.query.get("dryRun", ())
     return "" if not values else "All" if set(values) == {"All"} else "invalid"
 
 
-def _verb(info: RequestInfo, *, is_apply: bool) -> str:
+def _verb_label(info: RequestInfo, *, is_apply: bool) -> str:
     if info.subresource in _CONNECTIONS:
         return "CONNECT"
     if is_apply:
@@ -178,7 +178,7 @@ def _verb(info: RequestInfo, *, is_apply: bool) -> str:
     return "GET" if info.method == "HEAD" else info.method
 
 
-def _scope(info: RequestInfo) -> str:
+def _scope_label(info: RequestInfo) -> str:
     if info.name or info.verb == "create":
         return "resource"
     return "namespace" if info.namespace else "cluster"

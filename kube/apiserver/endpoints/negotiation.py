@@ -68,7 +68,7 @@ class Representation(Struct, frozen=True):
 PLAIN: Final = Representation()
 
 
-class _Clause(Struct, frozen=True):
+class _MediaRange(Struct, frozen=True):
     """One media range of an Accept header."""
 
     type: str
@@ -76,7 +76,7 @@ class _Clause(Struct, frozen=True):
     quality: float
     parameters: tuple[tuple[str, str], ...]
 
-    def takes(self, media_type: str) -> bool:
+    def matches(self, media_type: str) -> bool:
         type_, _, subtype = media_type.partition("/")
         return self.type in (type_, "*") and self.subtype in (subtype, "*")
 
@@ -92,14 +92,14 @@ def negotiate(
     if not accept:
         return PLAIN
     offered = _OFFERED[protobuf, streaming]
-    found = _negotiate(accept, offered, transforms)
+    found = _find_representation(accept, offered, transforms)
     if found is None:
-        served = any(clause.takes(name) for clause in parse_accept(accept) for name in MEDIA_TYPES)
-        raise not_acceptable(offered) if served else _unavailable(offered)
+        served = any(clause.matches(name) for clause in parse_accept(accept) for name in MEDIA_TYPES)
+        raise not_acceptable(offered) if served else _not_acceptable_error(offered)
     return found
 
 
-def _unavailable(offered: Sequence[str]) -> ApiError:
+def _not_acceptable_error(offered: Sequence[str]) -> ApiError:
     """Returns the 406 error for media types that the server never serves. Upstream's router rejects these
     before any handler runs.
     """
@@ -107,24 +107,26 @@ def _unavailable(offered: Sequence[str]) -> ApiError:
     return ApiError(406, "NotAcceptable", why, StatusDetails())
 
 
-def negotiate_error(accept: str) -> Representation:
+def negotiate_error_format(accept: str) -> Representation:
     """Returns the format for an error response, falling back to JSON if the client accepts no supported format."""
-    found = _negotiate(accept, MEDIA_TYPES, False) if accept else PLAIN
+    found = _find_representation(accept, MEDIA_TYPES, False) if accept else PLAIN
     return PLAIN if found is None else found
 
 
 @memoize(256)
-def _negotiate(accept: str, offered: tuple[str, ...], transforms: bool) -> Representation | None:
+def _find_representation(accept: str, offered: tuple[str, ...], transforms: bool) -> Representation | None:
     for clause in parse_accept(accept):
         for media_type in offered:
-            if clause.takes(media_type):
-                found = _with_parameters(clause, media_type, transforms)
+            if clause.matches(media_type):
+                found = _representation_for_range(clause, media_type, transforms)
                 if found is not None:
                     return found
     return None
 
 
-def _with_parameters(clause: _Clause, media_type: str, transforms: bool) -> Representation | None:
+def _representation_for_range(
+    clause: _MediaRange, media_type: str, transforms: bool
+) -> Representation | None:
     given = dict(clause.parameters)
     media = _MEDIA[media_type]
     pretty = given.get("pretty") == "1"
@@ -140,7 +142,7 @@ def _with_parameters(clause: _Clause, media_type: str, transforms: bool) -> Repr
     return Representation(media, given["as"], version, pretty)
 
 
-def parse_accept(accept: str) -> list[_Clause]:
+def parse_accept(accept: str) -> list[_MediaRange]:
     """Returns the media ranges sorted by quality, then specificity, then header order."""
     clauses = []
     for text in accept.split(","):
@@ -148,22 +150,22 @@ def parse_accept(accept: str) -> list[_Clause]:
         type_, _, subtype = media_range.partition("/")
         if not type_:
             continue
-        pairs = [_pair(parameter) for parameter in parameters if parameter]
-        quality = next((_quality(value) for key, value in pairs if key == "q"), 1.0)
+        pairs = [_parse_parameter(parameter) for parameter in parameters if parameter]
+        quality = next((_parse_quality(value) for key, value in pairs if key == "q"), 1.0)
         kept = tuple(pair for pair in pairs if pair[0] != "q")
         if type_ == "*" and not subtype:
             subtype = "*"
         if quality > 0:
-            clauses.append(_Clause(type_.lower(), subtype.lower(), quality, kept))
+            clauses.append(_MediaRange(type_.lower(), subtype.lower(), quality, kept))
     return sorted(clauses, key=lambda clause: (-clause.quality, clause.type == "*", clause.subtype == "*"))
 
 
-def _pair(parameter: str) -> tuple[str, str]:
+def _parse_parameter(parameter: str) -> tuple[str, str]:
     key, _, value = parameter.partition("=")
     return key.strip().lower(), value.strip().strip('"')
 
 
-def _quality(text: str) -> float:
+def _parse_quality(text: str) -> float:
     """Parses a `q` value. As in upstream's parser, an invalid value counts as 1.0."""
     try:
         return min(max(float(text), 0.0), 1.0)
@@ -179,16 +181,16 @@ def wants_pretty(query: Query, user_agent: str) -> bool:
     return user_agent.startswith(_BROWSERS)
 
 
-def with_pretty(form: Representation, query: Query, user_agent: str) -> Representation:
+def apply_pretty_option(form: Representation, query: Query, user_agent: str) -> Representation:
     """Returns the format with indentation enabled if the request calls for it."""
     if form.pretty or form.media != "json" or not wants_pretty(query, user_agent):
         return form
     return replace(form, pretty=True)
 
 
-def body_media(content_type: str) -> Media:
+def request_body_format(content_type: str) -> Media:
     """Returns the format of a request body, defaulting to JSON if there is no Content-Type. Raises ApiError 415."""
-    media_type = media_type_of(content_type)
+    media_type = parse_media_type(content_type)
     if not media_type:
         return "json"
     media = _MEDIA.get(media_type)
@@ -197,9 +199,9 @@ def body_media(content_type: str) -> Media:
     return media
 
 
-def patch_type(content_type: str, *, is_custom: bool = False) -> str:
+def parse_patch_type(content_type: str, *, is_custom: bool = False) -> str:
     """The media type of a patch. Raises ApiError 415."""
-    media_type = media_type_of(content_type)
+    media_type = parse_media_type(content_type)
     if media_type not in PATCH_TYPES:
         if is_custom:
             raise unsupported_media_type(each for each in PATCH_TYPES if "strategic" not in each)
@@ -207,12 +209,12 @@ def patch_type(content_type: str, *, is_custom: bool = False) -> str:
     return media_type
 
 
-def media_type_of(content_type: str) -> str:
+def parse_media_type(content_type: str) -> str:
     """The media type without parameters, in lower case."""
     return content_type.partition(";")[0].strip().lower()
 
 
-def no_list_is_metadata(list_wanted: bool, kind: str) -> ApiError:
+def metadata_mismatch_error(list_wanted: bool, kind: str) -> ApiError:
     """Returns the 406 error for requesting a single object as PartialObjectMetadataList, or a list as
     PartialObjectMetadata.
     """

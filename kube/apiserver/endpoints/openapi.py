@@ -10,30 +10,30 @@ from functools import partial
 from typing import Final, Protocol
 
 from kube.api.openapi.documents import V2_PROTOBUF, V2_PROTOBUF_ACCEPTED, Document, OpenAPI
-from kube.api.openapi.foreign import ForeignDocument
+from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.apimachinery.errors import not_acceptable
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept
-from kube.apiserver.http.messages import HttpRequest, HttpResponse, Later, first
+from kube.apiserver.http.messages import HttpRequest, HttpResponse, Later, first_query_value
 
 V3_PREFIX: Final = "/openapi/v3"
 _V2_TYPES: Final = (JSON, V2_PROTOBUF_ACCEPTED, V2_PROTOBUF)
 
 
-class Extensions(Protocol):
+class ExtensionOpenAPISource(Protocol):
     """Provides the OpenAPI documents of extension servers."""
 
     def v3_urls(self) -> Mapping[str, str]:
         """Maps each path in the v3 index to the URL of the extension server's document."""
 
-    async def v3(self, path: str, target: str) -> HttpResponse:
+    async def fetch_v3(self, path: str, target: str) -> HttpResponse:
         """Returns the v3 document for this index path. ``target`` is the request URL."""
 
-    async def v2(self) -> Sequence[ForeignDocument]:
+    async def fetch_v2(self) -> Sequence[ExtensionServerDocument]:
         """Returns the v2 documents of all extension servers that provide one."""
 
 
 class OpenAPIHandler:
-    def __init__(self, documents: OpenAPI, extensions: Extensions) -> None:
+    def __init__(self, documents: OpenAPI, extensions: ExtensionOpenAPISource) -> None:
         self._documents = documents
         self._extensions = extensions
         self._making_v2 = asyncio.Lock()
@@ -44,56 +44,58 @@ class OpenAPIHandler:
         """Returns the response, or None if the path is not an OpenAPI path. Raises ApiError 406."""
         path = request.path.rstrip("/")
         if path == "/openapi/v2":
-            return partial(self._v2, request)
+            return partial(self._serve_v2, request)
         if path == V3_PREFIX:
             return HttpResponse(200, self._documents.v3_index(self._extensions.v3_urls()))
         if path.startswith(f"{V3_PREFIX}/"):
             name = path.removeprefix(f"{V3_PREFIX}/")
             if name in self._extensions.v3_urls():
-                return partial(self._extensions.v3, name, request.target)
-            return self._v3(request, name)
+                return partial(self._extensions.fetch_v3, name, request.target)
+            return self._route_v3(request, name)
         return None
 
     def paths(self) -> list[str]:
         return ["/openapi/v2", V3_PREFIX, V3_PREFIX + "/"]
 
-    async def _v2(self, request: HttpRequest) -> HttpResponse:
-        is_json = _preferred(request.header("Accept"), _V2_TYPES) == JSON
+    async def _serve_v2(self, request: HttpRequest) -> HttpResponse:
+        is_json = _negotiate_media_type(request.header("Accept"), _V2_TYPES) == JSON
         async with self._making_v2:
-            others = await self._extensions.v2()
-            document = await asyncio.to_thread(self._documents.v2("json" if is_json else "protobuf", others))
-        return _answer(request, document, JSON if is_json else V2_PROTOBUF)
+            others = await self._extensions.fetch_v2()
+            document = await asyncio.to_thread(
+                self._documents.v2_builder("json" if is_json else "protobuf", others)
+            )
+        return _response_with_etag(request, document, JSON if is_json else V2_PROTOBUF)
 
-    def _v3(self, request: HttpRequest, path: str) -> Later | None:
-        _preferred(request.header("Accept"), (JSON,))
-        make = self._documents.v3(path)
-        return None if make is None else partial(self._made, request, make)
+    def _route_v3(self, request: HttpRequest, path: str) -> Later | None:
+        _negotiate_media_type(request.header("Accept"), (JSON,))
+        make = self._documents.v3_builder(path)
+        return None if make is None else partial(self._build_and_serve_v3, request, make)
 
-    async def _made(self, request: HttpRequest, make: Callable[[], Document]) -> HttpResponse:
+    async def _build_and_serve_v3(self, request: HttpRequest, make: Callable[[], Document]) -> HttpResponse:
         async with self._making_v3:
             document = await asyncio.to_thread(make)
-        asked = first(request.query, "hash")
+        asked = first_query_value(request.query, "hash")
         if asked and asked != document.etag:
             where = f"{request.path}?hash={document.etag}"
             return HttpResponse(301, content_type="", headers=(("Location", where),))
-        answer = _answer(request, document, JSON)
+        answer = _response_with_etag(request, document, JSON)
         if asked:
             answer.headers.append(("Cache-Control", "public, immutable"))
         return answer
 
 
-def _preferred(accept: str, offered: tuple[str, ...]) -> str:
+def _negotiate_media_type(accept: str, offered: tuple[str, ...]) -> str:
     """Returns the client's preferred media type, defaulting to the first offered. Raises ApiError 406."""
     if not accept:
         return offered[0]
     for clause in parse_accept(accept):
         for media_type in offered:
-            if clause.takes(media_type):
+            if clause.matches(media_type):
                 return media_type
     raise not_acceptable(offered)
 
 
-def _answer(request: HttpRequest, document: Document, content_type: str) -> HttpResponse:
+def _response_with_etag(request: HttpRequest, document: Document, content_type: str) -> HttpResponse:
     etag = f'"{document.etag}"'
     headers = (("ETag", etag), ("Vary", "Accept"))
     if request.header("If-None-Match") == etag:

@@ -41,7 +41,7 @@ class OpenIDMetadataHandler:
             }
             return HttpResponse(200, msgspec.json.encode(document), JSON, _CACHED)
         if path == KEYS:
-            keys = {"keys": [key.document() for key in own]}
+            keys = {"keys": [key.to_jwk() for key in own]}
             return HttpResponse(200, msgspec.json.encode(keys), "application/jwk-set+json", _CACHED)
         return None
 

@@ -12,23 +12,23 @@ from msgspec import Struct
 from msgspec.structs import fields, replace
 
 from kube.api.releases.features import LATEST, Features
-from kube.api.validation_base.field import Field, errors_of
+from kube.api.validation_base.field import Field, collect_errors
 from kube.api.validation_base.metadata import validate_field_manager
 from kube.apimachinery.errors import bad_request, invalid
 from kube.apimachinery.field import FieldError
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.time import Time, TimeError
-from kube.apiserver.endpoints.requestinfo import is_true
-from kube.apiserver.http.messages import Query, first
+from kube.apiserver.endpoints.requestinfo import parse_query_bool
+from kube.apiserver.http.messages import Query, first_query_value
 from kube.base.cache import memoize
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.client.interface import NO_OPTIONS, Options
 
 if TYPE_CHECKING:
     from kube.apiserver.registry import deletion
 else:  # the kubelet server also parses options but never deletes
-    deletion = OnDemand("kube.apiserver.registry.deletion")
+    deletion = LazyModule("kube.apiserver.registry.deletion")
 
 T = TypeVar("T", bound=Struct)
 
@@ -46,21 +46,24 @@ def parse_options(verb: str, query: Query, features: Features = LATEST) -> Optio
     """Parses the query into the verb's options. A DELETE body may override them later. Raises ApiError 400 or 422."""
     if not query:
         return NO_OPTIONS
-    return _listing(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)
+    return _make_list_parser(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)
 
 
-def complete_options(verb: str, options: Options, features: Features = LATEST) -> Options:
+def validate_and_default_options(verb: str, options: Options, features: Features = LATEST) -> Options:
     """Validates and defaults options like ``parse_options``, for options that did not come from a query
     string. Raises ApiError 422.
     """
     if verb in ("list", "deletecollection", "watch"):
-        _refuse(
+        _raise_if_invalid(
             "ListOptions",
-            errors_of(_validate_watch if verb == "watch" else _validate_list, options, features=features),
+            collect_errors(
+                _validate_watch if verb == "watch" else _validate_list, options, features=features
+            ),
         )
     elif manager := options.field_manager:
-        _refuse(
-            f"{verb.capitalize()}Options", errors_of(_validate_write, manager, (), options.field_validation)
+        _raise_if_invalid(
+            f"{verb.capitalize()}Options",
+            collect_errors(_validate_write, manager, (), options.field_validation),
         )
     return _with_watch_defaults(options) if verb == "watch" and "WatchList" in features else options
 
@@ -85,59 +88,61 @@ def parse_parameters(kind: type[T], query: Query) -> T:
     return kind(**found)
 
 
-def _get(query: Query) -> Options:
-    return Options(resource_version=_version(query))
+def _parse_get_options(query: Query) -> Options:
+    return Options(resource_version=_parse_resource_version(query))
 
 
-def _listing(verb: str, features: Features = LATEST) -> Callable[[Query], Options]:
+def _make_list_parser(verb: str, features: Features = LATEST) -> Callable[[Query], Options]:
     """Returns the query parser for list, watch or deletecollection."""
 
     def parse(query: Query) -> Options:
         options = Options(
-            resource_version=_version(query),
-            resource_version_match=first(query, "resourceVersionMatch"),
-            label_selector=first(query, "labelSelector"),
-            field_selector=first(query, "fieldSelector"),
-            limit=_int(query, "limit") or 0,
-            continue_=first(query, "continue"),
-            timeout_seconds=_int(query, "timeoutSeconds"),
-            allow_watch_bookmarks=_bool(query, "allowWatchBookmarks") or False,
-            send_initial_events=_bool(query, "sendInitialEvents"),
+            resource_version=_parse_resource_version(query),
+            resource_version_match=first_query_value(query, "resourceVersionMatch"),
+            label_selector=first_query_value(query, "labelSelector"),
+            field_selector=first_query_value(query, "fieldSelector"),
+            limit=_parse_int(query, "limit") or 0,
+            continue_=first_query_value(query, "continue"),
+            timeout_seconds=_parse_int(query, "timeoutSeconds"),
+            allow_watch_bookmarks=_parse_bool(query, "allowWatchBookmarks") or False,
+            send_initial_events=_parse_bool(query, "sendInitialEvents"),
         )
-        return complete_options(verb, options, features)
+        return validate_and_default_options(verb, options, features)
 
     return parse
 
 
-def _delete_collection(query: Query) -> Options:
+def _parse_delete_collection(query: Query) -> Options:
     listed = _PARSERS["list"](query)
-    return replace(listed, dry_run=bool(query.get("dryRun")), delete=_delete_options(query))
+    return replace(listed, dry_run=bool(query.get("dryRun")), delete=_parse_delete_options(query))
 
 
-def _delete(query: Query) -> Options:
-    return Options(dry_run=bool(query.get("dryRun")), delete=_delete_options(query))
+def _parse_delete(query: Query) -> Options:
+    return Options(dry_run=bool(query.get("dryRun")), delete=_parse_delete_options(query))
 
 
-def _write(kind: str) -> Callable[[Query], Options]:
+def _make_write_parser(kind: str) -> Callable[[Query], Options]:
     def parse(query: Query) -> Options:
         dry_run = tuple(query.get("dryRun", ()))
-        manager = first(query, "fieldManager")
-        validation = first(query, "fieldValidation")
-        errors = errors_of(_validate_write, manager, dry_run, validation)
-        force = _bool(query, "force") if kind == "PatchOptions" else None
-        _refuse(kind, errors)
+        manager = first_query_value(query, "fieldManager")
+        validation = first_query_value(query, "fieldValidation")
+        errors = collect_errors(_validate_write, manager, dry_run, validation)
+        force = _parse_bool(query, "force") if kind == "PatchOptions" else None
+        _raise_if_invalid(kind, errors)
         return Options(dry_run=bool(dry_run), field_manager=manager, field_validation=validation, force=force)
 
     return parse
 
 
-def _delete_options(query: Query) -> DeleteOptions:
+def _parse_delete_options(query: Query) -> DeleteOptions:
     options = DeleteOptions(
-        grace_period_seconds=_int(query, "gracePeriodSeconds"),
-        orphan_dependents=_bool(query, "orphanDependents"),
-        propagation_policy=first(query, "propagationPolicy") if "propagationPolicy" in query else None,
+        grace_period_seconds=_parse_int(query, "gracePeriodSeconds"),
+        orphan_dependents=_parse_bool(query, "orphanDependents"),
+        propagation_policy=first_query_value(query, "propagationPolicy")
+        if "propagationPolicy" in query
+        else None,
         dry_run=tuple(query.get("dryRun", ())),
-        ignore_store_read_error_with_cluster_breaking_potential=_bool(
+        ignore_store_read_error_with_cluster_breaking_potential=_parse_bool(
             query, "ignoreStoreReadErrorWithClusterBreakingPotential"
         ),
     )
@@ -152,7 +157,7 @@ def _validate_list(options: Options, field: Field) -> None:
             at.forbidden("resourceVersionMatch is forbidden unless resourceVersion is provided")
         if options.continue_:
             at.forbidden(_WITH_CONTINUE)
-        at.choice(match, (EXACT, NOT_OLDER_THAN, ""), named=False)
+        at.check_enum(match, (EXACT, NOT_OLDER_THAN, ""), named=False)
         if match == EXACT and options.resource_version == "0":
             at.forbidden('resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
     if options.send_initial_events is not None:
@@ -169,7 +174,7 @@ def _validate_watch(options: Options, field: Field) -> None:
     if match:
         if options.send_initial_events is None:
             at.forbidden("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided")
-        at.choice(match, (NOT_OLDER_THAN,), named=False)
+        at.check_enum(match, (NOT_OLDER_THAN,), named=False)
         if options.continue_:
             at.forbidden(_WITH_CONTINUE)
 
@@ -182,35 +187,35 @@ def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, fie
         validate_field_manager(manager, field.child("fieldManager"))
     if set(dry_run) - {"All"}:
         field.child("dryRun").not_supported(dry_run, ("All",))
-    field.child("fieldValidation").choice(validation, FIELD_VALIDATION, named=False)
+    field.child("fieldValidation").check_enum(validation, FIELD_VALIDATION, named=False)
 
 
 _PARSERS: Final[dict[str, Callable[[Query], Options]]] = {
-    "get": _get,
-    "list": _listing("list"),
-    "create": _write("CreateOptions"),
-    "update": _write("UpdateOptions"),
-    "patch": _write("PatchOptions"),
-    "delete": _delete,
-    "deletecollection": _delete_collection,
+    "get": _parse_get_options,
+    "list": _make_list_parser("list"),
+    "create": _make_write_parser("CreateOptions"),
+    "update": _make_write_parser("UpdateOptions"),
+    "patch": _make_write_parser("PatchOptions"),
+    "delete": _parse_delete,
+    "deletecollection": _parse_delete_collection,
 }
 
 
-def _refuse(kind: str, errors: list[FieldError]) -> None:
+def _raise_if_invalid(kind: str, errors: list[FieldError]) -> None:
     if errors:
         raise invalid(f"{kind}.meta.k8s.io", "", errors)
 
 
-def _version(query: Query) -> str | None:
-    return first(query, "resourceVersion") if "resourceVersion" in query else None
+def _parse_resource_version(query: Query) -> str | None:
+    return first_query_value(query, "resourceVersion") if "resourceVersion" in query else None
 
 
-def _bool(query: Query, key: str) -> bool | None:
+def _parse_bool(query: Query, key: str) -> bool | None:
     values = query.get(key)
-    return is_true(values[0]) if values else None
+    return parse_query_bool(values[0]) if values else None
 
 
-def _int(query: Query, key: str) -> int | None:
+def _parse_int(query: Query, key: str) -> int | None:
     """Parses as Go's strconv.ParseInt does with base 10 and 64 bits, with the same errors."""
     values = query.get(key)
     if not values:
@@ -224,15 +229,15 @@ def _int(query: Query, key: str) -> int | None:
     return number
 
 
-def _moment(query: Query, key: str) -> Time | None:
-    text = first(query, key)
+def _parse_time(query: Query, key: str) -> Time | None:
+    text = first_query_value(query, key)
     try:
         return Time(text) if text not in ("", "null") else None
     except TimeError as error:
         raise bad_request(str(error)) from None
 
 
-def _ports(query: Query, key: str) -> tuple[int, ...]:
+def _parse_ports(query: Query, key: str) -> tuple[int, ...]:
     numbers = ",".join(query[key]).split(",")
     for number in numbers:
         fault = "value out of range" if number.isascii() and number.isdecimal() else "invalid syntax"
@@ -246,27 +251,27 @@ def _ports(query: Query, key: str) -> tuple[int, ...]:
 
 _PARAMETERS: Final[Mapping[str, Callable[[Query, str], Any]]] = {
     "command": lambda query, key: tuple(query[key]),
-    "container": first,
-    "follow": _bool,
-    "insecureSkipTLSVerifyBackend": _bool,
-    "limitBytes": _int,
-    "ports": _ports,
-    "previous": _bool,
-    "sinceSeconds": _int,
-    "sinceTime": _moment,
-    "stderr": _bool,
-    "stdin": _bool,
-    "stdout": _bool,
-    "stream": first,
-    "tailLines": _int,
-    "timestamps": _bool,
-    "tty": _bool,
+    "container": first_query_value,
+    "follow": _parse_bool,
+    "insecureSkipTLSVerifyBackend": _parse_bool,
+    "limitBytes": _parse_int,
+    "ports": _parse_ports,
+    "previous": _parse_bool,
+    "sinceSeconds": _parse_int,
+    "sinceTime": _parse_time,
+    "stderr": _parse_bool,
+    "stdin": _parse_bool,
+    "stdout": _parse_bool,
+    "stream": first_query_value,
+    "tailLines": _parse_int,
+    "timestamps": _parse_bool,
+    "tty": _parse_bool,
 }
 """Maps each query parameter name to its parser, for all options types."""
 
 
 @memoize(256)
-def user_agent_manager(user_agent: str) -> str:
+def field_manager_from_user_agent(user_agent: str) -> str:
     """Returns the default field manager for a write: the user agent up to the first slash."""
     name = "".join(character for character in user_agent.partition("/")[0] if character.isprintable())
     return name.encode()[:MAX_FIELD_MANAGER].decode("utf-8", "ignore")

@@ -11,7 +11,7 @@ from kube.apimachinery.errors import method_not_allowed
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
 from kube.apiserver.endpoints.health import HealthChecks, version_document
 from kube.apiserver.endpoints.zpages import ZPages
-from kube.apiserver.http.messages import HttpRequest, HttpResponse, Later, text
+from kube.apiserver.http.messages import HttpRequest, HttpResponse, Later, text_response
 
 METRICS_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -26,7 +26,7 @@ class DocumentHandler(Protocol):
     def paths(self) -> list[str]: ...
 
 
-class DocumentsOnDemand:
+class LazyDocumentHandler:
     """Serves the paths below `prefix` with a handler that is created on first use."""
 
     def __init__(self, prefix: str, make: Callable[[], DocumentHandler]) -> None:
@@ -40,7 +40,7 @@ class DocumentsOnDemand:
         return self._handler().paths()
 
 
-class FixedDocuments:
+class StaticDocumentHandler:
     """Serves static JSON documents, keyed by path."""
 
     def __init__(self, texts: Mapping[str, bytes]) -> None:
@@ -48,7 +48,7 @@ class FixedDocuments:
 
     def serve(self, request: HttpRequest) -> HttpResponse | None:
         found = self._texts.get(request.path)
-        return None if found is None else _indented(found)
+        return None if found is None else _indented_json_response(found)
 
     def paths(self) -> list[str]:
         return list(self._texts)
@@ -77,24 +77,24 @@ class PathHandler:
         if (health := await self._health.serve(request.path, request.query)) is not None:
             return health  # health checks accept any HTTP method
         if self._zpages is not None and request.path in self._zpages.paths:
-            return self._zpages.serve(request, self._index())  # z-pages accept any HTTP method
-        answer = self._find(request)
+            return self._zpages.serve(request, self._list_paths())  # z-pages accept any HTTP method
+        answer = self._route_request(request)
         if answer is None:
-            return not_found()
+            return not_found_response()
         if request.method not in ("GET", "HEAD"):
             raise method_not_allowed()
         return answer if isinstance(answer, HttpResponse) else await answer()
 
-    def _find(self, request: HttpRequest) -> HttpResponse | Later | None:
+    def _route_request(self, request: HttpRequest) -> HttpResponse | Later | None:
         path = request.path
         if path in ("/version", "/version/"):
-            return _indented(self._version)
+            return _indented_json_response(self._version)
         if path == "/metrics":
             return self._serve_metrics
         if path == "/metrics/slis":
-            return HttpResponse(200, self._health.metrics(), METRICS_TYPE)
+            return HttpResponse(200, self._health.render_metrics(), METRICS_TYPE)
         if path in ("", "/"):
-            return _indented(msgspec.json.encode({"paths": self._index()}))
+            return _indented_json_response(msgspec.json.encode({"paths": self._list_paths()}))
         for documents in self._documents:
             answer = documents.serve(request)
             if answer is not None:
@@ -104,7 +104,7 @@ class PathHandler:
     async def _serve_metrics(self) -> HttpResponse:
         return HttpResponse(200, await self._metrics(), METRICS_TYPE)
 
-    def _index(self) -> list[str]:
+    def _list_paths(self) -> list[str]:
         found = ["/metrics", "/metrics/slis", "/version", *self._health.paths()]
         if self._zpages is not None:
             found += self._zpages.paths
@@ -113,10 +113,10 @@ class PathHandler:
         return sorted(found)
 
 
-def _indented(document: bytes) -> HttpResponse:
+def _indented_json_response(document: bytes) -> HttpResponse:
     """Returns an indented JSON response. Kubernetes indents non-API documents for all clients."""
     return HttpResponse(200, msgspec.json.format(document, indent=2))
 
 
-def not_found() -> HttpResponse:
-    return text(404, "404 page not found\n")
+def not_found_response() -> HttpResponse:
+    return text_response(404, "404 page not found\n")

@@ -10,8 +10,8 @@ from msgspec import Struct
 
 from kube.api.resources import Resource, ResourceTable, Subresource
 from kube.apimachinery import errors, fields
-from kube.apimachinery.errors import ApiError, generic, method_not_allowed
-from kube.apiserver.http.messages import NO_QUERY, Query, first
+from kube.apimachinery.errors import ApiError, generic_server_response, method_not_allowed
+from kube.apiserver.http.messages import NO_QUERY, Query, first_query_value
 from kube.base.cache import memoize
 
 _VERBS: Final = {
@@ -62,33 +62,33 @@ class Route(Struct, frozen=True):
     subresource: Subresource | None = None
 
 
-def is_true(text: str) -> bool:
+def parse_query_bool(text: str) -> bool:
     """Parses a boolean query parameter as upstream does: every value except `0` and `false` is true."""
     return text.lower() not in ("false", "0")
 
 
 def request_info(method: str, path: str, query: Query = NO_QUERY) -> RequestInfo:
     if query:
-        return _request_info(method, path, query)
-    return _known_info(method, path)
+        return _parse_request_info(method, path, query)
+    return _cached_request_info(method, path)
 
 
 @memoize(1024)
-def _known_info(method: str, path: str) -> RequestInfo:
+def _cached_request_info(method: str, path: str) -> RequestInfo:
     """Cached, because the same collection paths are requested repeatedly."""
-    return _request_info(method, path, NO_QUERY)
+    return _parse_request_info(method, path, NO_QUERY)
 
 
-def _request_info(method: str, path: str, query: Query) -> RequestInfo:
+def _parse_request_info(method: str, path: str, query: Query) -> RequestInfo:
     parts = path.strip("/").split("/")
     if parts[0] == "api" and len(parts) >= 3:
-        return _resource_info(method, path, query, "", parts[1:])
+        return _parse_resource_path(method, path, query, "", parts[1:])
     if parts[0] == "apis" and len(parts) >= 4:
-        return _resource_info(method, path, query, parts[1], parts[2:])
+        return _parse_resource_path(method, path, query, parts[1], parts[2:])
     return RequestInfo(path=path, verb=method.lower(), method=method)
 
 
-def _resource_info(method: str, path: str, query: Query, group: str, parts: list[str]) -> RequestInfo:
+def _parse_resource_path(method: str, path: str, query: Query, group: str, parts: list[str]) -> RequestInfo:
     """Parses a resource path. `parts` holds its segments, starting with the API version."""
     version, *parts = parts
     verb = _VERBS.get(method, "")
@@ -103,12 +103,15 @@ def _resource_info(method: str, path: str, query: Query, group: str, parts: list
     if not name:
         if verb == "get":
             watch = query.get("watch")
-            verb = "watch" if watch and is_true(watch[0]) else "list"
+            verb = "watch" if watch and parse_query_bool(watch[0]) else "list"
         elif verb == "delete":
             verb = "deletecollection"
     label_selector = field_selector = ""
     if verb in _SELECTING or verb == "deletecollection":
-        label_selector, field_selector = first(query, "labelSelector"), first(query, "fieldSelector")
+        label_selector, field_selector = (
+            first_query_value(query, "labelSelector"),
+            first_query_value(query, "fieldSelector"),
+        )
     return RequestInfo(
         path=path,
         verb=verb,
@@ -119,14 +122,14 @@ def _resource_info(method: str, path: str, query: Query, group: str, parts: list
         resource=parts[0],
         subresource=parts[2] if len(parts) > 2 else "",
         name=name,
-        selected_name=_selected_name(field_selector) if verb in _SELECTING else "",
+        selected_name=_name_from_field_selector(field_selector) if verb in _SELECTING else "",
         label_selector=label_selector,
         field_selector=field_selector,
         rest=tuple(parts[3:]),
     )
 
 
-def _selected_name(field_selector: str) -> str:
+def _name_from_field_selector(field_selector: str) -> str:
     if "metadata.name" not in field_selector:
         return ""
     try:
@@ -143,28 +146,32 @@ def find_route(info: RequestInfo, table: ResourceTable) -> Route:
     verb. Errors for custom resources name the resource, as those of upstream's CRD handler do.
     """
     resource = table.get(info.group, info.version, info.resource)
-    if resource is None or not _scope_fits(info, resource):
-        raise not_found()
+    if resource is None or not _matches_scope(info, resource):
+        raise not_found_error()
     if not info.subresource:
-        if info.verb not in resource.verbs or not _names_fit(info, resource):
-            raise _unsupported(info, resource) if _has_path(info, resource) else not_found()
+        if info.verb not in resource.verbs or not _name_matches_verb(info, resource):
+            raise (
+                _unsupported_verb_error(info, resource)
+                if _is_path_served(info, resource)
+                else not_found_error()
+            )
         return Route(resource)
     subresource = resource.subresource(info.subresource)
     if subresource is None and resource.is_custom:
         raise errors.not_found(resource.group_resource, info.name)
     if subresource is None or (info.rest and not subresource.takes_path):
-        raise not_found()
+        raise not_found_error()
     allowed = (
         info.method in subresource.methods
         if subresource.is_connection
         else info.verb in subresource.verbs and info.method != "HEAD"
     )
     if not allowed:
-        raise _unsupported(info, resource)
+        raise _unsupported_verb_error(info, resource)
     return Route(resource, subresource)
 
 
-def _unsupported(info: RequestInfo, resource: Resource) -> ApiError:
+def _unsupported_verb_error(info: RequestInfo, resource: Resource) -> ApiError:
     if not resource.is_custom:
         return method_not_allowed()
     if not info.name and info.verb in _NAMED:
@@ -172,7 +179,7 @@ def _unsupported(info: RequestInfo, resource: Resource) -> ApiError:
     return errors.method_not_supported(resource.group_resource, info.verb)
 
 
-def _scope_fits(info: RequestInfo, resource: Resource) -> bool:
+def _matches_scope(info: RequestInfo, resource: Resource) -> bool:
     """Returns whether the path matches the resource's scope: namespaced objects need a namespace, and
     cluster-scoped objects must not have one.
     """
@@ -183,14 +190,14 @@ def _scope_fits(info: RequestInfo, resource: Resource) -> bool:
     return not info.namespace
 
 
-def _has_path(info: RequestInfo, resource: Resource) -> bool:
+def _is_path_served(info: RequestInfo, resource: Resource) -> bool:
     """Returns whether any verb is served at this path. For example, reviews have no path for a single object."""
     if info.name:
         return not _NAMED.isdisjoint(resource.verbs)
     return bool(info.namespace) or not resource.namespaced or "list" in resource.verbs
 
 
-def _names_fit(info: RequestInfo, resource: Resource) -> bool:
+def _name_matches_verb(info: RequestInfo, resource: Resource) -> bool:
     """Returns whether the path includes an object name when the verb requires one, and omits it for create."""
     if info.method == "HEAD":
         return resource.is_custom
@@ -199,5 +206,5 @@ def _names_fit(info: RequestInfo, resource: Resource) -> bool:
     return info.verb not in _NAMED or bool(info.name)
 
 
-def not_found() -> ApiError:
-    return generic(404, "")
+def not_found_error() -> ApiError:
+    return generic_server_response(404, "")

@@ -15,17 +15,17 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.backend.interface import DirectBackend
 from kube.apiserver.endpoints.body import BodyReader
-from kube.apiserver.endpoints.encoding import audited_document, encode_result
-from kube.apiserver.endpoints.negotiation import Representation, negotiate, with_pretty
-from kube.apiserver.endpoints.options import parse_options, user_agent_manager
+from kube.apiserver.endpoints.encoding import encode_for_audit, encode_result
+from kube.apiserver.endpoints.negotiation import Representation, apply_pretty_option, negotiate
+from kube.apiserver.endpoints.options import field_manager_from_user_agent, parse_options
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
 from kube.apiserver.endpoints.requestinfo import RequestInfo, Route
-from kube.apiserver.endpoints.tables import in_order_of_rows, include_object
-from kube.apiserver.endpoints.watch import Flusher, Frames, WatchStream
-from kube.apiserver.http.compression import GZIP_HEADERS, takes_gzip
+from kube.apiserver.endpoints.tables import parse_include_object, sort_for_table
+from kube.apiserver.endpoints.watch import FrameEncoder, WatchFlusher, WatchStream
+from kube.apiserver.http.compression import GZIP_HEADERS, accepts_gzip
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpStream
 from kube.apiserver.registry.rest import ObjectResult, Result
-from kube.apiserver.storage.continue_token import single_revision
+from kube.apiserver.storage.continue_token import parse_watch_or_get_revision
 from kube.apiserver.storage.interface import ListResult
 from kube.base.cause import Tracer
 from kube.base.clock import Clock
@@ -68,7 +68,7 @@ class ResourceHandler:
         self._connections = connections
         self._bodies = bodies
         self._clock = clock
-        self._flusher = Flusher(watches_first=watches_first)
+        self._flusher = WatchFlusher(watches_first=watches_first)
         self._events = metrics.counter(
             "apiserver_watch_events_total", "Events sent to watches.", ("group", "version", "resource")
         )
@@ -82,11 +82,11 @@ class ResourceHandler:
             if request.audit is not None:
                 request.audit.is_deprecated = True
         if info.verb == "watch":
-            return await self._watch(request, info, route, user)
+            return await self._serve_watch(request, info, route, user)
         if route.subresource is not None and (route.subresource.is_connection or route.subresource.options):
             return await self._connections.handle(request, info, route, user)
-        form = self._form(request, route)
-        include = include_object(request.query) if form.transform == "Table" else ""
+        form = self._negotiate_format(request, route)
+        include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options(info.verb, request.query)
         body: Any = None
         if info.verb in _BODIES:
@@ -94,24 +94,24 @@ class ResourceHandler:
         elif info.verb == "patch":
             body = await self._read_patch(request, route)
         elif info.verb in ("delete", "deletecollection"):
-            options = await self._with_delete_options(request, options)
-        call = _call(info, route, options, body)
-        manager = user_agent_manager(request.header("User-Agent"))
+            options = await self._read_delete_options(request, options)
+        call = _build_backend_request(info, route, options, body)
+        manager = field_manager_from_user_agent(request.header("User-Agent"))
         result = await self._backend.call(
             call, user, warnings, manager, is_permitted=True, observation=request.observation
         )
-        if self._flusher.goes_before_response(call):
+        if self._flusher.must_flush_before_response(call):
             await self._flusher.flush()
         if form.transform == "Table" and isinstance(result, ListResult):
-            result = await in_order_of_rows(route.resource.printer, result)
+            result = await sort_for_table(route.resource.printer, result)
         now = self._clock.now()
         answer = await offload(partial(encode_result, result, route.resource, form, include, now))
         document = None
         if request.audit is not None:
-            document = await audited_document(
+            document = await encode_for_audit(
                 request.audit, result, route.resource, form, include=include, now=now
             )
-        return HttpResponse(status_of(result), answer, form.content_type, document=document)
+        return HttpResponse(success_status_code(result), answer, form.content_type, document=document)
 
     async def _read_object(
         self,
@@ -131,25 +131,25 @@ class ResourceHandler:
         except ApiError as error:
             if error.code != 413 or info.verb != "update":
                 raise
-            body = await read(stored=await self._stored(info, route, user))
+            body = await read(stored=await self._get_stored_json(info, route, user))
         if request.audit is not None:
-            request.audit.sends(row.objects, body)
+            request.audit.set_request_object(row.objects, body)
         return body
 
     async def _read_patch(self, request: HttpRequest, route: Route) -> Any:
         data, content_type = await request.body(), request.header("Content-Type")
         patch = await self._bodies.read_patch(data, content_type, is_custom=route.resource.is_custom)
         if request.audit is not None:
-            request.audit.sends_patch(patch)
+            request.audit.set_request_patch(patch)
         return patch
 
-    async def _stored(self, info: RequestInfo, route: Route, user: UserInfo) -> bytes:
+    async def _get_stored_json(self, info: RequestInfo, route: Route, user: UserInfo) -> bytes:
         """Returns the JSON of the object being updated, or b"" if it does not exist. It may already exceed
         the body size limits.
 
         The user needs no read permission, because only the object's size is used.
         """
-        call = replace(_call(info, route, NO_OPTIONS, None), verb="get")
+        call = replace(_build_backend_request(info, route, NO_OPTIONS, None), verb="get")
         try:
             found = await self._backend.call(call, user, [], is_permitted=True)
         except ApiError as error:
@@ -159,25 +159,25 @@ class ResourceHandler:
         assert isinstance(found, ObjectResult)
         return found.encoded
 
-    async def _watch(
+    async def _serve_watch(
         self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo
     ) -> HttpStream:
         websocket = request.upgrade == "websocket"
         if websocket:
-            from kube.apiserver.http.upgrade import check_handshake  # noqa: PLC0415  # few clusters need it
+            from kube.apiserver.http.upgrade import validate_websocket_handshake  # noqa: PLC0415  # few clusters need it
 
-            check_handshake(request)
+            validate_websocket_handshake(request)
         protobuf = not websocket and _has_protobuf(route.resource)
         form = negotiate(request.header("Accept"), streaming=True, protobuf=protobuf)
-        include = include_object(request.query) if form.transform == "Table" else ""
+        include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options("watch", request.query, self._features)
         # Reject an invalid resourceVersion now, because later errors are sent as watch events.
-        single_revision(options.resource_version or "")
+        parse_watch_or_get_revision(options.resource_version or "")
         is_watch_list = bool(options.send_initial_events and options.allow_watch_bookmarks)
         may_compress = is_watch_list and not websocket and "WatchListCompression" in self._features
-        gzipped = may_compress and takes_gzip(request.header("Accept-Encoding"))
+        gzipped = may_compress and accepts_gzip(request.header("Accept-Encoding"))
         tracer = self._tracer if request.header(TRACED_EVENTS) else None
-        frames = Frames(
+        frames = FrameEncoder(
             form,
             route.resource,
             include,
@@ -188,9 +188,9 @@ class ResourceHandler:
         )
         stream = WatchStream(frames, self._flusher, self._events.child(*route.resource.gvr))
         try:
-            stream.started(
+            stream.on_watch_started(
                 await self._backend.watch(
-                    _call(info, route, options, None),
+                    _build_backend_request(info, route, options, None),
                     user,
                     stream,
                     is_permitted=True,
@@ -204,27 +204,27 @@ class ResourceHandler:
         content_type = f"{form.content_type};stream=watch" if form.media == "protobuf" else form.content_type
         return HttpStream(stream, content_type, websocket=websocket, headers=GZIP_HEADERS if gzipped else ())
 
-    async def _with_delete_options(self, request: HttpRequest, options: Options) -> Options:
+    async def _read_delete_options(self, request: HttpRequest, options: Options) -> Options:
         """Reads DeleteOptions from the request body. If present, they replace the query's options."""
         data = await request.body()
         if not data:
             return options
         delete = await self._bodies.read_delete_options(data, request.header("Content-Type"))
         if request.audit is not None:
-            request.audit.sends_options(delete)
+            request.audit.set_delete_options(delete)
         return replace(options, delete=delete, dry_run=bool(delete.dry_run))
 
-    def _form(self, request: HttpRequest, route: Route) -> Representation:
+    def _negotiate_format(self, request: HttpRequest, route: Route) -> Representation:
         """Negotiates the response format. Create-only resources, such as reviews and bindings, have no Table form."""
         verbs = (route.subresource or route.resource).verbs
         tables = verbs != ("create",) and (
             route.subresource is None or route.resource.group_resource not in _WITHOUT_TABLE_OF_STATUS
         )
         form = negotiate(request.header("Accept"), transforms=tables, protobuf=_has_protobuf(route.resource))
-        return with_pretty(form, request.query, request.header("User-Agent"))
+        return apply_pretty_option(form, request.query, request.header("User-Agent"))
 
 
-def _call(info: RequestInfo, route: Route, options: Options, body: Any) -> Request:
+def _build_backend_request(info: RequestInfo, route: Route, options: Options, body: Any) -> Request:
     namespace = info.namespace if route.resource.namespaced else ""
     return Request(
         verb=info.verb,  # type: ignore[arg-type]  # find_route has validated the verb
@@ -239,10 +239,10 @@ def _call(info: RequestInfo, route: Route, options: Options, body: Any) -> Reque
 
 def _has_protobuf(resource: Resource) -> bool:
     """Custom resources have no protobuf messages."""
-    return not resource.is_custom and protobuf.has_message(resource.api_version, resource.kind)
+    return not resource.is_custom and protobuf.supports_protobuf(resource.api_version, resource.kind)
 
 
-def status_of(result: Result) -> int:
+def success_status_code(result: Result) -> int:
     """Returns the HTTP status code for a successful result."""
     if isinstance(result, ListResult):
         return 200

@@ -17,7 +17,7 @@ from kube.apimachinery.errors import bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ListMeta, PartialObjectMetadata, Table, TableRow
 from kube.apimachinery.serializer import encode
-from kube.apiserver.http.messages import Query, first
+from kube.apiserver.http.messages import Query, first_query_value
 from kube.apiserver.storage.interface import Entry, ListResult
 from kube.base.checkpoints import batches
 
@@ -31,16 +31,16 @@ _PRINTED_AS: Final[Mapping[type, type]] = {
 """Maps API types to their storage version, which is what the table printers expect."""
 
 
-def include_object(query: Query) -> str:
+def parse_include_object(query: Query) -> str:
     """Returns the `includeObject` query parameter, which defaults to Metadata. Raises ApiError 400."""
-    wanted = first(query, "includeObject") or "Metadata"
+    wanted = first_query_value(query, "includeObject") or "Metadata"
     if wanted not in INCLUDE_OBJECT:
         why = f"includeObject: Invalid value: {quote(wanted)}: must be 'Metadata', 'Object', 'None', or empty"
         raise bad_request(f"Unable to convert to Table as requested: {why}")
     return wanted
 
 
-class TableMaker:
+class TableBuilder:
     """Builds Table objects for one kind. The `now` parameters are Unix timestamps."""
 
     def __init__(self, printer: Printer, include: str, version: str) -> None:
@@ -49,7 +49,7 @@ class TableMaker:
         self._include = include
         self._api_version = f"{META_GROUP}/{version}"
 
-    def head(self, metadata: ListMeta, *, columns: bool = True) -> Table:
+    def build_header(self, metadata: ListMeta, *, columns: bool = True) -> Table:
         """A table without rows."""
         return Table(
             api_version=self._api_version,
@@ -58,42 +58,42 @@ class TableMaker:
             column_definitions=self._printer.columns if columns else cast("Any", None),
         )
 
-    def of_nothing(self, metadata: ListMeta) -> Table:
+    def build_for_empty_list(self, metadata: ListMeta) -> Table:
         """Returns the Table for an empty list. As upstream, `rows` is null for kinds that only have the
         default columns.
         """
-        table = self.head(metadata)
+        table = self.build_header(metadata)
         return replace(table, rows=cast("Any", None)) if self._printer is DEFAULT else table
 
-    def row(self, obj: Any, encoded: bytes | None, now: float) -> TableRow:
+    def build_row(self, obj: Any, encoded: bytes | None, now: float) -> TableRow:
         """`encoded` is the object's JSON, which is needed only if rows contain whole objects."""
         printer, printed = self._printer, obj
         if (stored := _PRINTED_AS.get(type(obj))) is not None:
             printed = convert(obj, stored)
         cells, conditions = printer.cells(printed, now), printer.conditions(printed)
-        return TableRow(cells=cells, conditions=conditions, object=self._object(obj, encoded))
+        return TableRow(cells=cells, conditions=conditions, object=self._encode_row_object(obj, encoded))
 
-    def entry_row(self, entry: Entry, now: float) -> TableRow:
-        return self.row(entry.object, entry.encoded if self._include == "Object" else None, now)
+    def build_entry_row(self, entry: Entry, now: float) -> TableRow:
+        return self.build_row(entry.object, entry.encoded if self._include == "Object" else None, now)
 
-    def _object(self, obj: Any, encoded: bytes | None) -> Raw:
+    def _encode_row_object(self, obj: Any, encoded: bytes | None) -> Raw:
         if self._include == "None":
             return _NULL
         if self._include == "Object":
             return Raw(encoded if encoded is not None else encode(obj))
         return Raw(encode(partial_metadata(obj, self._api_version)))
 
-    def of_object(self, obj: Any, encoded: bytes | None, now: float, *, columns: bool = True) -> Table:
+    def build_for_object(self, obj: Any, encoded: bytes | None, now: float, *, columns: bool = True) -> Table:
         """Returns a single-row Table with the object's resourceVersion."""
-        head = self.head(ListMeta(resource_version=obj.metadata.resource_version), columns=columns)
-        return replace(head, rows=(self.row(obj, encoded, now),))
+        head = self.build_header(ListMeta(resource_version=obj.metadata.resource_version), columns=columns)
+        return replace(head, rows=(self.build_row(obj, encoded, now),))
 
 
-def printer_of_list(printer: Printer, entries: Iterable[Entry]) -> Printer:
+def printer_for_list(printer: Printer, entries: Iterable[Entry]) -> Printer:
     return printer if printer.of_list is None else printer.of_list(entry.object for entry in entries)
 
 
-async def in_order_of_rows(printer: Printer, result: ListResult) -> ListResult:
+async def sort_for_table(printer: Printer, result: ListResult) -> ListResult:
     """Sorts a list into the printer's row order. A long list is processed over several event loop iterations."""
     order = printer.order
     if order is None:

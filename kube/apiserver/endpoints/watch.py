@@ -19,11 +19,11 @@ from kube.api import protobuf
 from kube.api.resources import Resource
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
-from kube.apiserver.endpoints.encoding import protobuf_item
+from kube.apiserver.endpoints.encoding import cached_protobuf_message
 from kube.apiserver.endpoints.negotiation import Representation
-from kube.apiserver.endpoints.tables import META_GROUP, TableMaker, partial_metadata
+from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata
 from kube.apiserver.http.compression import gzip_member
-from kube.apiserver.http.framing import chunk
+from kube.apiserver.http.framing import encode_chunk
 from kube.apiserver.http.messages import ConnectionDroppedError, StreamWriter
 from kube.apiserver.storage.interface import StoredEvent
 from kube.base.byte_limit import ByteLimit
@@ -35,22 +35,22 @@ from kube.client.interface import Request, WatchHandle
 MAX_PENDING: Final = 10_000
 """The maximum number of events queued for a slow client, not counting the initial state."""
 _LOG: Final = get_logger(__name__)
-_WRITE: Final = 256 * 1024
+_MAX_WRITE_BYTES: Final = 256 * 1024
 """The maximum bytes per write. Remaining events are written in a later event loop iteration."""
-_TURN_SECONDS: Final = 0.001
-_TURN_SECONDS_PER_EVENT: Final = 0.00002
+_TIME_SLICE_SECONDS: Final = 0.001
+_TIME_SLICE_PER_EVENT: Final = 0.00002
 """Extra time budget per queued event, so that streams with a large backlog can catch up."""
 _CHEAP_SECONDS: Final = 0.001
 """A flush round shorter than this is not followed by a pause."""
-_MAX_REST_SECONDS: Final = 0.02
+_MAX_PAUSE_SECONDS: Final = 0.02
 
 
-class _Event(Struct, frozen=True):
+class _WatchEvent(Struct, frozen=True):
     type: str
     object: Raw
 
 
-class _Write(Struct, frozen=True):
+class _WriteBatch(Struct, frozen=True):
     """A batch of events and the encoded messages that a stream sends for them in one write."""
 
     events: list[StoredEvent]
@@ -58,35 +58,35 @@ class _Write(Struct, frozen=True):
     is_full: bool
 
 
-def _plain_line(event: StoredEvent) -> bytes:
+def _encode_json_event(event: StoredEvent) -> bytes:
     return b'{"type":"%b","object":%b}\n' % (event.type.encode(), event.entry.encoded)
 
 
-def _traced_line(event: StoredEvent, tracer: Tracer) -> bytes:
-    headers = tracer.headers(event.entry.cause)
+def _encode_traced_event(event: StoredEvent, tracer: Tracer) -> bytes:
+    headers = tracer.to_headers(event.entry.cause)
     return encode({"type": event.type, **headers, "object": Raw(event.entry.encoded)}) + b"\n"
 
 
-def _plain_chunk(event: StoredEvent) -> bytes:
-    return chunk(_plain_line(event))
+def _encode_json_event_chunk(event: StoredEvent) -> bytes:
+    return encode_chunk(_encode_json_event(event))
 
 
-def _line(type_: str, body: bytes) -> bytes:
-    return encode(_Event(type_, Raw(body))) + b"\n"
+def _json_event_frame(type_: str, body: bytes) -> bytes:
+    return encode(_WatchEvent(type_, Raw(body))) + b"\n"
 
 
-def _protobuf_frame(event: StoredEvent) -> bytes:
+def _encode_protobuf_event(event: StoredEvent) -> bytes:
     obj = event.entry.object
-    return protobuf.watch_event(
-        event.type, protobuf.envelope(obj.api_version, obj.kind, protobuf_item(event.entry))
+    return protobuf.encode_watch_event(
+        event.type, protobuf.wrap_in_envelope(obj.api_version, obj.kind, cached_protobuf_message(event.entry))
     )
 
 
-def _protobuf_line(type_: str, body: bytes) -> bytes:
-    return protobuf.watch_event(type_, protobuf.json_to_protobuf(body))
+def _protobuf_event_frame(type_: str, body: bytes) -> bytes:
+    return protobuf.encode_watch_event(type_, protobuf.json_to_protobuf(body))
 
 
-class Frames:
+class FrameEncoder:
     """Encodes the frames of one watch for its representation and transport.
 
     Frames are shared between streams with the same representation. The exception is a stream's first Table,
@@ -113,67 +113,67 @@ class Frames:
         self._chunked = chunked
         self._gzipped = gzipped
         wrapped = chunked and not gzipped
-        self._wrap: Callable[[bytes], bytes] = chunk if wrapped else bytes
+        self._wrap: Callable[[bytes], bytes] = encode_chunk if wrapped else bytes
         self._first = False
         self._now = now
-        self._line = _protobuf_line if form.media == "protobuf" else _line
+        self._line = _protobuf_event_frame if form.media == "protobuf" else _json_event_frame
         self._make: Callable[[StoredEvent], bytes]
         if form.transform == "Table":
-            self._tables = TableMaker(resource.printer, include, form.version)
+            self._tables = TableBuilder(resource.printer, include, form.version)
             self._first = True
-            kind, self._make = f"table {form.version} {include}", self._table
+            kind, self._make = f"table {form.version} {include}", self._encode_table_frame
         elif form.transform:
             self._version = f"{META_GROUP}/{form.version}"
-            kind, self._make = f"{form.media} metadata {form.version}", self._metadata
+            kind, self._make = f"{form.media} metadata {form.version}", self._encode_metadata_frame
         elif form.media == "protobuf":
-            kind, self._make = "protobuf", lambda event: self._wrap(_protobuf_frame(event))
+            kind, self._make = "protobuf", lambda event: self._wrap(_encode_protobuf_event(event))
         elif tracer is not None:
-            kind, self._make = "traced", lambda event: self._wrap(_traced_line(event, tracer))
+            kind, self._make = "traced", lambda event: self._wrap(_encode_traced_event(event, tracer))
         else:
-            kind, self._make = "plain", _plain_chunk if wrapped else _plain_line
+            kind, self._make = "plain", _encode_json_event_chunk if wrapped else _encode_json_event
         self._key = intern(f"{kind} {wrapped}")
         self.shared = self._key if chunked and not self._first else None
         """A key common to all streams that write identical frames for the same events, or None if writes
         cannot be shared.
         """
 
-    def write_of(self, events: list[StoredEvent]) -> _Write:
+    def encode_batch(self, events: list[StoredEvent]) -> _WriteBatch:
         """Encodes as many leading events as fit in one write, but at least one."""
         frames: list[bytes] = []
         size = 0
         for event in events:
-            frames.append(self._frame(event))
+            frames.append(self._encode_frame(event))
             size += len(frames[-1])
-            if size >= _WRITE:
+            if size >= _MAX_WRITE_BYTES:
                 break
-        messages = [self._pack(b"".join(frames))] if self._chunked else frames
-        return _Write(events[: len(frames)], messages, size >= _WRITE)
+        messages = [self._compress_if_needed(b"".join(frames))] if self._chunked else frames
+        return _WriteBatch(events[: len(frames)], messages, size >= _MAX_WRITE_BYTES)
 
-    def _frame(self, event: StoredEvent) -> bytes:
+    def _encode_frame(self, event: StoredEvent) -> bytes:
         if self._first:
             self._first, self.shared = False, self._key if self._chunked else None
-            return self._wrap(self._table_line(event, columns=True))
+            return self._wrap(self._encode_table_event(event, columns=True))
         return event.view(self._key, self._make)
 
-    def error(self, error: ApiError) -> bytes:
-        return self._pack(self._wrap(self._line("ERROR", encode(error.to_status()))))
+    def encode_error(self, error: ApiError) -> bytes:
+        return self._compress_if_needed(self._wrap(self._line("ERROR", encode(error.to_status()))))
 
-    def _pack(self, frames: bytes) -> bytes:
+    def _compress_if_needed(self, frames: bytes) -> bytes:
         """Compresses and chunks the frames of one write if the stream is gzipped."""
-        return chunk(gzip_member(frames)) if self._gzipped else frames
+        return encode_chunk(gzip_member(frames)) if self._gzipped else frames
 
-    def _table(self, event: StoredEvent) -> bytes:
-        return self._wrap(self._table_line(event, columns=False))
+    def _encode_table_frame(self, event: StoredEvent) -> bytes:
+        return self._wrap(self._encode_table_event(event, columns=False))
 
-    def _table_line(self, event: StoredEvent, *, columns: bool) -> bytes:
-        table = self._tables.of_object(event.entry.object, None, self._now(), columns=columns)
-        return _line(event.type, encode(table))
+    def _encode_table_event(self, event: StoredEvent, *, columns: bool) -> bytes:
+        table = self._tables.build_for_object(event.entry.object, None, self._now(), columns=columns)
+        return _json_event_frame(event.type, encode(table))
 
-    def _metadata(self, event: StoredEvent) -> bytes:
+    def _encode_metadata_frame(self, event: StoredEvent) -> bytes:
         return self._wrap(self._line(event.type, encode(partial_metadata(event.entry.object, self._version))))
 
 
-class Flusher:
+class WatchFlusher:
     """Schedules the writes of all watch streams so that they do not starve other tasks.
 
     Under light load, streams write in the next event loop iteration. If many streams have events, a round
@@ -190,9 +190,9 @@ class Flusher:
         """The streams to flush in the next round."""
         self._scheduled = False
         self._spent = 0.0
-        self._last: dict[str, _Write] = {}
-        """Caches the latest write of this round for each `Frames.shared` key, so that identical streams can
-        reuse it.
+        self._last: dict[str, _WriteBatch] = {}
+        """Caches the latest write of this round for each `FrameEncoder.shared` key, so that identical streams
+        can reuse it.
         """
 
     def schedule(self, stream: "WatchStream") -> None:
@@ -200,9 +200,9 @@ class Flusher:
         self._next.append(stream)
         if not self._scheduled:
             self._scheduled = True
-            asyncio.get_running_loop().call_soon(self._begin)
+            asyncio.get_running_loop().call_soon(self._start_round)
 
-    def goes_before_response(self, call: Request) -> bool:
+    def must_flush_before_response(self, call: Request) -> bool:
         """Returns whether pending watch events must be flushed before responding to this request.
 
         Operators such as Kueue ignore objects whose namespace is not in their cache yet. A new Namespace's
@@ -217,16 +217,16 @@ class Flusher:
                 stream.flush()
             await asyncio.sleep(0)  # uvloop sends at the end of an iteration, in arbitrary socket order
 
-    def _begin(self) -> None:
+    def _start_round(self) -> None:
         self._due.extend(self._next)
         self._next.clear()
         self._spent = 0.0
-        self._turn()
+        self._flush_for_time_slice()
 
-    def _turn(self) -> None:
+    def _flush_for_time_slice(self) -> None:
         due = self._due
         begin = now = perf_counter()  # loop.time() does not advance within an iteration
-        until = begin + _TURN_SECONDS + due[0].waiting * _TURN_SECONDS_PER_EVENT
+        until = begin + _TIME_SLICE_SECONDS + due[0].pending_count * _TIME_SLICE_PER_EVENT
         while due:
             try:
                 due.popleft().flush()
@@ -238,23 +238,23 @@ class Flusher:
         self._spent += now - begin
         loop = asyncio.get_running_loop()
         if due:
-            loop.call_soon(self._turn)
+            loop.call_soon(self._flush_for_time_slice)
             return
         self._last.clear()
         if self._next:
             rest = self._spent if self._spent >= _CHEAP_SECONDS else 0.0
-            loop.call_later(min(rest, _MAX_REST_SECONDS), self._begin)
+            loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_round)
         else:
             self._scheduled = False
 
-    def next_write(self, frames: Frames, events: list[StoredEvent]) -> _Write:
+    def next_write(self, frames: FrameEncoder, events: list[StoredEvent]) -> _WriteBatch:
         """Returns the next write for these events. Consecutive streams with the same format and events share it."""
         key = frames.shared
         if key is None:
-            return frames.write_of(events)
+            return frames.encode_batch(events)
         last = self._last.get(key)
         if last is None or last.events != (events[: len(last.events)] if last.is_full else events):
-            last = self._last[key] = frames.write_of(events)
+            last = self._last[key] = frames.encode_batch(events)
         return last
 
 
@@ -265,7 +265,7 @@ class WatchStream:
     the server stops. When the watch closes, the stream sends its error, if any, and closes too.
     """
 
-    def __init__(self, frames: Frames, flusher: Flusher, sent: Counter) -> None:
+    def __init__(self, frames: FrameEncoder, flusher: WatchFlusher, sent: Counter) -> None:
         """``sent`` is the metric that counts sent events."""
         self._sent = sent
         self._frames = frames
@@ -282,11 +282,11 @@ class WatchStream:
         self._handle: WatchHandle | None = None
 
     @property
-    def waiting(self) -> int:
+    def pending_count(self) -> int:
         """The number of events not yet written."""
         return len(self._pending)
 
-    def started(self, handle: WatchHandle) -> None:
+    def on_watch_started(self, handle: WatchHandle) -> None:
         """Called once the initial state has been delivered. Only later events count toward the queue limit."""
         self._live = True
         self._initial = len(self._pending)
@@ -301,29 +301,29 @@ class WatchStream:
         if self._live and (
             len(self._pending) - self._initial > MAX_PENDING or self._limit.is_exceeded(waiting, events)
         ):
-            self._overrun()
+            self._drop_slow_client()
             return False
         if not waiting:
-            self._schedule()
+            self._schedule_flush()
         return True
 
     def closed(self, error: ApiError | None) -> None:
         self._ended = True
         self._handle = None
         self._error = error
-        self._schedule()
+        self._schedule_flush()
 
     # -- HTTP stream source
 
-    def opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
+    def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
         self._writer = writer
         self._finish = finish
-        self._schedule()
+        self._schedule_flush()
 
-    def resumed(self) -> None:
-        self._schedule()
+    def on_resumed(self) -> None:
+        self._schedule_flush()
 
-    def lost(self) -> None:
+    def on_lost(self) -> None:
         self._writer = None
         self._finish = None
         self._pending.clear()
@@ -331,7 +331,7 @@ class WatchStream:
             self._handle.cancel()
             self._handle = None
 
-    def _overrun(self) -> None:
+    def _drop_slow_client(self) -> None:
         """Disconnects a client that has fallen too far behind. It will resume from its last resourceVersion."""
         self._pending.clear()
         self._ended = True
@@ -340,7 +340,7 @@ class WatchStream:
             self._writer = self._finish = None
             writer.abort()
 
-    def _schedule(self) -> None:
+    def _schedule_flush(self) -> None:
         if not self._scheduled and self._writer is not None:
             self._scheduled = True
             self._flusher.schedule(self)
@@ -363,22 +363,22 @@ class WatchStream:
                     writer.write(message)
         except Exception as error:  # noqa: BLE001  # otherwise the stream would stay open but silent
             _LOG.error("watch event could not be encoded", exc_info=error)
-            self.lost()
+            self.on_lost()
             writer.abort()
             return
         if pending:
             if not writer.congested:
-                self._schedule()
+                self._schedule_flush()
         elif self._ended:
-            self._end(writer)
+            self._finish_stream(writer)
 
-    def _end(self, writer: StreamWriter) -> None:
+    def _finish_stream(self, writer: StreamWriter) -> None:
         if isinstance(self._error, ConnectionDroppedError):
             self._writer = self._finish = None
             writer.abort()
             return
         if self._error is not None:
-            writer.write(self._frames.error(self._error))
+            writer.write(self._frames.encode_error(self._error))
         finish, self._finish, self._writer = self._finish, None, None
         if finish is not None:
             finish()

@@ -14,8 +14,8 @@ from kube.api.releases.features import LATEST, Features
 from kube.apimachinery.errors import not_acceptable
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.endpoints.encoding import encode_document
-from kube.apiserver.endpoints.negotiation import JSON, YAML, Representation, parse_accept, with_pretty
-from kube.apiserver.http.messages import HttpRequest, HttpResponse, text
+from kube.apiserver.endpoints.negotiation import JSON, YAML, Representation, apply_pretty_option, parse_accept
+from kube.apiserver.http.messages import HttpRequest, HttpResponse, text_response
 from kube.base.clock import Clock
 from kube.base.process_metrics import BUILD
 
@@ -47,12 +47,12 @@ class ZPages:
     def serve(self, request: HttpRequest, paths: Iterable[str]) -> HttpResponse:
         """Serves one of the pages in ``KINDS``. ``paths`` lists all of the server's paths. Raises ApiError 406."""
         name, kind = request.path[1:], KINDS[request.path]
-        wanted = _negotiate(request.header("Accept"), kind)
-        fields, lines = self._status(paths) if kind == "Statusz" else self._settings()
+        wanted = _negotiate_format(request.header("Accept"), kind)
+        fields, lines = self._statusz_content(paths) if kind == "Statusz" else self._flagz_content()
         if wanted is None:
-            return text(200, "\n".join(("", f"{_COMPONENT} {name}", _CAUTION, *lines, "")))
+            return text_response(200, "\n".join(("", f"{_COMPONENT} {name}", _CAUTION, *lines, "")))
         form, version = wanted
-        form = with_pretty(form, request.query, request.header("User-Agent"))
+        form = apply_pretty_option(form, request.query, request.header("User-Agent"))
         page = {"kind": kind, "apiVersion": f"{_GROUP}/{version}", "metadata": {"name": _COMPONENT}, **fields}
         answer = HttpResponse(200, encode_document(msgspec.json.encode(page), form), form.content_type)
         if version == _DEPRECATED:
@@ -60,12 +60,12 @@ class ZPages:
             answer.headers.append(("Warning", f'299 - "{warning}"'))
         return answer
 
-    def _settings(self) -> tuple[dict[str, Any], list[str]]:
+    def _flagz_content(self) -> tuple[dict[str, Any], list[str]]:
         """Returns the `/flagz` content as object fields and as text lines."""
         flags = dict(sorted(self._flags().items()))
         return {"flags": flags}, [f"{name}={value}" for name, value in flags.items()]
 
-    def _status(self, paths: Iterable[str]) -> tuple[dict[str, Any], list[str]]:
+    def _statusz_content(self, paths: Iterable[str]) -> tuple[dict[str, Any], list[str]]:
         """Returns the `/statusz` content as object fields and as text lines."""
         up = max(0, int(self._clock.now() - self._started))
         started = datetime.fromtimestamp(self._started, UTC)
@@ -89,16 +89,16 @@ class ZPages:
         ]
 
 
-def _negotiate(accept: str, kind: str) -> tuple[Representation, str] | None:
+def _negotiate_format(accept: str, kind: str) -> tuple[Representation, str] | None:
     """Returns the requested format and API version, or None for plain text. Raises ApiError 406."""
     for clause in parse_accept(accept.strip() or _TEXT):
         given = dict(clause.parameters)
         group, version, wanted = (given.get(name, "") for name in ("g", "v", "as"))
-        if not (group or version or wanted) and clause.takes(_TEXT):
+        if not (group or version or wanted) and clause.matches(_TEXT):
             return None
         if (group, wanted) == (_GROUP, kind) and version in _VERSIONS:
-            if clause.takes(JSON):
+            if clause.matches(JSON):
                 return Representation(pretty=given.get("pretty") == "1"), version
-            if clause.takes(YAML):
+            if clause.matches(YAML):
                 return Representation("yaml"), version
     raise not_acceptable((JSON, YAML, _TEXT))

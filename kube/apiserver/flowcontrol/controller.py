@@ -16,12 +16,16 @@ from kube.api.types.flowcontrol_v1 import FlowSchema, PriorityLevelConfiguration
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.flowcontrol.default_objects import with_mandatory
+from kube.apiserver.flowcontrol.default_objects import add_mandatory_objects
 from kube.apiserver.flowcontrol.fair_queue import Waiter
-from kube.apiserver.flowcontrol.matching import Digest, matches
+from kube.apiserver.flowcontrol.matching import RequestDigest, matches
 from kube.apiserver.flowcontrol.metrics import FlowMetrics, SchemaMetrics
-from kube.apiserver.flowcontrol.schemas import in_order, level_of, with_conditions
-from kube.apiserver.flowcontrol.seats import SERVER_SEATS, Level, Seats
+from kube.apiserver.flowcontrol.schemas import (
+    priority_level_name,
+    sort_by_precedence,
+    update_dangling_conditions,
+)
+from kube.apiserver.flowcontrol.seats import SERVER_SEATS, PriorityLevel, SeatAllocator
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -31,7 +35,7 @@ from kube.client.typed import TypedClient
 
 T = TypeVar("T")
 
-STEPS_PER_TURN: Final = 64
+STEPS_PER_ITERATION: Final = 64
 """The maximum work per priority level in one event loop iteration: requests started plus response chunks sent."""
 WAIT_SECONDS: Final = 15.0
 """The maximum time a request may wait in a queue: a quarter of the request timeout."""
@@ -53,7 +57,9 @@ class Flow:
 
     __slots__ = ("headers", "key", "level", "metrics", "schema")
 
-    def __init__(self, schema: FlowSchema, level: Level, distinguisher: str, metrics: SchemaMetrics) -> None:
+    def __init__(
+        self, schema: FlowSchema, level: PriorityLevel, distinguisher: str, metrics: SchemaMetrics
+    ) -> None:
         self.metrics = metrics
         self.schema = schema.metadata.name
         self.level = level
@@ -88,15 +94,15 @@ class FlowController:
         self._tasks = tasks
         self._clock = clock
         self._read: tuple[object, object] = (None, None)
-        self._seats = Seats(STEPS_PER_TURN, seats)
+        self._seats = SeatAllocator(STEPS_PER_ITERATION, seats)
         self._is_turn_scheduled = False
         self._order: list[FlowSchema] = []
-        self._by_name: dict[str, Level] = {}
-        self._flows: LruCache[Digest, Flow] = LruCache(_MAX_FLOWS)
+        self._by_name: dict[str, PriorityLevel] = {}
+        self._flows: LruCache[RequestDigest, Flow] = LruCache(_MAX_FLOWS)
         self._metrics = FlowMetrics(metrics, lambda: self._by_name)
         self._log = get_logger(__name__)
 
-    async def flow(self, request: Digest) -> Flow:
+    async def get_flow(self, request: RequestDigest) -> Flow:
         levels, schemas = await self._levels.list(), await self._schemas.list()
         if self._read[0] is not levels or self._read[1] is not schemas:
             self._read = (levels, schemas)
@@ -106,24 +112,24 @@ class FlowController:
             flow = self._flows[request] = self._classify(request)
         return flow
 
-    def _classify(self, request: Digest) -> Flow:
+    def _classify(self, request: RequestDigest) -> Flow:
         last = self._order[-1]  # catch-all, unless an administrator has added schemas that sort after it
         schema = next((schema for schema in self._order if matches(schema, request)), last)
         method = schema.spec.distinguisher_method
         by = "" if method is None else request.user if method.type == "ByUser" else request.namespace
-        level = level_of(schema)
-        return Flow(schema, self._by_name[level], by, self._metrics.of(level, schema.metadata.name))
+        level = priority_level_name(schema)
+        return Flow(schema, self._by_name[level], by, self._metrics.for_schema(level, schema.metadata.name))
 
     def _configure(self, levels: Sequence[PriorityLevelConfiguration], schemas: Sequence[FlowSchema]) -> None:
         names = {level.metadata.name for level in levels}
-        changed = tuple(with_conditions(schemas, names, from_seconds(self._clock.now())))
-        self._by_name = dict(self._seats.configure(with_mandatory(levels, PriorityLevelConfiguration)))
-        self._order = in_order(with_mandatory(schemas, FlowSchema), self._by_name)
+        changed = tuple(update_dangling_conditions(schemas, names, from_seconds(self._clock.now())))
+        self._by_name = dict(self._seats.configure(add_mandatory_objects(levels, PriorityLevelConfiguration)))
+        self._order = sort_by_precedence(add_mandatory_objects(schemas, FlowSchema), self._by_name)
         self._flows.clear()
         if changed and not self._tasks.closed:
-            self._tasks.start(self._write(changed), name="flow schema conditions")
+            self._tasks.start(self._write_conditions(changed), name="flow schema conditions")
 
-    async def _write(self, schemas: Sequence[FlowSchema]) -> None:
+    async def _write_conditions(self, schemas: Sequence[FlowSchema]) -> None:
         """Writes the updated FlowSchema conditions. After a conflict, the changed schema triggers another reload."""
         for schema in schemas:
             try:
@@ -131,67 +137,67 @@ class FlowController:
             except ApiError as error:
                 self._log.debug("condition not written", schema=schema.metadata.name, error=error.message)
 
-    async def enter(self, flow: Flow) -> Waiter | None:
-        """Waits for a seat, which must be released with ``leave``. Returns the queue entry if the request had
-        to wait.
+    async def acquire_seat(self, flow: Flow) -> Waiter | None:
+        """Waits for a seat, which must be released with ``release_seat``. Returns the queue entry if the
+        request had to wait.
 
         Raises RejectedError.
         """
         level = flow.level
         waiter = None
-        if self._seats.take(level):
+        if self._seats.try_acquire(level):
             flow.metrics.waits.recent.append(0.0)
         else:
-            waiter = await self._wait(flow)
+            waiter = await self._wait_in_queue(flow)
         flow.metrics.dispatched.inc()
         if level.steps:
-            self._schedule_turn()
+            self._schedule_iteration_reset()
         return waiter
 
-    def counted(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
+    def meter_response_chunks(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
         """Yields the chunks of a long response, counting each toward the level's work limit. They hold no
         seat, because a client may stop reading.
         """
         for piece in pieces:
             if not flow.level.exempt:
                 flow.level.pieces += 1
-                self._schedule_turn()
+                self._schedule_iteration_reset()
             yield piece
 
-    def _schedule_turn(self) -> None:
+    def _schedule_iteration_reset(self) -> None:
         if not self._is_turn_scheduled:
             self._is_turn_scheduled = True
-            asyncio.get_running_loop().call_soon(self._next_turn)
+            asyncio.get_running_loop().call_soon(self._reset_iteration)
 
-    def _next_turn(self) -> None:
+    def _reset_iteration(self) -> None:
         self._is_turn_scheduled = False
-        if self._seats.next_turn():
-            self._schedule_turn()
+        if self._seats.start_iteration():
+            self._schedule_iteration_reset()
 
-    def leave(self, flow: Flow, waiter: Waiter | None, seconds: float) -> None:
+    def release_seat(self, flow: Flow, waiter: Waiter | None, seconds: float) -> None:
         """Releases the seat of a request that ran for ``seconds``."""
         if waiter is not None:
-            waiter.took(seconds)
+            waiter.record_duration(seconds)
         flow.metrics.seconds.recent.append(seconds)
         self._seats.release(flow.level)
 
-    async def _wait(self, flow: Flow) -> Waiter:
+    async def _wait_in_queue(self, flow: Flow) -> Waiter:
         level = flow.level
-        waiter = None if level.rejects else self._seats.wait(level, flow.key)
+        waiter = None if level.rejects else self._seats.enqueue(level, flow.key)
         if waiter is None:
-            raise self._rejection(flow, "concurrency-limit" if level.rejects else "queue-full")
+            raise self._record_rejection(flow, "concurrency-limit" if level.rejects else "queue-full")
         metrics = flow.metrics
         metrics.lengths.observe(len(waiter.queue.requests))
         metrics.waiting.inc()
         began = self._clock.monotonic()
-        self._schedule_turn()
+        self._schedule_iteration_reset()
         try:
-            async with asyncio.timeout(_patience(level, began)):
+            async with asyncio.timeout(_queue_timeout(level, began)):
                 await waiter.future
         except TimeoutError:
             if waiter.future.cancelled():  # otherwise a seat was granted in the same iteration
                 level.queue.remove(waiter)
-                raise self._rejection(flow, "time-out") from None
+                raise self._record_rejection(flow, "time-out") from None
         except BaseException:
             if waiter.future.cancelled():
                 level.queue.remove(waiter)
@@ -203,12 +209,12 @@ class FlowController:
         metrics.waits.observe(self._clock.monotonic() - began)
         return waiter
 
-    def _rejection(self, flow: Flow, reason: str) -> RejectedError:
-        self._metrics.rejected(flow.level.name, flow.schema, reason)
+    def _record_rejection(self, flow: Flow, reason: str) -> RejectedError:
+        self._metrics.record_rejection(flow.level.name, flow.schema, reason)
         return RejectedError()
 
 
-def _patience(level: Level, now: float) -> float:
+def _queue_timeout(level: PriorityLevel, now: float) -> float:
     """Records that a request is being queued at this level, and returns its wait timeout in seconds."""
     used = time.process_time()
     if now - level.last_wait > _CALM_SECONDS:

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types import flowcontrol_v1 as v1
 from kube.apimachinery.meta.v1 import ObjectMeta
 
@@ -58,7 +58,7 @@ def default_objects() -> Iterator[v1.PriorityLevelConfiguration | v1.FlowSchema]
     """Yields the default priority levels, then the default flow schemas."""
     exempt = v1.ExemptPriorityLevelConfiguration(nominal_concurrency_shares=0, lendable_percent=0)
     spec = v1.PriorityLevelConfigurationSpec(type="Exempt", exempt=exempt)
-    yield v1.PriorityLevelConfiguration(metadata=_metadata("exempt"), spec=spec)
+    yield v1.PriorityLevelConfiguration(metadata=_build_metadata("exempt"), spec=spec)
     for name, (shares, lendable, queuing) in _LEVELS.items():
         response = v1.LimitResponse(type="Reject")
         if queuing is not None:
@@ -69,24 +69,24 @@ def default_objects() -> Iterator[v1.PriorityLevelConfiguration | v1.FlowSchema]
             nominal_concurrency_shares=shares, lendable_percent=lendable, limit_response=response
         )
         spec = v1.PriorityLevelConfigurationSpec(type="Limited", limited=limited)
-        yield default(v1.PriorityLevelConfiguration(metadata=_metadata(name), spec=spec))
-    yield from map(_schema, _SCHEMAS)
+        yield apply_defaults(v1.PriorityLevelConfiguration(metadata=_build_metadata(name), spec=spec))
+    yield from map(_build_flow_schema, _SCHEMAS)
 
 
 @cache
-def _mandatory(kind: type) -> tuple[Any, ...]:
+def _mandatory_objects(kind: type) -> tuple[Any, ...]:
     return tuple(
         obj for obj in default_objects() if isinstance(obj, kind) and obj.metadata.name in _MANDATORY
     )
 
 
-def with_mandatory(objects: Sequence[Any], kind: type) -> list[Any]:
+def add_mandatory_objects(objects: Sequence[Any], kind: type) -> list[Any]:
     """Returns the objects plus the mandatory `exempt` and `catch-all` objects, in case those were deleted."""
     names = {obj.metadata.name for obj in objects}
-    return [*objects, *(obj for obj in _mandatory(kind) if obj.metadata.name not in names)]
+    return [*objects, *(obj for obj in _mandatory_objects(kind) if obj.metadata.name not in names)]
 
 
-def merged(existing: Any, wanted: Any) -> Any:
+def merge_default_spec(existing: Any, wanted: Any) -> Any:
     """Returns the existing object with its spec reset to the default, or None if no update is needed. Only
     mandatory and auto-updated objects are reset.
     """
@@ -96,14 +96,14 @@ def merged(existing: Any, wanted: Any) -> Any:
     return replace(existing, spec=wanted.spec) if is_ours and existing.spec != wanted.spec else None
 
 
-def _metadata(name: str) -> ObjectMeta:
+def _build_metadata(name: str) -> ObjectMeta:
     return ObjectMeta(name=name, annotations={_AUTO_UPDATE: "true"})
 
 
-def _schema(row: tuple[Any, ...]) -> v1.FlowSchema:
+def _build_flow_schema(row: tuple[Any, ...]) -> v1.FlowSchema:
     name, level, precedence, distinguisher, subjects, resources, paths = row
     rules = v1.PolicyRulesWithSubjects(
-        subjects=tuple(map(_subject, subjects)),
+        subjects=tuple(map(_parse_subject, subjects)),
         resource_rules=tuple(
             v1.ResourcePolicyRule(
                 verbs=tuple(verbs.split()),
@@ -128,10 +128,10 @@ def _schema(row: tuple[Any, ...]) -> v1.FlowSchema:
         distinguisher_method=v1.FlowDistinguisherMethod(type=distinguisher) if distinguisher else None,
         rules=(rules,),
     )
-    return v1.FlowSchema(metadata=_metadata(name), spec=spec)
+    return v1.FlowSchema(metadata=_build_metadata(name), spec=spec)
 
 
-def _subject(text: str) -> v1.Subject:
+def _parse_subject(text: str) -> v1.Subject:
     kind, _, name = text.partition(":")
     if kind == "user":
         return v1.Subject(kind="User", user=v1.UserSubject(name=name))

@@ -32,7 +32,7 @@ class Waiter:
         self.future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.queue = queue
 
-    def took(self, seconds: float) -> None:
+    def record_duration(self, seconds: float) -> None:
         """Replaces the request's estimated duration with its actual duration in the queue's service time."""
         self.queue.service += seconds - _ASSUMED_SECONDS
 
@@ -48,7 +48,7 @@ class FairQueue:
     def add(self, flow: str) -> Waiter | None:
         """Adds a request to the flow's shortest queue. Returns None if that queue is full."""
         queues, hand, length = self.shape
-        lengths = {number: self._length(number) for number in deal(flow, queues, hand)}
+        lengths = {number: self._queue_length(number) for number in shuffle_shard(flow, queues, hand)}
         number = min(lengths, key=lengths.__getitem__)
         if lengths[number] >= length:
             return None
@@ -58,11 +58,11 @@ class FairQueue:
         self.waiting += 1
         return waiter
 
-    def _length(self, number: int) -> int:
+    def _queue_length(self, number: int) -> int:
         queue = self._queues.get(number)
         return 0 if queue is None else len(queue.requests)
 
-    def next(self) -> Waiter:
+    def pop_next(self) -> Waiter:
         """Removes and returns the request that gets the next seat. At least one request must be waiting."""
         queue = min(self._queues.values(), key=lambda queue: queue.service)
         waiter = queue.requests[0]
@@ -81,7 +81,7 @@ class FairQueue:
             self._queues = {number: queue for number, queue in self._queues.items() if queue.requests}
 
 
-def deal(flow: str, queues: int, hand: int) -> list[int]:
+def shuffle_shard(flow: str, queues: int, hand: int) -> list[int]:
     """Returns the queue numbers assigned to a flow by shuffle sharding on its hash."""
     chance = int.from_bytes(sha256(flow.encode()).digest()[:8], "little")
     deck = list(range(queues))

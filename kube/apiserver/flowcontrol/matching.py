@@ -7,7 +7,7 @@ from msgspec import Struct
 from kube.api.types.flowcontrol_v1 import FlowSchema, NonResourcePolicyRule, ResourcePolicyRule, Subject
 
 
-class Digest(Struct, frozen=True, order=False):
+class RequestDigest(Struct, frozen=True, order=False):
     """The request attributes that FlowSchemas match on. `resource` includes the subresource. `path` is only
     set for non-resource requests.
     """
@@ -21,19 +21,19 @@ class Digest(Struct, frozen=True, order=False):
     path: str = ""
 
 
-def matches(schema: FlowSchema, request: Digest) -> bool:
+def matches(schema: FlowSchema, request: RequestDigest) -> bool:
     for rule in schema.spec.rules:
-        if any(_is_subject(subject, request) for subject in rule.subjects):
+        if any(_matches_subject(subject, request) for subject in rule.subjects):
             if request.path:
-                found = any(_covers_path(of, request) for of in rule.non_resource_rules)
+                found = any(_matches_non_resource_rule(of, request) for of in rule.non_resource_rules)
             else:
-                found = any(_covers_resource(of, request) for of in rule.resource_rules)
+                found = any(_matches_resource_rule(of, request) for of in rule.resource_rules)
             if found:
                 return True
     return False
 
 
-def _is_subject(subject: Subject, request: Digest) -> bool:
+def _matches_subject(subject: Subject, request: RequestDigest) -> bool:
     if subject.user is not None:
         return subject.user.name in ("*", request.user)
     if subject.group is not None:
@@ -45,21 +45,25 @@ def _is_subject(subject: Subject, request: Digest) -> bool:
     return request.user.startswith(prefix) if account.name == "*" else request.user == prefix + account.name
 
 
-def _covers_resource(rule: ResourcePolicyRule, request: Digest) -> bool:
+def _matches_resource_rule(rule: ResourcePolicyRule, request: RequestDigest) -> bool:
     return (
-        _has(rule.verbs, request.verb)
-        and _has(rule.resources, request.resource)
-        and _has(rule.api_groups, request.group)
-        and (_has(rule.namespaces, request.namespace) if request.namespace else rule.cluster_scope)
+        _contains_or_wildcard(rule.verbs, request.verb)
+        and _contains_or_wildcard(rule.resources, request.resource)
+        and _contains_or_wildcard(rule.api_groups, request.group)
+        and (
+            _contains_or_wildcard(rule.namespaces, request.namespace)
+            if request.namespace
+            else rule.cluster_scope
+        )
     )
 
 
-def _covers_path(rule: NonResourcePolicyRule, request: Digest) -> bool:
-    return _has(rule.verbs, request.verb) and any(
+def _matches_non_resource_rule(rule: NonResourcePolicyRule, request: RequestDigest) -> bool:
+    return _contains_or_wildcard(rule.verbs, request.verb) and any(
         url in ("*", request.path) or request.path.startswith(f"{url.removesuffix('*').removesuffix('/')}/")
         for url in rule.non_resource_urls
     )
 
 
-def _has(allowed: Sequence[str], value: str) -> bool:
+def _contains_or_wildcard(allowed: Sequence[str], value: str) -> bool:
     return value in allowed or "*" in allowed

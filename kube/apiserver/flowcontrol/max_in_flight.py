@@ -12,7 +12,7 @@ class MaxInFlight:
         self._running = [0, 0]
 
     @contextmanager
-    def slot(self, *, is_write: bool) -> Iterator[bool]:
+    def try_acquire(self, *, is_write: bool) -> Iterator[bool]:
         """Yields whether the request is within its limit."""
         if 0 < self._limits[is_write] <= self._running[is_write]:
             yield False

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.apiserver.flowcontrol.seats import Level
+from kube.apiserver.flowcontrol.seats import PriorityLevel
 from kube.base.metrics import Counter, Gauge, Histogram, Metrics, Reading
 
 _LABELS: Final = ("priority_level", "flow_schema")
@@ -19,7 +19,7 @@ _EXECUTING: Final = {
     "current_executing_seats": "Seats in use.",
     "request_concurrency_in_use": "Seats in use; current_executing_seats is its new name.",
 }
-_LIMITS: Final[Mapping[str, tuple[str, Callable[[Level], float]]]] = {
+_LIMITS: Final[Mapping[str, tuple[str, Callable[[PriorityLevel], float]]]] = {
     "nominal_limit_seats": ("The priority level's nominal seats.", lambda level: level.limits.nominal),
     "request_concurrency_limit": (
         "The priority level's nominal seats; nominal_limit_seats is its new name.",
@@ -46,7 +46,7 @@ class SchemaMetrics(Struct, frozen=True):
 class FlowMetrics:
     """The priority and fairness metrics. ``levels`` returns the current priority levels by name."""
 
-    def __init__(self, metrics: Metrics, levels: Callable[[], Mapping[str, Level]]) -> None:
+    def __init__(self, metrics: Metrics, levels: Callable[[], Mapping[str, PriorityLevel]]) -> None:
         prefix = "apiserver_flowcontrol"
         self._levels = levels
         self._dispatched = metrics.counter(
@@ -76,18 +76,20 @@ class FlowMetrics:
             _LABELS,
             _LENGTHS,
         )
-        metrics.reading(
+        metrics.register_callback(
             f"{prefix}_current_inqueue_seats",
             "Seats that requests wait for.",
             lambda: [(labels, gauge.value) for labels, gauge in self._waiting.children()],
             labels=_LABELS,
         )
         for name, help_ in _EXECUTING.items():
-            metrics.reading(f"{prefix}_{name}", help_, self._executing, labels=_LABELS)
+            metrics.register_callback(f"{prefix}_{name}", help_, self._count_executing, labels=_LABELS)
         for name, (help_, limit) in _LIMITS.items():
-            metrics.reading(f"{prefix}_{name}", help_, self._limits(limit), labels=_LABELS[:1])
+            metrics.register_callback(
+                f"{prefix}_{name}", help_, self._make_limit_reader(limit), labels=_LABELS[:1]
+            )
 
-    def of(self, level: str, schema: str) -> SchemaMetrics:
+    def for_schema(self, level: str, schema: str) -> SchemaMetrics:
         return SchemaMetrics(
             self._dispatched.child(level, schema),
             self._seconds.child(level, schema, "regular"),
@@ -96,15 +98,15 @@ class FlowMetrics:
             self._lengths.child(level, schema),
         )
 
-    def rejected(self, level: str, schema: str, reason: str) -> None:
+    def record_rejection(self, level: str, schema: str, reason: str) -> None:
         self._rejected.child(level, schema, reason).inc()
 
-    def _executing(self) -> Reading:
+    def _count_executing(self) -> Reading:
         """Returns the number of requests currently executing, per level and schema."""
         return [
             (labels, begun.value - self._seconds.child(*labels, "regular").count)
             for labels, begun in self._dispatched.children()
         ]
 
-    def _limits(self, limit: Callable[[Level], float]) -> Callable[[], Reading]:
+    def _make_limit_reader(self, limit: Callable[[PriorityLevel], float]) -> Callable[[], Reading]:
         return lambda: [((name,), limit(level)) for name, level in self._levels().items()]

@@ -8,22 +8,22 @@ from kube.api.types.flowcontrol_v1 import FlowSchema, FlowSchemaCondition
 from kube.apimachinery.time import Time
 
 
-def level_of(schema: FlowSchema) -> str:
+def priority_level_name(schema: FlowSchema) -> str:
     return schema.spec.priority_level_configuration.name
 
 
-def in_order(schemas: Iterable[FlowSchema], levels: Collection[str]) -> list[FlowSchema]:
+def sort_by_precedence(schemas: Iterable[FlowSchema], levels: Collection[str]) -> list[FlowSchema]:
     """Returns the schemas whose priority level exists, sorted by matching precedence."""
-    valid = (schema for schema in schemas if level_of(schema) in levels)
+    valid = (schema for schema in schemas if priority_level_name(schema) in levels)
     return sorted(valid, key=lambda schema: (schema.spec.matching_precedence, schema.metadata.name))
 
 
-def with_conditions(
+def update_dangling_conditions(
     schemas: Iterable[FlowSchema], levels: Collection[str], now: Time
 ) -> Iterator[FlowSchema]:
     """Yields an updated copy of each schema whose Dangling condition needs to change."""
     for schema in schemas:
-        level = level_of(schema)
+        level = priority_level_name(schema)
         exists = level in levels
         wanted = FlowSchemaCondition(
             type="Dangling",

@@ -13,7 +13,7 @@ from kube.apiserver.tuning import DEFAULT_TUNING
 SERVER_SEATS: Final = DEFAULT_TUNING.seats
 
 
-class Limits(Struct, frozen=True):
+class SeatLimits(Struct, frozen=True):
     """A priority level's seat limits: its nominal share, the seats it never lends (`lower`), and its maximum
     with borrowing (`upper`).
     """
@@ -23,7 +23,9 @@ class Limits(Struct, frozen=True):
     upper: int
 
 
-def limits(levels: Iterable[PriorityLevelConfiguration], seats: int = SERVER_SEATS) -> dict[str, Limits]:
+def compute_seat_limits(
+    levels: Iterable[PriorityLevelConfiguration], seats: int = SERVER_SEATS
+) -> dict[str, SeatLimits]:
     """Computes each level's limits from its share of the server's seats, keyed by level name."""
     parts = {level.metadata.name: level.spec.limited or level.spec.exempt for level in levels}
     shares = {name: (part and part.nominal_concurrency_shares) or 0 for name, part in parts.items()}
@@ -31,25 +33,25 @@ def limits(levels: Iterable[PriorityLevelConfiguration], seats: int = SERVER_SEA
     found = {}
     for name, part in parts.items():
         nominal = -(-seats * shares[name] // total)
-        lendable = _per_cent(nominal, (part and part.lendable_percent) or 0)
+        lendable = _percent_of(nominal, (part and part.lendable_percent) or 0)
         borrowing = getattr(part, "borrowing_limit_percent", None)
-        most = nominal + (seats if borrowing is None else _per_cent(nominal, borrowing))
-        found[name] = Limits(nominal, nominal - lendable, most)
+        most = nominal + (seats if borrowing is None else _percent_of(nominal, borrowing))
+        found[name] = SeatLimits(nominal, nominal - lendable, most)
     return found
 
 
-def _per_cent(seats: int, part: int) -> int:
+def _percent_of(seats: int, part: int) -> int:
     return int(seats * part / 100 + 0.5)
 
 
-class Level:
+class PriorityLevel:
     """The runtime state of a priority level."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.uid = ""
         self.exempt = False
-        self.limits = Limits(0, 0, 0)
+        self.limits = SeatLimits(0, 0, 0)
         self.in_use = 0
         self.rejects = False
         """Whether requests are rejected instead of queued when no seat is free."""
@@ -64,29 +66,31 @@ class Level:
         """The process CPU time at which the current period of continuous queuing began."""
 
 
-class Seats:
+class SeatAllocator:
     """Allocates seats to priority levels. Each level is guaranteed its lower limit and may borrow unused seats."""
 
     def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
-        """After `steps_per_turn` steps, a level's requests wait for ``next_turn`` even if seats are free."""
+        """After `steps_per_turn` steps, a level's requests wait for ``start_iteration`` even if seats are
+        free.
+        """
         self._steps_per_turn = steps_per_turn
         self._seats = seats
-        self._levels: dict[str, Level] = {}
+        self._levels: dict[str, PriorityLevel] = {}
         self._size = 0
         self._committed = 0
         """The sum of max(lower limit, seats in use) over all levels."""
         self._is_crowded = False
         """Whether a request may be waiting."""
 
-    def configure(self, configs: Iterable[PriorityLevelConfiguration]) -> Mapping[str, Level]:
+    def configure(self, configs: Iterable[PriorityLevelConfiguration]) -> Mapping[str, PriorityLevel]:
         """Applies the configurations and returns the levels by name. Running and queued requests are kept,
         even if their level was deleted.
         """
         configs = tuple(configs)
-        found = limits(configs, self._seats)
+        found = compute_seat_limits(configs, self._seats)
         for config in configs:
             name = config.metadata.name
-            level = self._levels.setdefault(name, Level(name))
+            level = self._levels.setdefault(name, PriorityLevel(name))
             level.uid, level.limits = config.metadata.uid, found[name]
             level.exempt = config.spec.type == "Exempt"
             queuing = config.spec.limited and config.spec.limited.limit_response.queuing
@@ -101,19 +105,19 @@ class Seats:
         self._dispatch()
         return {name: self._levels[name] for name in found}
 
-    def take(self, level: Level) -> bool:
+    def try_acquire(self, level: PriorityLevel) -> bool:
         """Takes a seat if one is free and no request of this level is queued. Returns whether it succeeded."""
-        if level.queue.waiting or not self._has_room(level):
+        if level.queue.waiting or not self._has_capacity(level):
             return False
-        self._occupy(level)
+        self._occupy_seat(level)
         return True
 
-    def wait(self, level: Level, flow: str) -> Waiter | None:
+    def enqueue(self, level: PriorityLevel, flow: str) -> Waiter | None:
         """Queues a request at this level. Returns None if the queue is full."""
         self._is_crowded = True
         return level.queue.add(flow)
 
-    def release(self, level: Level) -> None:
+    def release(self, level: PriorityLevel) -> None:
         """Releases a seat, which may immediately be given to a queued request."""
         level.in_use -= 1
         if level.in_use >= level.limits.lower:
@@ -121,7 +125,7 @@ class Seats:
         if self._is_crowded:
             self._dispatch()
 
-    def next_turn(self) -> bool:
+    def start_iteration(self) -> bool:
         """Resets the work counters for a new event loop iteration. Returns whether any level already has work
         counted in it.
         """
@@ -131,14 +135,14 @@ class Seats:
             self._dispatch()
         return any(level.steps for level in self._levels.values())
 
-    def _has_room(self, level: Level) -> bool:
+    def _has_capacity(self, level: PriorityLevel) -> bool:
         if level.steps >= self._steps_per_turn:
             return False
         if level.exempt or level.in_use < level.limits.lower:
             return True
         return level.in_use < level.limits.upper and self._committed < self._size
 
-    def _occupy(self, level: Level) -> None:
+    def _occupy_seat(self, level: PriorityLevel) -> None:
         if level.in_use >= level.limits.lower:
             self._committed += 1
         level.in_use += 1
@@ -146,9 +150,9 @@ class Seats:
 
     def _dispatch(self) -> None:
         for level in self._levels.values():
-            while level.queue.waiting and self._has_room(level):
-                waiter: Waiter = level.queue.next()
+            while level.queue.waiting and self._has_capacity(level):
+                waiter: Waiter = level.queue.pop_next()
                 if not waiter.future.cancelled():  # the request may have just timed out
-                    self._occupy(level)
+                    self._occupy_seat(level)
                     waiter.future.set_result(None)
         self._is_crowded = any(level.queue.waiting for level in self._levels.values())

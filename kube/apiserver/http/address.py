@@ -7,13 +7,13 @@ from typing import Final
 
 from msgspec import Struct
 
-NOWHERE: Final = "192.0.2.1"
+PLACEHOLDER_IP: Final = "192.0.2.1"
 """A TEST-NET-1 placeholder (RFC 5737) for a server that other hosts cannot reach. Endpoints may not contain
 loopback addresses.
 """
 
 
-def advertised(host: str) -> str:
+def advertised_address(host: str) -> str:
     """Returns `host` if it is a routable IP address, otherwise the address of the default route's interface.
 
     This is upstream's ResolveBindAddress. The probe sends no packet.
@@ -26,14 +26,14 @@ def advertised(host: str) -> str:
         return str(given)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
-            probe.connect((NOWHERE, 9))
+            probe.connect((PLACEHOLDER_IP, 9))
         except OSError:
-            return NOWHERE
+            return PLACEHOLDER_IP
         found: str = probe.getsockname()[0]
-    return NOWHERE if ip_address(found).is_loopback else found
+    return PLACEHOLDER_IP if ip_address(found).is_loopback else found
 
 
-class Entrance(Struct, frozen=True):
+class NetworkListener(Struct, frozen=True):
     """Listening sockets in another network, and the IP address at which that network's clients reach the server."""
 
     sockets: tuple[socket.socket, ...]

@@ -21,14 +21,14 @@ GZIP_HEADERS: Final = (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding")
 _REFUSED: Final = re.compile(r";\s*q=0(\.0*)?\s*$")
 
 
-def takes_gzip(accept_encoding: str) -> bool:
+def accepts_gzip(accept_encoding: str) -> bool:
     for coding in accept_encoding.split(","):
         if coding.partition(";")[0].strip().lower() in ("gzip", "*") and not _REFUSED.search(coding):
             return True
     return False
 
 
-def pieces_of(body: bytes) -> Iterator[bytes]:
+def split_into_chunks(body: bytes) -> Iterator[bytes]:
     for start in range(0, len(body), _PIECE):
         yield body[start : start + _PIECE]
 
@@ -45,6 +45,6 @@ def gzip_member(data: bytes) -> bytes:
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 
-def compressor() -> "_Compress":
+def new_gzip_compressor() -> "_Compress":
     """Returns a new gzip compressor for one response."""
     return zlib.compressobj(_LEVEL, zlib.DEFLATED, _GZIP)

@@ -17,8 +17,14 @@ from urllib.parse import quote_from_bytes
 from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser
 from multidict import CIMultiDict
 
-from kube.apiserver.http.compression import THRESHOLD, compressor, pieces_of, takes_gzip
-from kube.apiserver.http.framing import CONTINUE, LAST_CHUNK, chunk, request_head, response_head
+from kube.apiserver.http.compression import THRESHOLD, accepts_gzip, new_gzip_compressor, split_into_chunks
+from kube.apiserver.http.framing import (
+    CONTINUE,
+    LAST_CHUNK,
+    encode_chunk,
+    encode_request_head,
+    encode_response_head,
+)
 from kube.apiserver.http.messages import (
     MAX_TARGET,
     Answer,
@@ -30,7 +36,7 @@ from kube.apiserver.http.messages import (
     Piece,
     Stream,
     StreamWriter,
-    text,
+    text_response,
 )
 from kube.base.clock import Clock
 from kube.base.offload import offload
@@ -51,7 +57,7 @@ _LINGER_SECONDS: Final = 0.5
 """How long to keep reading after the last response. Closing a socket with unread data would discard that response."""
 
 
-class Shared:
+class ServerState:
     """The state that the connections of one server share."""
 
     def __init__(self, handler: Handler, clock: Clock, tasks: TaskOwner) -> None:
@@ -65,7 +71,7 @@ class Shared:
 class Connection(asyncio.Protocol):
     """The asyncio protocol for one HTTP connection. It also acts as the StreamWriter for streaming responses."""
 
-    def __init__(self, shared: Shared, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, shared: ServerState, loop: asyncio.AbstractEventLoop) -> None:
         self.shared = shared
         self.tasks = shared.tasks
         self._loop = loop
@@ -81,11 +87,11 @@ class Connection(asyncio.Protocol):
         self._target = b""
         self._headers: list[tuple[str, str]] = []
         self._originals: dict[tuple[str, str], bytes] = {}
-        self._repeat = b""
+        self._head_to_reparse = b""
         """The headers of a request for an unsupported upgrade, without `Upgrade`. They are parsed again as an
         ordinary request.
         """
-        self._old: bool | None = None
+        self._is_http_1_0: bool | None = None
         """Whether the client uses HTTP/1.0, which has no chunked encoding. Such a connection is closed after
         one request.
         """
@@ -101,12 +107,12 @@ class Connection(asyncio.Protocol):
         """Whether reading is paused because the client pipelines requests faster than they are handled."""
         self._is_sending = False
         """Whether the client may still be sending data when its last response is written."""
-        self._heard = 0.0
+        self._last_activity = 0.0
         self._idle: asyncio.TimerHandle | None = None
         self.worker: asyncio.Task[None]
         self._stream: Stream | None = None
         self._stream_ended: Callable[[], None] | None = None
-        self._successor: asyncio.Protocol | None = None
+        self._upgraded_protocol: asyncio.Protocol | None = None
         self.congested = False
         self._drained = asyncio.Event()
         self.ended = asyncio.Event()
@@ -127,30 +133,30 @@ class Connection(asyncio.Protocol):
         peer = transport.get_extra_info("peername")
         self._remote = peer[0] if peer else ""
         self._drained.set()
-        self._heard = self._loop.time()
+        self._last_activity = self._loop.time()
         self._idle = self._loop.call_later(IDLE_SECONDS, self._check_idle)
         self.shared.connections[self] = None
-        self.worker = self.tasks.start(self._work(), name="connection")
+        self.worker = self.tasks.start(self._serve_requests(), name="connection")
 
     def data_received(self, data: bytes) -> None:
-        self._heard = self._loop.time()
-        if self._successor is not None:
-            self._successor.data_received(data)
+        self._last_activity = self._loop.time()
+        if self._upgraded_protocol is not None:
+            self._upgraded_protocol.data_received(data)
         if self._parser is None:
             return
         if self._head_size:
             self._head_size += len(data)
             if self._head_size > _MAX_HEAD:
-                self._refuse(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
+                self._reject_malformed_request(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
                 return
         try:
             self._parser.feed_data(data)
         except HttpParserUpgrade as upgrade:
-            head, self._repeat = self._repeat, b""
+            head, self._head_to_reparse = self._head_to_reparse, b""
             self._parser = HttpRequestParser(self) if head else None
             self.data_received(head + data[upgrade.args[0] :])
         except HttpParserError:
-            self._refuse(HTTPStatus.BAD_REQUEST)
+            self._reject_malformed_request(HTTPStatus.BAD_REQUEST)
         if self._target and not self._head_size:
             self._head_size = len(data)
             self._head_timer = self._loop.call_later(HEAD_SECONDS, self.close)
@@ -159,11 +165,11 @@ class Connection(asyncio.Protocol):
         """Keeps a half-closed connection open so that a request with a truncated body still gets a response.
         TLS does not support this.
         """
-        if self._successor is not None:
-            return self._successor.eof_received()
+        if self._upgraded_protocol is not None:
+            return self._upgraded_protocol.eof_received()
         if self._arriving is None:
             return None
-        self._read_no_more()
+        self._stop_reading()
         return self._transport is not None and self._transport.can_write_eof()
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -172,9 +178,9 @@ class Connection(asyncio.Protocol):
         for timer in (self._idle, self._head_timer):
             if timer is not None:
                 timer.cancel()
-        self._read_no_more()
-        if self._successor is not None:
-            self._successor.connection_lost(exc)
+        self._stop_reading()
+        if self._upgraded_protocol is not None:
+            self._upgraded_protocol.connection_lost(exc)
         self.end_stream()
         if self._handled is not None and self._handled.ends_with_client:
             self.worker.cancel()
@@ -184,22 +190,22 @@ class Connection(asyncio.Protocol):
     def pause_writing(self) -> None:
         self.congested = True
         self._drained.clear()
-        if self._successor is not None:
-            self._successor.pause_writing()
+        if self._upgraded_protocol is not None:
+            self._upgraded_protocol.pause_writing()
 
     def resume_writing(self) -> None:
         self.congested = False
         self._drained.set()
-        if self._successor is not None:
-            self._successor.resume_writing()
+        if self._upgraded_protocol is not None:
+            self._upgraded_protocol.resume_writing()
         if self._stream is not None:
-            self._stream.resumed()
+            self._stream.on_resumed()
 
     def _check_idle(self) -> None:
         now = self._loop.time()
         if self._waiter is None:
-            self._heard = now
-        left = self._heard + IDLE_SECONDS - now
+            self._last_activity = now
+        left = self._last_activity + IDLE_SECONDS - now
         if left > 0:
             self._idle = self._loop.call_later(left, self._check_idle)
         elif self._transport is not None:
@@ -223,8 +229,8 @@ class Connection(asyncio.Protocol):
     def on_headers_complete(self) -> None:
         parser = self._parser
         assert parser is not None
-        if self._old is None:
-            self._old = parser.get_http_version() == "1.0"
+        if self._is_http_1_0 is None:
+            self._is_http_1_0 = parser.get_http_version() == "1.0"
         if self._head_timer is not None:
             self._head_timer.cancel()
             self._head_timer = None
@@ -248,33 +254,33 @@ class Connection(asyncio.Protocol):
         if self._originals:
             request.originals, self._originals = self._originals, {}
         if request.upgrade not in ("", "websocket", "spdy/3.1"):
-            self._repeat = request_head(request, without="upgrade")
+            self._head_to_reparse = encode_request_head(request, without="upgrade")
             return
         if self._waiter is None and self._transport is not None:
             self._paused = True  # the next request has to wait
             self._transport.pause_reading()
         self._arriving = request
         self._requests.append(request)
-        self._wake()
+        self._wake_worker()
 
     def on_body(self, piece: bytes) -> None:
         if self._arriving is not None:
-            self._arriving.add(piece)
+            self._arriving.append_body(piece)
 
     def on_message_complete(self) -> None:
         if self._arriving is not None:
-            self._arriving.end()
+            self._arriving.finish_body()
             if self._parser is not None and not self._parser.should_keep_alive():
                 self._parser = None
             self._arriving = None
 
     # -- request queue
 
-    def _wake(self) -> None:
+    def _wake_worker(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
-    async def _next(self) -> HttpRequest | None:
+    async def _next_request(self) -> HttpRequest | None:
         """Waits for the next request. Returns None when there will be no more."""
         while not self._requests:
             if self._parser is None:
@@ -288,42 +294,42 @@ class Connection(asyncio.Protocol):
             self._transport.resume_reading()
         return request
 
-    def _read_no_more(self) -> None:
+    def _stop_reading(self) -> None:
         self._parser = None
         if self._arriving is not None:
-            self._arriving.end(broken=True)
+            self._arriving.finish_body(broken=True)
             self._arriving = None
-        self._wake()
+        self._wake_worker()
 
-    def _refuse(self, status: HTTPStatus) -> None:
+    def _reject_malformed_request(self, status: HTTPStatus) -> None:
         """Sends an error for a malformed request. If an earlier response is still pending, the connection
         just closes after that response.
         """
         if self._parser is None:
             return
         is_idle = (self._waiter is not None or self._handled is None) and not self._requests
-        self._read_no_more()
+        self._stop_reading()
         if is_idle:
             self._is_sending = True
-            line = _line(status)
-            self.write(self._head(text(status, line), len(line)) + line.encode())
+            line = _status_text(status)
+            self.write(self._encode_response_head(text_response(status, line), len(line)) + line.encode())
 
-    async def _work(self) -> None:
+    async def _serve_requests(self) -> None:
         """Handles the requests in order, then closes the connection."""
         try:
-            while (request := await self._next()) is not None:
+            while (request := await self._next_request()) is not None:
                 self._handled = request
                 if len(request.target) > MAX_TARGET:
                     status = HTTPStatus.REQUEST_URI_TOO_LONG
-                    answer: Answer = text(status, _line(status))
+                    answer: Answer = text_response(status, _status_text(status))
                 else:
-                    await request.read_target()
+                    await request.decode_long_target()
                     answer = await self.shared.handler(request)
-                if self._old or not request.complete:
+                if self._is_http_1_0 or not request.complete:
                     self._parser = None
                     self._is_sending = not request.complete
                 try:
-                    await self._answer(request, answer)
+                    await self._send_response(request, answer)
                 finally:
                     for ended in request.ended:
                         ended()
@@ -346,8 +352,8 @@ class Connection(asyncio.Protocol):
 
     # -- responses
 
-    async def _answer(self, request: HttpRequest, answer: Answer) -> None:
-        old = self._old
+    async def _send_response(self, request: HttpRequest, answer: Answer) -> None:
+        old = self._is_http_1_0
         if isinstance(answer, HttpUpgrade):
             await answer.run(self, request, answer)
             return
@@ -355,41 +361,43 @@ class Connection(asyncio.Protocol):
             if not old and not self.shared.stopping and self._transport is not None:
                 await self._send_stream(request, answer)
                 return
-            answer.stream.lost()
+            answer.stream.on_lost()
             answer = (
-                text(505, "streams need HTTP/1.1\n") if old else text(503, "the server is shutting down\n")
+                text_response(505, "streams need HTTP/1.1\n")
+                if old
+                else text_response(503, "the server is shutting down\n")
             )
         body = answer.body
         if not isinstance(body, bytes) and isinstance(body, AsyncGenerator):
-            await self._relay(request, answer, body)
+            await self._send_async_body(request, answer, body)
             return
         pieces: Iterator[Piece] | None = None
         if not isinstance(body, bytes):
-            body, pieces = await _begun(body)
+            body, pieces = await _peek_body(body)
         if request.method == "HEAD" or old:
             if pieces is not None:
-                body = b"".join([await _made(piece) for piece in pieces])
+                body = b"".join([await _resolve_chunk(piece) for piece in pieces])
         elif pieces is not None or len(body) > THRESHOLD:
-            gzipped = takes_gzip(request.header("Accept-Encoding"))
+            gzipped = accepts_gzip(request.header("Accept-Encoding"))
             if pieces is None and gzipped:
-                pieces = pieces_of(body)
+                pieces = split_into_chunks(body)
             if pieces is not None:
-                await self._send_pieces(answer, pieces, gzipped=gzipped)
+                await self._send_chunked_body(answer, pieces, gzipped=gzipped)
                 return
-        head = self._head(answer, len(body))
+        head = self._encode_response_head(answer, len(body))
         if request.method == "HEAD" or len(body) <= THRESHOLD:
             self.write(head + (body if request.method != "HEAD" else b""))
             if self.congested:
                 await self._drained.wait()
             return
         self.write(head)
-        for part in pieces_of(body):  # encrypting a large body in one call would block the event loop
+        for part in split_into_chunks(body):  # encrypting a large body in one call would block the event loop
             self.write(part)
             await asyncio.sleep(0)
             await self._drained.wait()
 
-    def _head(self, answer: HttpResponse | HttpStream, length: int | None) -> bytes:
-        return response_head(
+    def _encode_response_head(self, answer: HttpResponse | HttpStream, length: int | None) -> bytes:
+        return encode_response_head(
             answer.status,
             answer.content_type,
             answer.headers,
@@ -398,27 +406,29 @@ class Connection(asyncio.Protocol):
             now=self.shared.clock.now(),
         )
 
-    async def _send_pieces(self, answer: HttpResponse, pieces: Iterator[Piece], *, gzipped: bool) -> None:
+    async def _send_chunked_body(
+        self, answer: HttpResponse, pieces: Iterator[Piece], *, gzipped: bool
+    ) -> None:
         """Sends a long body with chunked encoding, letting other tasks run between chunks."""
-        packer = compressor() if gzipped else None
+        packer = new_gzip_compressor() if gzipped else None
         if gzipped:
             answer.headers += (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
-        self.write(self._head(answer, None))
+        self.write(self._encode_response_head(answer, None))
         for piece in pieces:
-            data = await _made(piece)
+            data = await _resolve_chunk(piece)
             if packer is not None:
                 data = packer.compress(data)
             if data:
-                self.write(chunk(data))
+                self.write(encode_chunk(data))
             if self._transport is None:
                 return
             await asyncio.sleep(0)
             await self._drained.wait()
         if packer is not None:
-            self.write(chunk(packer.flush()))
+            self.write(encode_chunk(packer.flush()))
         self.write(LAST_CHUNK)
 
-    async def _relay(
+    async def _send_async_body(
         self, request: HttpRequest, answer: HttpResponse, pieces: AsyncGenerator[bytes, None]
     ) -> None:
         """Streams chunks as they are produced. If the source fails the connection is aborted, and if the
@@ -427,18 +437,18 @@ class Connection(asyncio.Protocol):
         async with contextlib.aclosing(pieces):
             if self._transport is None:
                 return
-            if not self._old:
-                self.write(self._head(answer, None))
+            if not self._is_http_1_0:
+                self.write(self._encode_response_head(answer, None))
                 if request.method != "HEAD":
-                    with self.working():
+                    with self.cancel_on_disconnect():
                         await self._send_chunks(pieces)
                 return
-        await self._answer(request, text(505, "streams need HTTP/1.1\n"))
+        await self._send_response(request, text_response(505, "streams need HTTP/1.1\n"))
 
     async def _send_chunks(self, pieces: AsyncGenerator[bytes, None]) -> None:
         try:
             async for piece in pieces:
-                self.write(chunk(piece))
+                self.write(encode_chunk(piece))
                 await asyncio.sleep(0)
                 await self._drained.wait()
         except ConnectionError:
@@ -446,11 +456,11 @@ class Connection(asyncio.Protocol):
         self.write(LAST_CHUNK)
 
     @contextlib.contextmanager
-    def working(self) -> Iterator[None]:
+    def cancel_on_disconnect(self) -> Iterator[None]:
         """Within this block, the current task is cancelled if the client disconnects or the server stops."""
         task = asyncio.current_task()
         assert task is not None
-        self.open_stream(_Work(task), self, lambda: None)
+        self.open_stream(_TaskStream(task), self, lambda: None)
         try:
             yield
         finally:
@@ -459,11 +469,11 @@ class Connection(asyncio.Protocol):
     async def _send_stream(self, request: HttpRequest, answer: HttpStream) -> None:
         """Keeps the response open until its source or the server closes the stream."""
         if answer.websocket:
-            from kube.apiserver.http.websocket import carry  # noqa: PLC0415  # aiohttp takes 0.1 s to import
+            from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
-            await carry(self, request, answer)
+            await stream_over_websocket(self, request, answer)
             return
-        self.write(self._head(answer, None))
+        self.write(self._encode_response_head(answer, None))
         over = asyncio.Event()
         self.open_stream(answer.stream, self, over.set)
         try:
@@ -475,7 +485,7 @@ class Connection(asyncio.Protocol):
     def open_stream(self, stream: Stream, writer: StreamWriter, ended: Callable[[], None]) -> None:
         """Starts a stream. `ended` is called when the source finishes it or the server closes it."""
         self._stream, self._stream_ended = stream, ended
-        stream.opened(writer, self._finish_stream)
+        stream.on_opened(writer, self._finish_stream)
 
     def _finish_stream(self) -> None:
         self._stream = None
@@ -487,7 +497,7 @@ class Connection(asyncio.Protocol):
         """Closes the current stream, if any, and notifies its source."""
         stream, self._stream = self._stream, None
         if stream is not None:
-            stream.lost()
+            stream.on_lost()
         self._finish_stream()
 
     # -- StreamWriter
@@ -511,12 +521,12 @@ class Connection(asyncio.Protocol):
         if self._transport is not None:
             self._transport.close()
 
-    def finish(self) -> None:
+    def close_gracefully(self) -> None:
         """Closes the current stream, and closes the connection once the requests already received have been handled."""
         self.end_stream()
-        self._read_no_more()
+        self._stop_reading()
 
-    async def hand_over(self, successor: asyncio.Protocol, data: bytes = b"") -> None:
+    async def switch_protocol(self, successor: asyncio.Protocol, data: bytes = b"") -> None:
         """Hands the connection to another protocol, starting with `data`. Returns when the connection is
         closed.
 
@@ -524,7 +534,7 @@ class Connection(asyncio.Protocol):
         themselves.
         """
         if self._transport is not None:
-            self._parser, self._successor = None, successor
+            self._parser, self._upgraded_protocol = None, successor
             successor.connection_made(self._transport)
             if self.congested:
                 successor.pause_writing()
@@ -532,33 +542,33 @@ class Connection(asyncio.Protocol):
             await self.ended.wait()
 
 
-class _Work:
+class _TaskStream:
     """A Stream that cancels a task when the client disconnects or the server stops."""
 
     def __init__(self, task: "asyncio.Task[Any]") -> None:
         self._task = task
 
-    def opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None: ...
+    def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None: ...
 
-    def resumed(self) -> None: ...
+    def on_resumed(self) -> None: ...
 
-    def lost(self) -> None:
+    def on_lost(self) -> None:
         self._task.cancel()
 
 
-def _line(status: HTTPStatus) -> str:
+def _status_text(status: HTTPStatus) -> str:
     return f"{status.value} {status.phrase}"
 
 
-async def _made(piece: Piece) -> bytes:
+async def _resolve_chunk(piece: Piece) -> bytes:
     return piece if isinstance(piece, bytes) else await offload(piece)
 
 
-async def _begun(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | None]:
+async def _peek_body(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | None]:
     """Returns (body, None) if the body is a single chunk, otherwise (b"", an iterator over all chunks)."""
     first = b""
     for piece in pieces:
-        if first := await _made(piece):
+        if first := await _resolve_chunk(piece):
             break
         await asyncio.sleep(0)
     second = next(pieces, None)

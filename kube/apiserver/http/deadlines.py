@@ -28,7 +28,7 @@ class Deadline:
         loop = asyncio.get_running_loop()
         self._ends[asyncio.current_task(loop)] = loop.time() + self._seconds
         if self._timer is None:
-            self._timer = loop.call_later(SWEEP_SECONDS, self._sweep, loop)
+            self._timer = loop.call_later(SWEEP_SECONDS, self._cancel_expired, loop)
 
     @contextmanager
     def suspended(self) -> Iterator[None]:
@@ -40,14 +40,14 @@ class Deadline:
             if had_deadline:
                 self.__enter__()
 
-    def _sweep(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _cancel_expired(self, loop: asyncio.AbstractEventLoop) -> None:
         for task, end in tuple(self._ends.items()):
             if end > loop.time():
                 break
             del self._ends[task]
             if task is not None:
                 task.cancel()
-        self._timer = loop.call_later(SWEEP_SECONDS, self._sweep, loop) if self._ends else None
+        self._timer = loop.call_later(SWEEP_SECONDS, self._cancel_expired, loop) if self._ends else None
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None

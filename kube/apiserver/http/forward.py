@@ -14,9 +14,9 @@ from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.http.compression import THRESHOLD
-from kube.apiserver.http.framing import forwarded_head
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, Upgradable
-from kube.apiserver.http.upgrade import accept_raw, receiving
+from kube.apiserver.http.framing import encode_forwarded_head
+from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, UpgradableConnection
+from kube.apiserver.http.upgrade import run_receiver, upgrade_to_raw_stream
 from kube.base.streams import write_and_drain
 
 if TYPE_CHECKING:
@@ -24,16 +24,16 @@ if TYPE_CHECKING:
 
 _READ: Final = 64 * 1024
 _MAX_HEAD: Final = 1024 * 1024
-_OF_THE_CONNECTION: Final = frozenset(
+_HOP_BY_HOP_HEADERS: Final = frozenset(
     (
         *("connection", "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection"),
         *("te", "trailer", "transfer-encoding", "upgrade", "content-length", "expect"),
     )
 )
 _CREDENTIALS: Final = frozenset(("authorization", "cookie"))
-_NAMES_OF_USERS: Final = ("x-remote-", "impersonate-")
+_IDENTITY_HEADER_PREFIXES: Final = ("x-remote-", "impersonate-")
 """Extension servers trust headers with these prefixes, so they must not come from the client."""
-_OWN: Final = frozenset(("date", "server", "content-type"))
+_SERVER_SET_HEADERS: Final = frozenset(("date", "server", "content-type"))
 """Response headers that are not copied, because the API server sets them itself."""
 _BODILESS: Final = (204, 304)
 
@@ -52,11 +52,11 @@ async def forward(
     the backend ignores an upgrade, ConnectionError if it does not respond, and any error from `open_`.
     """
     body = await request.body()
-    with request.ending_with_client():
+    with request.cancel_on_disconnect():
         reader, writer = await open_()
         try:
-            writer.write(_head(request, path, len(body), list(headers)) + body)
-            received = _Received(is_head=request.method == "HEAD")
+            writer.write(_encode_request_head(request, path, len(body), list(headers)) + body)
+            received = _ResponseParser(is_head=request.method == "HEAD")
             while not received.has_head:
                 await received.read(reader)
         except BaseException:
@@ -68,23 +68,23 @@ async def forward(
         writer.close()
         raise ApiError(500, "", f"invalid upgrade response: status code {received.status}")
     kind = next((value for name, value in received.headers if name.lower() == "content-type"), "")
-    dropped = _OF_THE_CONNECTION | _OWN
+    dropped = _HOP_BY_HOP_HEADERS | _SERVER_SET_HEADERS
     fields = [(name, value) for name, value in received.headers if name.lower() not in dropped]
-    pieces = _pieces(reader, writer, received)
+    pieces = _stream_body(reader, writer, received)
     await anext(pieces)  # start the generator, or closing it would not close the connection
     if received.status in _BODILESS or 0 <= received.length <= THRESHOLD:
-        with request.ending_with_client():
+        with request.cancel_on_disconnect():
             return HttpResponse(received.status, b"".join([piece async for piece in pieces]), kind, fields)
     return HttpResponse(received.status, pieces, kind, fields)
 
 
-def _head(request: HttpRequest, path: str, length: int, own: list[tuple[str, str]]) -> bytes:
+def _encode_request_head(request: HttpRequest, path: str, length: int, own: list[tuple[str, str]]) -> bytes:
     replaced = {name.lower() for name, _ in own}
-    dropped = _OF_THE_CONNECTION | _CREDENTIALS | replaced
+    dropped = _HOP_BY_HOP_HEADERS | _CREDENTIALS | replaced
     fields = [
         (name, value)
         for name, value in request.headers.items()
-        if name.lower() not in dropped and not name.lower().startswith(_NAMES_OF_USERS)
+        if name.lower() not in dropped and not name.lower().startswith(_IDENTITY_HEADER_PREFIXES)
     ]
     fields += own
     if "host" not in replaced and "Host" not in request.headers:
@@ -98,10 +98,10 @@ def _head(request: HttpRequest, path: str, length: int, own: list[tuple[str, str
     for name, value in own:
         if "\n" in value or "\r" in value:  # prevent header injection through a username
             raise ConnectionError(f'net/http: invalid header field value for "{name}"')
-    return forwarded_head(request, path, fields)
+    return encode_forwarded_head(request, path, fields)
 
 
-class _Received:
+class _ResponseParser:
     """Incrementally parses the backend's response."""
 
     def __init__(self, *, is_head: bool) -> None:
@@ -160,8 +160,8 @@ class _Received:
             self.is_complete = True
 
 
-async def _pieces(
-    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, received: _Received
+async def _stream_body(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, received: _ResponseParser
 ) -> AsyncGenerator[bytes, None]:
     """Yields an empty chunk, then the body as it arrives. Raises ConnectionError if the body is truncated."""
     try:
@@ -180,8 +180,8 @@ async def _pieces(
 async def _tunnel(
     reader: asyncio.StreamReader,
     writer: asyncio.StreamWriter,
-    received: _Received,
-    connection: Upgradable,
+    received: _ResponseParser,
+    connection: UpgradableConnection,
     _request: HttpRequest,
     answer: HttpUpgrade,
 ) -> None:
@@ -194,13 +194,13 @@ async def _tunnel(
             while data := await client.read():
                 await write_and_drain(writer, data)
 
-        with suppress(ConnectionError), receiving(connection, receive()):
+        with suppress(ConnectionError), run_receiver(connection, receive()):
             if received.rest:
                 await client.write(received.rest)
             while data := await reader.read(_READ):
                 await client.write(data)
 
     try:
-        await accept_raw(connection, head, serve)
+        await upgrade_to_raw_stream(connection, head, serve)
     finally:
         writer.close()

@@ -14,11 +14,11 @@ _PHRASES: Final = {status.value: status.phrase for status in HTTPStatus}
 _BODILESS: Final = (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED)
 
 
-def chunk(piece: bytes) -> bytes:
+def encode_chunk(piece: bytes) -> bytes:
     return b"%x\r\n%b\r\n" % (len(piece), piece)
 
 
-def response_head(
+def encode_response_head(
     status: int,
     content_type: str,
     headers: Collection[tuple[str, str]],
@@ -37,7 +37,11 @@ def response_head(
     if not fields.count("\n") == fields.count("\r") == len(headers):
         broken = next(name for name, value in headers if "\n" in value or "\r" in value)
         raise ValueError(f"the value of the header field {broken} has a line break")
-    parts = [_beginning(status, content_type), _date(int(now)), fields.encode("utf-8", "surrogateescape")]
+    parts = [
+        _encode_status_line(status, content_type),
+        _encode_date_header(int(now)),
+        fields.encode("utf-8", "surrogateescape"),
+    ]
     if "\nCache-Control: " not in f"\n{fields}":
         parts.append(b"Cache-Control: no-cache, private\r\n")
     if length is None:
@@ -49,24 +53,24 @@ def response_head(
 
 
 @memoize(256)
-def _beginning(status: int, content_type: str) -> bytes:
+def _encode_status_line(status: int, content_type: str) -> bytes:
     kind = f"Content-Type: {content_type}\r\n" if content_type else ""
     head = f"HTTP/1.1 {status} {_PHRASES.get(status, '')}\r\nServer: kube-actors\r\n{kind}"
     return head.encode("utf-8", "surrogateescape")
 
 
 @memoize(1)
-def _date(second: int) -> bytes:
+def _encode_date_header(second: int) -> bytes:
     return f"Date: {formatdate(second, usegmt=True)}\r\n".encode()
 
 
-def request_head(request: HttpRequest, *, without: str) -> bytes:
+def encode_request_head(request: HttpRequest, *, without: str) -> bytes:
     """Encodes the request line and headers, omitting the header whose lowercase name is `without`."""
     fields = [field for field in request.headers.items() if field[0].lower() != without]
-    return forwarded_head(request, request.target, fields)
+    return encode_forwarded_head(request, request.target, fields)
 
 
-def forwarded_head(request: HttpRequest, target: str, fields: Iterable[tuple[str, str]]) -> bytes:
+def encode_forwarded_head(request: HttpRequest, target: str, fields: Iterable[tuple[str, str]]) -> bytes:
     """Encodes a request with a new target and headers. Non-UTF-8 values from the client keep their original bytes."""
     lines = [
         b"%b: %b\r\n" % (name.encode(), request.originals.get((name, value)) or value.encode())

@@ -60,7 +60,7 @@ def parse_query(query: str) -> Query:
     return found
 
 
-def first(query: Query, key: str) -> str:
+def first_query_value(query: Query, key: str) -> str:
     """Returns the first value of a query parameter, or ""."""
     values = query.get(key)
     return values[0] if values else ""
@@ -126,7 +126,7 @@ class HttpRequest:
         """Whether the handler is cancelled when the client disconnects."""
 
     @contextmanager
-    def ending_with_client(self) -> Iterator[None]:
+    def cancel_on_disconnect(self) -> Iterator[None]:
         """Cancels the handler if the client disconnects during this block. Use it while waiting for another
         server's response.
         """
@@ -136,7 +136,7 @@ class HttpRequest:
         finally:
             self.ends_with_client = False
 
-    async def read_target(self) -> None:
+    async def decode_long_target(self) -> None:
         """Decodes a long request target off the event loop, setting `path` and `query`."""
         if len(self.target) > _SHORT_TARGET:
             self.path, self.query = await offload(partial(split_target, self.target))
@@ -144,19 +144,19 @@ class HttpRequest:
     def header(self, name: str) -> str:
         return self.headers.get(name, "")
 
-    def add(self, piece: bytes) -> None:
+    def append_body(self, piece: bytes) -> None:
         self._size += len(piece)
         if self._size <= MAX_BYTES:
             self._pieces.append(piece)
         else:
-            self._wake()
+            self._wake_body_reader()
 
-    def end(self, *, broken: bool = False) -> None:
+    def finish_body(self, *, broken: bool = False) -> None:
         self.complete = True
         self.broken = broken
-        self._wake()
+        self._wake_body_reader()
 
-    def _wake(self) -> None:
+    def _wake_body_reader(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
@@ -218,26 +218,28 @@ class StreamWriter(Protocol):
 
     @property
     def congested(self) -> bool:
-        """Whether earlier frames are still waiting to be sent. `Stream.resumed` is called once they have drained."""
+        """Whether earlier frames are still waiting to be sent. `Stream.on_resumed` is called once they have
+        drained.
+        """
         ...
 
     def abort(self) -> None:
-        """Close the connection immediately and discard unsent frames. `Stream.lost` is not called."""
+        """Close the connection immediately and discard unsent frames. `Stream.on_lost` is not called."""
         ...
 
 
 class Stream(Protocol):
-    """The source of a stream: it writes from `opened` until `lost`, or until it calls `finish`."""
+    """The source of a stream: it writes from `on_opened` until `on_lost`, or until it calls `finish`."""
 
-    def opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
+    def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
         """Called once the response headers are sent. Calling `finish` closes the stream normally."""
         ...
 
-    def resumed(self) -> None:
+    def on_resumed(self) -> None:
         """Called when the writer is no longer congested."""
         ...
 
-    def lost(self) -> None:
+    def on_lost(self) -> None:
         """Called when the client disconnects or the server stops. No further calls follow."""
         ...
 
@@ -262,13 +264,13 @@ class HttpStream:
         self.headers: list[tuple[str, str]] = list(headers)
 
 
-class Upgradable(Protocol):
+class UpgradableConnection(Protocol):
     """The subset of ``connection.Connection`` that upgraded protocols use. See that class for the method docs."""
 
     tasks: TaskOwner
 
-    def working(self) -> AbstractContextManager[None]: ...
-    async def hand_over(self, successor: asyncio.Protocol, data: bytes = b"") -> None: ...
+    def cancel_on_disconnect(self) -> AbstractContextManager[None]: ...
+    async def switch_protocol(self, successor: asyncio.Protocol, data: bytes = b"") -> None: ...
     def open_stream(self, stream: Stream, writer: StreamWriter, ended: Callable[[], None]) -> None: ...
     def end_stream(self) -> None: ...
     def close(self) -> None: ...
@@ -283,7 +285,9 @@ class HttpUpgrade:
     __slots__ = ("headers", "run")
     status: ClassVar = 101
 
-    def __init__(self, run: "Callable[[Upgradable, HttpRequest, HttpUpgrade], Awaitable[None]]") -> None:
+    def __init__(
+        self, run: "Callable[[UpgradableConnection, HttpRequest, HttpUpgrade], Awaitable[None]]"
+    ) -> None:
         self.run = run
         self.headers: list[tuple[str, str]] = []
 
@@ -292,5 +296,5 @@ Answer = HttpResponse | HttpStream | HttpUpgrade
 Handler = Callable[[HttpRequest], Awaitable[Answer]]
 
 
-def text(status: int, body: str) -> HttpResponse:
+def text_response(status: int, body: str) -> HttpResponse:
     return HttpResponse(status, body.encode(), TEXT, (("X-Content-Type-Options", "nosniff"),))

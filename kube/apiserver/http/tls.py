@@ -17,7 +17,7 @@ _NO_CHECK_TIME: Final = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which Python's ssl module does not expose."""
 
 
-def server_context(pair: "KeyPair | None", client_authority: bytes) -> ssl.SSLContext:
+def create_server_context(pair: "KeyPair | None", client_authority: bytes) -> ssl.SSLContext:
     """Creates a TLS context that serves the certificate `pair` and verifies client certificates against the
     given PEM CA bundle.
 
@@ -31,13 +31,13 @@ def server_context(pair: "KeyPair | None", client_authority: bytes) -> ssl.SSLCo
     context.num_tickets = 0
     if client_authority:
         context.verify_mode = ssl.CERT_OPTIONAL
-        context.load_verify_locations(cadata=pem.certificates(client_authority).decode())
+        context.load_verify_locations(cadata=pem.normalize_certificates(client_authority).decode())
     if pair is not None:
         pem.load_chain(context, pair.certificate, pair.key)
     return context
 
 
-def accept_expired(context: ssl.SSLContext) -> None:
+def skip_client_cert_date_check(context: ssl.SSLContext) -> None:
     """Skips client certificate date checks in the handshake, so that a client with an expired certificate
     gets a 401 or can use its token. The authenticator checks the dates instead. Do not use this with
     intermediate CAs, whose dates would go unchecked.
@@ -45,7 +45,7 @@ def accept_expired(context: ssl.SSLContext) -> None:
     context.verify_flags |= _NO_CHECK_TIME
 
 
-async def keep_current(
+async def reload_renewed_certificate(
     context: ssl.SSLContext, loaded: "KeyPair", current: Callable[[], "KeyPair"], clock: Clock
 ) -> NoReturn:
     """Reloads the TLS context whenever `current` returns a new certificate."""

@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery.errors import bad_request
-from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, Upgradable
+from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
 from kube.base.streams import write_and_drain
 from kube.base.wire.channels import Pipe, TcpPipe
 
@@ -18,7 +18,7 @@ _VERSIONS: Final = ("13", "8", "7")
 _KEY: Final = re.compile(r"[A-Za-z0-9+/]{22}==")
 
 
-def check_handshake(request: HttpRequest) -> None:
+def validate_websocket_handshake(request: HttpRequest) -> None:
     """Raises ApiError 400 unless the request can open a WebSocket (RFC 6455 §4.2.1)."""
     if request.header("Sec-WebSocket-Version").strip() not in _VERSIONS:
         raise bad_request("missing or bad WebSocket Version: Sec-WebSocket-Version must be 13")
@@ -41,7 +41,7 @@ class WebSocketPipe:
 
 
 @contextmanager
-def receiving(connection: Upgradable, work: Coroutine[Any, Any, None]) -> Iterator[None]:
+def run_receiver(connection: UpgradableConnection, work: Coroutine[Any, Any, None]) -> Iterator[None]:
     """Runs the receive loop `work` in the background during the block. The connection is closed when `work`
     finishes.
     """
@@ -59,8 +59,8 @@ def receiving(connection: Upgradable, work: Coroutine[Any, Any, None]) -> Iterat
         task.cancel()
 
 
-async def accept_channels(
-    connection: Upgradable,
+async def upgrade_and_serve(
+    connection: UpgradableConnection,
     request: HttpRequest,
     answer: HttpUpgrade,
     protocol: str,
@@ -70,32 +70,34 @@ async def accept_channels(
 ) -> None:
     """Upgrades to WebSocket or SPDY, whichever the client requested, and serves the client over it."""
     if request.upgrade == "websocket":
-        from kube.apiserver.http.websocket import accept  # noqa: PLC0415  # aiohttp takes 0.1 s to import
+        from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
         async def serve(socket: "web.WebSocketResponse") -> None:
-            with connection.working():
+            with connection.cancel_on_disconnect():
                 await over_websocket(socket)
 
-        await accept(connection, request, answer.headers, serve, protocol=protocol)
+        await accept_websocket(connection, request, answer.headers, serve, protocol=protocol)
         return
     headers = [("X-Stream-Protocol-Version", protocol), *answer.headers]
     fields = "".join(f"{name}: {value}\r\n" for name, value in headers)
     head = f"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n{fields}\r\n"
-    await accept_raw(connection, head.encode(), over_spdy)
+    await upgrade_to_raw_stream(connection, head.encode(), over_spdy)
 
 
-async def accept_raw(connection: Upgradable, head: bytes, serve: Callable[[Pipe], Awaitable[None]]) -> None:
+async def upgrade_to_raw_stream(
+    connection: UpgradableConnection, head: bytes, serve: Callable[[Pipe], Awaitable[None]]
+) -> None:
     """Writes the response headers, then runs ``serve`` on the raw connection. Returns when the connection is closed."""
 
     async def run(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            with connection.working(), suppress(ConnectionError):
+            with connection.cancel_on_disconnect(), suppress(ConnectionError):
                 await write_and_drain(writer, head)
                 await serve(TcpPipe(reader, writer))
         finally:
             writer.close()
 
-    def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def on_connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         connection.tasks.start(run(reader, writer), name="SPDY")
 
-    await connection.hand_over(asyncio.StreamReaderProtocol(asyncio.StreamReader(), connected))
+    await connection.switch_protocol(asyncio.StreamReaderProtocol(asyncio.StreamReader(), on_connected))

@@ -8,7 +8,7 @@ from typing import Final
 
 from aiohttp import web
 
-from kube.apiserver.http.messages import HttpRequest, HttpStream, Upgradable
+from kube.apiserver.http.messages import HttpRequest, HttpStream, UpgradableConnection
 
 _HEARTBEAT_SECONDS: Final = 60.0
 """The interval between pings that check whether a watch client is still connected."""
@@ -19,8 +19,8 @@ _PROTOCOL: Final = re.compile(r"[ -+\--~]{1,1024}")
 """Matches a single subprotocol name: printable ASCII without commas."""
 
 
-async def accept(
-    connection: Upgradable,
+async def accept_websocket(
+    connection: UpgradableConnection,
     request: HttpRequest,
     headers: Iterable[tuple[str, str]],
     serve: Callable[[web.WebSocketResponse], Awaitable[None]],
@@ -32,8 +32,8 @@ async def accept(
     """Upgrades the connection and runs ``serve`` on the WebSocket. ``protocol`` must be a subprotocol that
     the client offered.
 
-    The request must have passed ``check_handshake``. ``refused`` is called if the handshake fails, as when
-    the client has disconnected.
+    The request must have passed ``validate_websocket_handshake``. ``refused`` is called if the handshake
+    fails, as when the client has disconnected.
     """
 
     async def handle(upgraded: web.BaseRequest) -> web.StreamResponse:
@@ -54,10 +54,10 @@ async def accept(
         return socket
 
     server = web.Server(handle, access_log=None)
-    await connection.hand_over(server(), _handshake(request, protocol))
+    await connection.switch_protocol(server(), _build_handshake_request(request, protocol))
 
 
-def _handshake(request: HttpRequest, protocol: str) -> bytes:
+def _build_handshake_request(request: HttpRequest, protocol: str) -> bytes:
     """Builds a minimal handshake request for aiohttp, which would reject the original if any line, such as an
     exec command, exceeded 8 KB.
     """
@@ -66,13 +66,15 @@ def _handshake(request: HttpRequest, protocol: str) -> bytes:
     return f"{_UPGRADE}Sec-WebSocket-Key: {key}\r\n{offer}\r\n".encode()
 
 
-async def carry(connection: Upgradable, request: HttpRequest, answer: HttpStream) -> None:
+async def stream_over_websocket(
+    connection: UpgradableConnection, request: HttpRequest, answer: HttpStream
+) -> None:
     """Sends each frame of the stream as a WebSocket text message. As upstream, client messages are ignored.
     If the client offers exactly one subprotocol it is accepted regardless of its name, because browsers
     require that.
     """
     offered = request.header("Sec-WebSocket-Protocol").strip()
-    messages = _Messages(connection)
+    messages = _WebSocketWriter(connection)
 
     async def serve(socket: web.WebSocketResponse) -> None:
         sender = connection.tasks.start(messages.send(socket, answer), name="websocket")
@@ -84,21 +86,21 @@ async def carry(connection: Upgradable, request: HttpRequest, answer: HttpStream
             connection.end_stream()
             sender.cancel()
 
-    await accept(
+    await accept_websocket(
         connection,
         request,
         answer.headers,
         serve,
         protocol=offered if _PROTOCOL.fullmatch(offered) else "",
         heartbeat=_HEARTBEAT_SECONDS,
-        refused=answer.stream.lost,
+        refused=answer.stream.on_lost,
     )
 
 
-class _Messages:
+class _WebSocketWriter:
     """A StreamWriter that queues frames for a task that sends them over a WebSocket."""
 
-    def __init__(self, connection: Upgradable) -> None:
+    def __init__(self, connection: UpgradableConnection) -> None:
         self._queue: asyncio.Queue[bytes | None] = asyncio.Queue()
         self._bytes = 0
         self.abort = connection.abort
@@ -120,5 +122,5 @@ class _Messages:
                 await socket.send_str(frame.decode())
                 self._bytes -= len(frame)
                 if self._bytes <= _CONGESTED < self._bytes + len(frame):
-                    answer.stream.resumed()
+                    answer.stream.on_resumed()
             await socket.close()

@@ -16,7 +16,7 @@ Outcome = tuple[str, str, str]
 LOCAL: Final = ("True", "Local", "Local APIServices are always available")
 
 
-def with_outcome(service: APIService, outcome: Outcome, now: float) -> APIService:
+def with_available_condition(service: APIService, outcome: Outcome, now: float) -> APIService:
     """Returns the APIService with its Available condition updated, or `service` itself if nothing changes."""
     status, reason, message = outcome
     before = find_condition(service.status.conditions, "Available")
@@ -34,4 +34,4 @@ class APIServiceStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
         """Marks a local APIService as available immediately."""
         obj = super().prepare_for_create(ctx, obj)
-        return obj if obj.spec.service is not None else with_outcome(obj, LOCAL, ctx.now)
+        return obj if obj.spec.service is not None else with_available_condition(obj, LOCAL, ctx.now)

@@ -23,15 +23,15 @@ class ComponentStatuses:
     async def get(self, ctx: Context) -> ObjectResult:
         if ctx.name not in self._checks:
             raise not_found("componentstatus", ctx.name)
-        return ObjectResult(object=await self._status(ctx.name))
+        return ObjectResult(object=await self._check_component(ctx.name))
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:  # noqa: ARG002  # required by the REST interface
         name, matches = options.selection.name, options.selection.matches
-        found = [await self._status(each) for each in sorted(self._checks) if name in ("", each)]
+        found = [await self._check_component(each) for each in sorted(self._checks) if name in ("", each)]
         entries = [Entry(b"", 0, each) for each in found if matches is None or matches(each)]
         return ListResult(entries=entries, resource_version="")
 
-    async def _status(self, name: str) -> ComponentStatus:
+    async def _check_component(self, name: str) -> ComponentStatus:
         result = self._checks[name]()
         fault = result if isinstance(result, str) else await result
         condition = ComponentCondition(

@@ -8,14 +8,14 @@ from kube.api.releases.features import LATEST, Features
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authorization.interface import DecisionTimer
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.interface import NO_OPTIONS, Options
 
 Undo = list[Callable[[], Awaitable[None]]]
 """Rollback callbacks that release what a write attempt reserved, such as quota or a cluster IP. They must not raise."""
 
 
-class Observation(Struct):
+class RequestTelemetry(Struct):
     """Collects audit and metrics data about a request. The caller reads it after the request finishes."""
 
     annotations: dict[str, tuple[str, str]] | None = None
@@ -48,7 +48,7 @@ class Context(Struct, frozen=True):
     """The resource, in the requested API version."""
     now: float
     """The request's Unix timestamp, read once at the start."""
-    chance: Chance
+    chance: SeededRandom
     verb: str = ""
     namespace: str = ""
     """The namespace from the URL, or "" for cluster-wide requests."""
@@ -60,7 +60,7 @@ class Context(Struct, frozen=True):
     field_manager: str = ""
     """The owner of the fields that the request sets."""
     warnings: list[str] = field(default_factory=list)
-    observation: Observation | None = None
+    observation: RequestTelemetry | None = None
     features: Features = LATEST
 
     @property

@@ -24,7 +24,7 @@ class CorruptObjectDeleter(Deleter):
 
     _revision = 0
 
-    async def plan(self) -> bool:
+    async def plan_step(self) -> bool:
         """Raises ApiError 409 if the object is readable, 422 for conflicting options, or 404 if it does not exist."""
         if self.outcome is not None:
             return False
@@ -40,7 +40,7 @@ class CorruptObjectDeleter(Deleter):
         why = "unsafe deletion is not allowed because the object is decodable from storage"
         raise errors.conflict(resource, name, PreconditionError(self._key, why))
 
-    async def carry_out(self) -> None:
+    async def execute_step(self) -> None:
         if self._ctx.dry_run or await self._storage.delete_corrupt(self._key, self._revision):
             details = StatusDetails(name=self._ctx.name, kind=self._ctx.resource.kind)
             self.outcome = StatusResult(Status(status="Success", details=details)), True

@@ -20,16 +20,22 @@ from kube.apiserver.registry.strategy import Strategy
 _WHOLE_FLOAT: Final = re.compile(rb'":-?\d+\.0[,}]')
 
 
-def _with_integers(value: Any) -> Any:
+def _whole_floats_to_ints(value: Any) -> Any:
     """Converts whole floats to integers recursively, because Go encodes them as ``minimum: 1``, not ``1.0``."""
     if isinstance(value, float):
         return int(value) if value.is_integer() and abs(value) < 2**53 else value
     if isinstance(value, ApiStruct):
         members = zip(value.__struct_fields__, astuple(value), strict=True)
-        return replace(value, **{name: _with_integers(each) for name, each in members if each or each == 0})
+        return replace(
+            value, **{name: _whole_floats_to_ints(each) for name, each in members if each or each == 0}
+        )
     if isinstance(value, tuple):
-        return tuple(map(_with_integers, value))
-    return {key: _with_integers(each) for key, each in value.items()} if isinstance(value, dict) else value
+        return tuple(map(_whole_floats_to_ints, value))
+    return (
+        {key: _whole_floats_to_ints(each) for key, each in value.items()}
+        if isinstance(value, dict)
+        else value
+    )
 
 
 def with_stored_versions(definition: CustomResourceDefinition) -> CustomResourceDefinition:
@@ -41,7 +47,7 @@ def with_stored_versions(definition: CustomResourceDefinition) -> CustomResource
     return replace(definition, status=replace(definition.status, stored_versions=(*known, storage)))
 
 
-class DefinitionStrategy(Strategy):
+class CrdStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: CustomResourceDefinition) -> CustomResourceDefinition:
         return with_stored_versions(super().prepare_for_create(ctx, obj))
 
@@ -51,9 +57,13 @@ class DefinitionStrategy(Strategy):
         return with_stored_versions(super().prepare_for_update(ctx, new, old))
 
     def canonicalize(self, obj: CustomResourceDefinition) -> CustomResourceDefinition:
-        return replace(obj, spec=_with_integers(obj.spec)) if _WHOLE_FLOAT.search(encode(obj.spec)) else obj
+        return (
+            replace(obj, spec=_whole_floats_to_ints(obj.spec))
+            if _WHOLE_FLOAT.search(encode(obj.spec))
+            else obj
+        )
 
-    def keeps(self, obj: CustomResourceDefinition) -> bool:
+    def blocks_removal(self, obj: CustomResourceDefinition) -> bool:
         """The first DELETE only marks a CRD for deletion."""
         return obj.metadata.deletion_timestamp is None
 

@@ -27,7 +27,7 @@ FINALIZER_ORPHAN: Final = "orphan"
 FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 
 
-class Deletion(msgspec.Struct, frozen=True):
+class DeletionStep(msgspec.Struct, frozen=True):
     """The next step of a deletion, and the delete options with the effective grace period. The steps are:
 
     - ``remove``: remove the object from storage.
@@ -55,7 +55,7 @@ def validate_delete_options(options: DeleteOptions) -> list[FieldError]:
     if options.ignore_store_read_error_with_cluster_breaking_potential:
         unsafe = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
         others = ("propagation_policy", "orphan_dependents", "grace_period_seconds", "preconditions")
-        for at, _ in Field().given(options, *others):
+        for at, _ in Field().non_null_members(options, *others):
             errors.append(field.invalid(unsafe, True, f"cannot be set together with .{at}"))
     return errors
 
@@ -88,7 +88,7 @@ def _check_preconditions(strategy: Strategy, meta: ObjectMeta, options: DeleteOp
         )
 
 
-def next_step(strategy: Strategy, ctx: Context, obj: Any, options: DeleteOptions) -> Deletion:
+def plan_deletion_step(strategy: Strategy, ctx: Context, obj: Any, options: DeleteOptions) -> DeletionStep:
     """Plans the next step in deleting an object. Raises ApiError (409, 422)."""
     meta: ObjectMeta = obj.metadata
     check_delete_options(options)
@@ -100,30 +100,30 @@ def next_step(strategy: Strategy, ctx: Context, obj: Any, options: DeleteOptions
     if meta.deletion_timestamp is None:
         grace = strategy.check_graceful_delete(ctx, obj, options)
         if grace is not None:
-            marked = _with_grace(obj, ctx.now + grace, grace)
+            marked = _with_grace_period(obj, ctx.now + grace, grace)
             options = replace(options, grace_period_seconds=grace)
     elif held := meta.deletion_grace_period_seconds:
         # A second DELETE may only shorten the grace period.
         held = max(held, 1)
         wanted = options.grace_period_seconds
         if wanted is None or wanted >= held:
-            return Deletion("wait", obj, options)
-        marked = _with_grace(obj, to_seconds(meta.deletion_timestamp) - held + wanted, wanted)
-    elif strategy.keeps(obj):
-        return Deletion("wait", obj, options)
+            return DeletionStep("wait", obj, options)
+        marked = _with_grace_period(obj, to_seconds(meta.deletion_timestamp) - held + wanted, wanted)
+    elif strategy.blocks_removal(obj):
+        return DeletionStep("wait", obj, options)
     finalizers = deletion_finalizers(strategy, meta, options)
-    keeps = bool(finalizers) or strategy.keeps(obj)
+    keeps = bool(finalizers) or strategy.blocks_removal(obj)
     if marked is obj and not keeps:
-        return Deletion("remove", obj, options)
+        return DeletionStep("remove", obj, options)
     is_graceful = marked is not obj
     if finalizers is not meta.finalizers:
         marked = replace(marked, metadata=replace(marked.metadata, finalizers=finalizers))
     if not is_graceful:
-        return Deletion("mark", strategy.mark_as_deleting(marked, ctx.now), options, keeps=True)
-    return Deletion("mark", marked, options, keeps=keeps or bool(options.grace_period_seconds))
+        return DeletionStep("mark", strategy.mark_as_deleting(marked, ctx.now), options, keeps=True)
+    return DeletionStep("mark", marked, options, keeps=keeps or bool(options.grace_period_seconds))
 
 
-def _with_grace(obj: Any, ends: float, grace: int) -> Any:
+def _with_grace_period(obj: Any, ends: float, grace: int) -> Any:
     meta: ObjectMeta = obj.metadata
     is_first = meta.deletion_timestamp is None
     marked = replace(

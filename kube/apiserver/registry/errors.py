@@ -18,7 +18,7 @@ def split_api_version(api_version: str) -> tuple[str, str]:
     return (group, version) if slash else ("", group)
 
 
-def unconvertible(api_version: str, kind: str, group: str, wanted: str, *, known: bool) -> str:
+def conversion_error_message(api_version: str, kind: str, group: str, wanted: str, *, known: bool) -> str:
     """Returns upstream's message for an object that cannot be converted to the ``wanted`` kind. ``known``
     means that its own kind is served.
     """
@@ -31,12 +31,12 @@ def unconvertible(api_version: str, kind: str, group: str, wanted: str, *, known
     return f"converting ({version}.{kind}) to ({FOLDERS.get(group, group)}.{wanted}): unknown conversion"
 
 
-def kind_is_missing(data: bytes) -> str:
+def missing_kind_message(data: bytes) -> str:
     """Returns upstream's message for a custom resource that has no kind."""
     return f"Object 'Kind' is missing in '{data.decode(errors='replace')}'"
 
 
-def other_kind(obj: Any, kind: str, api_version: str) -> ApiError:
+def kind_mismatch_error(obj: Any, kind: str, api_version: str) -> ApiError:
     """Returns the 422 error for a custom resource whose kind or apiVersion does not match the URL."""
     group, _ = split_api_version(obj.api_version)
     wanted = (("kind", obj.kind, kind), ("apiVersion", obj.api_version, api_version))
@@ -44,7 +44,7 @@ def other_kind(obj: Any, kind: str, api_version: str) -> ApiError:
     return errors.invalid(GroupKind(group, obj.kind), obj.metadata.name, faults)
 
 
-def interpret(error: storage_errors.StorageError, row: Resource, name: str) -> ApiError:
+def storage_error_to_api_error(error: storage_errors.StorageError, row: Resource, name: str) -> ApiError:
     """Converts a storage error to an ApiError that names the requested resource."""
     resource = row.group_resource
     if isinstance(error, storage_errors.KeyNotFoundError):
@@ -60,7 +60,7 @@ def store_read_error(error: storage_errors.CorruptListError, resource: Resource)
     """Returns a 500 error that lists the keys of the unreadable objects (KEP-3926)."""
     causes = [
         StatusCause(
-            reason=CAUSE_UNEXPECTED_RESPONSE, field=storage_errors.key_text(each.key), message=str(each)
+            reason=CAUSE_UNEXPECTED_RESPONSE, field=storage_errors.format_key(each.key), message=str(each)
         )
         for each in error.corrupt
     ]
@@ -78,7 +78,7 @@ def store_read_error(error: storage_errors.CorruptListError, resource: Resource)
     )
 
 
-def version_required(ctx: Context) -> ApiError:
+def version_required_error(ctx: Context) -> ApiError:
     """Returns the 422 error for an update that lacks a required resourceVersion."""
     path = Path("metadata").child("resourceVersion")
     return errors.invalid(

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kube.apimachinery.json.text import JsonTree, parse
 from kube.apimachinery.managedfields.manager import RESET
-from kube.apiserver.registry.metadata import with_entries
+from kube.apiserver.registry.metadata import with_managed_fields
 
 ListPath = tuple[str, ...]
 """The JSON field names on the path to a list."""
@@ -34,13 +34,13 @@ ALWAYS_PRESENT: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
 _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 
 
-class _GivenEmpty(tuple[Any, ...]):
+class _ExplicitEmptyList(tuple[Any, ...]):
     """The type of GIVEN_EMPTY, so that it is distinguishable from ``()`` by identity."""
 
     __slots__ = ()
 
 
-GIVEN_EMPTY: Final = _GivenEmpty()
+EXPLICIT_EMPTY: Final = _ExplicitEmptyList()
 """Marks a list that the client sent as empty, until field ownership has been computed. It compares equal to ``()``."""
 
 _EMPTY: Final = re.compile(
@@ -49,44 +49,46 @@ _EMPTY: Final = re.compile(
 )
 
 
-def as_given(obj: Any, data: bytes) -> Any:
+def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
     """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or GIVEN_EMPTY."""
     if _EMPTY.search(data) is None:
         return obj
     tree = parse(data)
-    if not obj.metadata.managed_fields and _at(tree, ("metadata", "managedFields")) == []:
-        obj = with_entries(obj, RESET)
+    if not obj.metadata.managed_fields and _get_at_path(tree, ("metadata", "managedFields")) == []:
+        obj = with_managed_fields(obj, RESET)
     for path in ALWAYS_PRESENT.get((obj.api_version, obj.kind), ()):
-        if _at(tree, path) == []:
-            obj = _with(obj, path, GIVEN_EMPTY)
-    if (obj.api_version, obj.kind) == ("v1", "Pod") and _at(tree, _CLAIM_STATUSES) == []:
-        obj = _with(obj, _CLAIM_STATUSES, GIVEN_EMPTY)
+        if _get_at_path(tree, path) == []:
+            obj = _replace_at_path(obj, path, EXPLICIT_EMPTY)
+    if (obj.api_version, obj.kind) == ("v1", "Pod") and _get_at_path(tree, _CLAIM_STATUSES) == []:
+        obj = _replace_at_path(obj, _CLAIM_STATUSES, EXPLICIT_EMPTY)
     return obj
 
 
-def taken_out(obj: Any, paths: tuple[ListPath, ...]) -> tuple[Any, list[ListPath]]:
+def pop_explicit_empty_lists(obj: Any, paths: tuple[ListPath, ...]) -> tuple[Any, list[ListPath]]:
     """Replaces each GIVEN_EMPTY with ``()``, and returns the new object and the paths of those lists."""
     found = []
     for path in paths:
         value = obj
         for name in path:
-            value = getattr(value, _attribute(value, name))
-        if value is GIVEN_EMPTY:
-            obj = _with(obj, path, ())
+            value = getattr(value, _attribute_for_json_name(value, name))
+        if value is EXPLICIT_EMPTY:
+            obj = _replace_at_path(obj, path, ())
             found.append(path)
     return obj, found
 
 
-def _at(tree: JsonTree, path: ListPath) -> JsonTree:
+def _get_at_path(tree: JsonTree, path: ListPath) -> JsonTree:
     for name in path:
         tree = tree.get(name) if isinstance(tree, dict) else None
     return tree
 
 
-def _with(struct: Struct, path: ListPath, value: tuple[Any, ...]) -> Any:
-    name = _attribute(struct, path[0])
-    return replace(struct, **{name: _with(getattr(struct, name), path[1:], value) if path[1:] else value})
+def _replace_at_path(struct: Struct, path: ListPath, value: tuple[Any, ...]) -> Any:
+    name = _attribute_for_json_name(struct, path[0])
+    return replace(
+        struct, **{name: _replace_at_path(getattr(struct, name), path[1:], value) if path[1:] else value}
+    )
 
 
-def _attribute(struct: Struct, name: str) -> str:
+def _attribute_for_json_name(struct: Struct, name: str) -> str:
     return struct.__struct_fields__[struct.__struct_encode_fields__.index(name)]

@@ -45,7 +45,7 @@ def check_name(obj: Any, name: str) -> None:
     raise bad_request(f"the name of the object ({held}) does not match the name on the URL ({name})")
 
 
-def names_revision(version: str) -> bool:
+def is_valid_revision(version: str) -> bool:
     """Returns whether a new object's resourceVersion is a plausible store revision. Other values are ignored."""
     return version.isascii() and version.isdecimal() and len(version) <= 20 and 0 < int(version) < 2**64
 
@@ -68,7 +68,7 @@ def without_duplicate_owners(obj: Any, warnings: list[str], *, after_admission: 
     return replace(obj, metadata=replace(obj.metadata, owner_references=tuple(distinct)))
 
 
-def with_kept_fields(obj: Any, before: ObjectMeta, namespace: str) -> Any:
+def preserve_immutable_metadata(obj: Any, before: ObjectMeta, namespace: str) -> Any:
     """Returns ``obj`` with the request's namespace and the old timestamps and generation, and the old UID if
     it has no UID. Raises ApiError (400).
     """
@@ -99,7 +99,7 @@ def with_kept_fields(obj: Any, before: ObjectMeta, namespace: str) -> Any:
     return replace(obj, metadata=kept)
 
 
-def with_kept_times(obj: Any, old: Any) -> Any:
+def ignore_timestamp_only_changes(obj: Any, old: Any) -> Any:
     """Restores the old managedFields if only their timestamps changed, so that the update becomes a no-op."""
     given, held = obj.metadata.managed_fields, old.metadata.managed_fields
     if given is held or len(given) != len(held) or not given:
@@ -113,7 +113,7 @@ def with_kept_times(obj: Any, old: Any) -> Any:
     return kept if same else obj
 
 
-def with_entries(obj: Any, entries: Entries) -> Any:
+def with_managed_fields(obj: Any, entries: Entries) -> Any:
     if obj.metadata.managed_fields == entries:
         return obj
     return with_metadata(obj, "managed_fields", entries)

@@ -42,7 +42,7 @@ class NamespaceStrategy(Strategy):
             return obj
         return replace(obj, metadata=replace(meta, labels={**meta.labels, NAMESPACE_NAME_LABEL: meta.name}))
 
-    def keeps(self, obj: Namespace) -> bool:
+    def blocks_removal(self, obj: Namespace) -> bool:
         """The first DELETE only marks a namespace. A later DELETE removes it once ``spec.finalizers`` is empty."""
         return obj.metadata.deletion_timestamp is None or bool(obj.spec.finalizers)
 

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.resources import Resource
-from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, without
+from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, exclude_fields
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 Filter = Callable[[FieldSet], FieldSet]
@@ -72,23 +72,23 @@ _ONLY: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
 """Maps subresources to patterns for the only fields that they can change."""
 
 
-def reset_fields(resource: Resource, subresource: str) -> Filter:
+def reset_fields_filter(resource: Resource, subresource: str) -> Filter:
     """Returns a filter that removes the fields that writes to this resource or subresource cannot change."""
     key = (resource.group_resource, subresource)
     if key in _ONLY:
-        return partial(_matching, _ONLY[key])
+        return partial(_keep_matching_fields, _ONLY[key])
     excluded = _SPECIAL.get(key)
     if excluded is None:
         if subresource == "status":
             excluded = frozenset((_SPEC,) if key[0] in _METADATA_BY_STATUS else (_SPEC, _METADATA))
         elif subresource or resource.subresource("status") is None:
-            return everything
+            return keep_all_fields
         else:
             excluded = frozenset((_STATUS,))
-    return partial(_without, excluded)
+    return partial(_exclude_fields, excluded)
 
 
-def metadata_after_status(resource: Resource, new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
+def metadata_for_status_update(resource: Resource, new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
     """Returns the metadata to store after a write to the status subresource."""
     name = resource.group_resource
     if name in _METADATA_BY_STATUS:
@@ -104,19 +104,21 @@ def metadata_after_status(resource: Resource, new: ObjectMeta, old: ObjectMeta) 
     )
 
 
-def everything(fields: FieldSet) -> FieldSet:
+def keep_all_fields(fields: FieldSet) -> FieldSet:
     """A filter that keeps all fields."""
     return fields
 
 
-def _without(excluded: FieldSet, fields: FieldSet) -> FieldSet:
-    return without(fields, excluded)
+def _exclude_fields(excluded: FieldSet, fields: FieldSet) -> FieldSet:
+    return exclude_fields(fields, excluded)
 
 
-def _matching(patterns: tuple[_Pattern, ...], fields: FieldSet) -> FieldSet:
-    return frozenset([path for path in fields if any(_matches(path, pattern) for pattern in patterns)])
+def _keep_matching_fields(patterns: tuple[_Pattern, ...], fields: FieldSet) -> FieldSet:
+    return frozenset(
+        [path for path in fields if any(_path_matches_pattern(path, pattern) for pattern in patterns)]
+    )
 
 
-def _matches(path: Path, pattern: _Pattern) -> bool:
+def _path_matches_pattern(path: Path, pattern: _Pattern) -> bool:
     """Returns whether the path is an ancestor or descendant of the pattern, or matches it exactly."""
     return all(wanted in (None, element) for element, wanted in zip(path, pattern, strict=False))

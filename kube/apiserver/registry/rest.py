@@ -1,8 +1,8 @@
 """The REST handlers for resources and subresources, and their result types
 (k8s.io/apiserver/pkg/registry/rest).
 
-A :class:`Resources` record holds the REST handlers of a resource and its subresources. A handler has a method
-for each verb that it serves, and each may raise ApiError:
+A :class:`ResourceHandlers` record holds the REST handlers of a resource and its subresources. A handler has a
+method for each verb that it serves, and each may raise ApiError:
 
 - ``get(ctx)`` returns an ObjectResult.
 - ``list(ctx, options)`` returns a ListResult, ``watch(ctx, options, sink)`` a StorageWatch.
@@ -23,7 +23,7 @@ from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
 from kube.apiserver.storage.interface import Entry, ListResult
-from kube.apiserver.storage.nil_lists import with_nulls
+from kube.apiserver.storage.nil_lists import empty_lists_to_null
 
 METHODS: Final = {"update": "begin_update", "patch": "begin_update", "deletecollection": "delete_collection"}
 """Maps verbs to handler method names where the two differ."""
@@ -45,7 +45,11 @@ class ObjectResult(msgspec.Struct, frozen=True):
 
     @property
     def encoded(self) -> bytes:
-        return self.entry.encoded if self.entry is not None else with_nulls(self.object, encode(self.object))
+        return (
+            self.entry.encoded
+            if self.entry is not None
+            else empty_lists_to_null(self.object, encode(self.object))
+        )
 
 
 class StatusResult(msgspec.Struct, frozen=True):
@@ -71,11 +75,11 @@ finalizers.
 class Action:
     """Serves a kind that is created but not stored: a binding, an eviction, a review, a token request."""
 
-    async def checked(self, ctx: Context, body: Any) -> Any:  # noqa: ARG002  # used by overrides
+    async def validate_body(self, ctx: Context, body: Any) -> Any:  # noqa: ARG002  # used by overrides
         """Validates the body and returns it as validating admission should see it. Raises ApiError if it is invalid."""
         return body
 
-    def asks_for_dry_run(self, body: Any) -> bool:  # noqa: ARG002  # used by overrides
+    def requests_dry_run(self, body: Any) -> bool:  # noqa: ARG002  # used by overrides
         return False
 
     @abstractmethod
@@ -83,7 +87,7 @@ class Action:
         """Performs the action after admission has allowed it. Raises ApiError."""
 
 
-class Resources(msgspec.Struct, frozen=True, kw_only=True):
+class ResourceHandlers(msgspec.Struct, frozen=True, kw_only=True):
     """A resource, in its storage version, together with its REST handlers.
 
     ``subresources`` maps names (``status``, ``scale``, ``binding``) to their REST handlers.
@@ -100,26 +104,26 @@ class Registry:
     def __init__(self, table: ResourceTable) -> None:
         self.table = table
         self._changes = 0
-        self._homes: dict[tuple[str, str, str], Resources] = {}
+        self._handlers: dict[tuple[str, str, str], ResourceHandlers] = {}
 
     @property
     def revision(self) -> int:
         """A counter that increases whenever the served resources change."""
         return self._changes + self.table.revision
 
-    def install(self, resources: Resources) -> None:
+    def install(self, resources: ResourceHandlers) -> None:
         """Serve a resource, in all versions that share its storage."""
-        self._homes[resources.resource.gvr] = resources
+        self._handlers[resources.resource.gvr] = resources
         self._changes += 1
 
     def uninstall(self, row: Resource) -> None:
-        del self._homes[row.gvr]
+        del self._handlers[row.gvr]
         self._changes += 1
 
-    def find(self, resource: Resource) -> Resources:
+    def find(self, resource: Resource) -> ResourceHandlers:
         """Returns the REST handlers for a resource. Raises LookupError if it is not served."""
-        home = self.table.storage_of(resource) or resource
-        found = self._homes.get(home.gvr)
+        home = self.table.storage_resource_for(resource) or resource
+        found = self._handlers.get(home.gvr)
         if found is None:
             raise LookupError(f"{resource.group_resource} {resource.version} is not served")
         return found

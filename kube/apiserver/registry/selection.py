@@ -15,7 +15,7 @@ from kube.api.resources import Resource, SelectableField
 from kube.api.resources.selectable import field_value
 from kube.apimachinery import fields, labels
 from kube.apimachinery.errors import bad_request
-from kube.apimachinery.names import dns1123_label
+from kube.apimachinery.names import check_dns1123_label
 from kube.apiserver.storage.interface import EVERYTHING, Selection
 from kube.base.cache import memoize
 from kube.base.cost import spend
@@ -41,18 +41,18 @@ def field_getter(resource: Resource, label: str, stored: Resource | None = None)
         return getter
     for field in resource.selectable_fields:
         if field.label == label:
-            return _getter((stored or resource).objects.zero, field)
+            return _build_field_getter((stored or resource).objects.zero, field)
     raise KeyError(label)
 
 
-def _getter(zero: Any, field: SelectableField) -> FieldGetter:
-    path = _string_path(zero, field.sources[0]) if len(field.sources) == 1 else None
+def _build_field_getter(zero: Any, field: SelectableField) -> FieldGetter:
+    path = _string_attribute_path(zero, field.sources[0]) if len(field.sources) == 1 else None
     if path is not None:
         return attrgetter(path)
     return lambda obj: field_value(field, obj)
 
 
-def _string_path(value: Any, path: str) -> str | None:
+def _string_attribute_path(value: Any, path: str) -> str | None:
     """Returns the attrgetter path of a field that is always a string, or None for any other field.
 
     ``value`` is the kind's zero object, in which every optional field is None.
@@ -69,13 +69,13 @@ def _string_path(value: Any, path: str) -> str | None:
     return ".".join(steps) if isinstance(value, str) else None
 
 
-_LONG: Final = 1024
+_CHARS_PER_FILTER: Final = 1024
 """For cost accounting, a selector counts as one extra filter per this many characters."""
-_WORK: Final = 7
+_COST_PER_CHAR: Final = 7
 """The cost of one selector character, in `kube.base.cost` units."""
 
 
-class Selectors:
+class SelectorCompiler:
     """Compiles and caches the selectors for one served resource. ``stored`` is the resource's storage version."""
 
     def __init__(self, resource: Resource, stored: Resource) -> None:
@@ -92,12 +92,12 @@ class Selectors:
 
     def _compile(self, namespace: str, name: str, label_selector: str, field_selector: str) -> Selection:
         size = len(label_selector) + len(field_selector)
-        spend(_WORK * size)
+        spend(_COST_PER_CHAR * size)
         if not (name or label_selector or field_selector):
             return Selection(namespace=namespace) if namespace else EVERYTHING
-        terms = self._terms(name, field_selector)
+        terms = self._parse_field_terms(name, field_selector)
         by_label = self._label_filter(label_selector)
-        namespace, name, terms = self._narrow(namespace, terms)
+        namespace, name, terms = self._extract_key_terms(namespace, terms)
         index: tuple[str, str] | None = None
         rest = terms
         for term in terms:
@@ -105,24 +105,24 @@ class Selectors:
                 index = (term.field, term.value)
                 rest = tuple(other for other in terms if other is not term)
                 break
-        matches = self._both(by_label, terms)
+        matches = self._combine_filters(by_label, terms)
         return Selection(
             namespace=namespace,
             name=name,
             matches=matches,
             index=index,
-            residual=self._both(by_label, rest) if index else matches,
-            work=1 + size // _LONG,
+            residual=self._combine_filters(by_label, rest) if index else matches,
+            work=1 + size // _CHARS_PER_FILTER,
         )
 
-    def _terms(self, name: str, text: str) -> tuple[fields.FieldRequirement, ...]:
+    def _parse_field_terms(self, name: str, text: str) -> tuple[fields.FieldRequirement, ...]:
         try:
             selector = fields.parse(text)
         except fields.FieldSelectorError as error:
             raise bad_request(str(error)) from None
         for term in selector.requirements:
             if not self._resource.accepts_field_label(term.field):
-                raise bad_request(self._resource.unknown_field_label(term.field))
+                raise bad_request(self._resource.field_label_error(term.field))
         if not name:
             return selector.requirements
         asked = selector.requires_exact_match(_NAME)
@@ -140,24 +140,26 @@ class Selectors:
         matches = selector.matches
         return lambda obj: matches(obj.metadata.labels)
 
-    def _narrow(
+    def _extract_key_terms(
         self, namespace: str, terms: tuple[fields.FieldRequirement, ...]
     ) -> tuple[str, str, tuple[fields.FieldRequirement, ...]]:
         """Extracts the exact namespace and name that the terms require, and returns them with the remaining terms."""
         if self._resource.namespaced and not namespace:
-            asked = _exact(terms, _NAMESPACE)
-            if asked is not None and not dns1123_label(asked):
+            asked = _exact_match_value(terms, _NAMESPACE)
+            if asked is not None and not check_dns1123_label(asked):
                 namespace = asked
         name = ""
         if namespace or not self._resource.namespaced:
-            name = _exact(terms, _NAME) or ""
+            name = _exact_match_value(terms, _NAME) or ""
             if "/" in name:
                 name = ""
         given = {_NAMESPACE: namespace, _NAME: name}
         rest = tuple(term for term in terms if not (term.equal and given.get(term.field) == term.value != ""))
         return namespace, name, rest
 
-    def _both(self, by_label: Filter | None, terms: tuple[fields.FieldRequirement, ...]) -> Filter | None:
+    def _combine_filters(
+        self, by_label: Filter | None, terms: tuple[fields.FieldRequirement, ...]
+    ) -> Filter | None:
         by_field = self._field_filter(terms)
         if by_label is None or by_field is None:
             return by_label or by_field
@@ -173,5 +175,5 @@ class Selectors:
         return lambda obj: all((getter(obj) == value) is equal for getter, equal, value in checks)
 
 
-def _exact(terms: tuple[fields.FieldRequirement, ...], field: str) -> str | None:
+def _exact_match_value(terms: tuple[fields.FieldRequirement, ...], field: str) -> str | None:
     return next((term.value for term in terms if term.equal and term.field == field), None)

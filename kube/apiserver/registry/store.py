@@ -18,17 +18,26 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
-from kube.apimachinery.names import path_segment_name
+from kube.apimachinery.names import check_path_segment_name
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.deleter import Deleter
 from kube.apiserver.registry.deletion import is_deleted_by_update
-from kube.apiserver.registry.errors import interpret, store_read_error, version_required
-from kube.apiserver.registry.metadata import names_revision, with_kept_fields, with_kept_times, with_namespace
+from kube.apiserver.registry.errors import (
+    storage_error_to_api_error,
+    store_read_error,
+    version_required_error,
+)
+from kube.apiserver.registry.metadata import (
+    ignore_timestamp_only_changes,
+    is_valid_revision,
+    preserve_immutable_metadata,
+    with_namespace,
+)
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.strategy import Strategy
-from kube.apiserver.registry.unattended import Unattended
+from kube.apiserver.registry.unattended import RequiredController
 from kube.apiserver.storage.continue_token import parse_revision
 from kube.apiserver.storage.errors import (
     CorruptListError,
@@ -46,7 +55,7 @@ from kube.apiserver.storage.interface import (
     StorageWatch,
     Update,
     WatchOptions,
-    rewritten,
+    update_with_retry,
 )
 from kube.store.errors import RequestTooLargeError
 
@@ -62,7 +71,9 @@ class Store:
     ``unattended`` lists the disabled controllers that this resource's objects would need.
     """
 
-    def __init__(self, strategy: Strategy, storage: Storage, unattended: Sequence[Unattended] = ()) -> None:
+    def __init__(
+        self, strategy: Strategy, storage: Storage, unattended: Sequence[RequiredController] = ()
+    ) -> None:
         self.strategy = strategy
         self.storage = storage
         self.resource = strategy.resource
@@ -77,7 +88,7 @@ class Store:
             raise bad_request("Namespace parameter required.")
         if not name:
             raise bad_request("Name parameter required.")
-        if complaints := path_segment_name(name):
+        if complaints := check_path_segment_name(name):
             raise bad_request(f"Name parameter invalid: {quote(name)}: {';'.join(complaints)}")
         return self.unchecked_key(namespace, name)
 
@@ -97,7 +108,7 @@ class Store:
             key = self.key(ctx.namespace, ctx.name)
             entry = await self.storage.get(key, ctx.options.resource_version or "")
         except StorageError as error:
-            raise interpret(error, ctx.resource, ctx.name) from None
+            raise storage_error_to_api_error(error, ctx.resource, ctx.name) from None
         return ObjectResult(entry.object, entry)
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
@@ -125,29 +136,29 @@ class Store:
             deletion_timestamp=None,
             deletion_grace_period_seconds=None,
             self_link="",
-            resource_version=version if version and names_revision(version) else "",
+            resource_version=version if version and is_valid_revision(version) else "",
             generation=1 if self.resource.generation else meta.generation,
         )
         return replace(obj, metadata=filled)
 
-    def checked_new(self, ctx: Context, new: Any) -> Any:
+    def prepare_and_validate_create(self, ctx: Context, new: Any) -> Any:
         """Prepares and validates a new object, adds client warnings, and returns it as it will be stored.
         Raises ApiError (400, 422).
         """
         strategy = self.strategy
         new = with_namespace(new, ctx.namespace if self.resource.namespaced else "")
-        new = strategy.prepare_for_create(ctx, self._without_disabled(ctx, new, None))
+        new = strategy.prepare_for_create(ctx, self._drop_disabled_fields(ctx, new, None))
         if faults := strategy.validate(ctx, new):
             raise errors.invalid(self._group_kind, new.metadata.name, faults)
         if warnings := self.warnings_on_create(ctx, new):
             ctx.warn(*warnings)
         return strategy.canonicalize(new)
 
-    def _without_disabled(self, ctx: Context, new: Any, old: Any) -> Any:
+    def _drop_disabled_fields(self, ctx: Context, new: Any, old: Any) -> Any:
         if self._is_custom:
             return new
-        fields = gated_fields.disabled(new.__class__, ctx.features)
-        return fields.dropped(new, old) if fields.occur_in(new) else new
+        fields = gated_fields.disabled_field_matcher(new.__class__, ctx.features)
+        return fields.drop_from(new, old) if fields.occur_in(new) else new
 
     def warnings_on_create(self, ctx: Context, new: Any) -> Sequence[str]:
         own = self.strategy.warnings_on_create(ctx, new)
@@ -164,9 +175,9 @@ class Store:
             key = self.key(ctx.namespace, name)
             entry = await self.storage.create(key, new, ttl=self.resource.ttl, dry_run=ctx.dry_run)
         except KeyExistsError as error:
-            raise await self._exists(ctx, error.key, new.metadata) from None
+            raise await self._already_exists_error(ctx, error.key, new.metadata) from None
         except StorageError as error:
-            raise interpret(error, ctx.resource, name) from None
+            raise storage_error_to_api_error(error, ctx.resource, name) from None
         except BaseException as error:
             if not isinstance(error, _NOT_WRITTEN):
                 undo.clear()
@@ -185,7 +196,7 @@ class Store:
         except KeyExistsError:
             raise errors.already_exists(self.resource.group_resource, meta.name) from None
 
-    async def _exists(self, ctx: Context, key: bytes, meta: ObjectMeta) -> ApiError:
+    async def _already_exists_error(self, ctx: Context, key: bytes, meta: ObjectMeta) -> ApiError:
         """Returns the 409 AlreadyExists error. The message says so if the existing object is being deleted."""
         resource = ctx.resource.group_resource
         if meta.generate_name:
@@ -212,7 +223,7 @@ class Store:
             dry_run=ctx.dry_run,
         )
 
-    def with_checked_version(self, ctx: Context, new: Any, old: Any) -> Any:
+    def check_resource_version(self, ctx: Context, new: Any, old: Any) -> Any:
         """Checks the resourceVersion of an update, filling in the current version if it is unset. Raises
         ApiError (409) if it is stale.
         """
@@ -221,20 +232,22 @@ class Store:
             return new
         if wanted in ("", "0"):
             if self.resource.needs_version:
-                raise version_required(ctx)
+                raise version_required_error(ctx)
             return replace(new, metadata=replace(new.metadata, resource_version=present))
         if not wanted.isdecimal():
             raise errors.ApiError(500, "", f"strconv.ParseUint: parsing {quote(wanted)}: invalid syntax")
         raise errors.conflict(ctx.resource.group_resource, ctx.name)
 
-    def checked_change(self, ctx: Context, new: Any, old: Any) -> Any:
+    def prepare_and_validate_update(self, ctx: Context, new: Any, old: Any) -> Any:
         """Prepares and validates an object that replaces ``old``, and returns it as it will be stored. Raises
         ApiError.
         """
         strategy = self.strategy
-        new = with_kept_fields(new, old.metadata, ctx.namespace if self.resource.namespaced else "")
-        new = with_kept_times(
-            strategy.prepare_for_update(ctx, self._without_disabled(ctx, new, old), old), old
+        new = preserve_immutable_metadata(
+            new, old.metadata, ctx.namespace if self.resource.namespaced else ""
+        )
+        new = ignore_timestamp_only_changes(
+            strategy.prepare_for_update(ctx, self._drop_disabled_fields(ctx, new, old), old), old
         )
         faults = strategy.validate_update(ctx, new, old)
         finalizers = new.metadata.finalizers
@@ -255,7 +268,7 @@ class Store:
         is_over = (
             old is not None
             and is_deleted_by_update(new.metadata, old.metadata)
-            and not self.strategy.keeps(new)
+            and not self.strategy.blocks_removal(new)
         )
         try:
             entry = await (update.delete() if is_over else update.write(new))
@@ -273,7 +286,7 @@ class Store:
             return ObjectResult(new)
         return ObjectResult(entry.object, entry, created=old is None, unchanged=entry.object is old)
 
-    async def rewrite(
+    async def update_directly(
         self,
         ctx: Context,
         namespace: str,
@@ -287,9 +300,9 @@ class Store:
         key = self.key(namespace, name)
         update = self.storage.begin_update(key, preconditions=preconditions, dry_run=ctx.dry_run)
         try:
-            return await rewritten(update, change)
+            return await update_with_retry(update, change)
         except StorageError as error:
-            raise interpret(error, self.resource, name) from None
+            raise storage_error_to_api_error(error, self.resource, name) from None
 
     # -- delete
 
@@ -303,7 +316,9 @@ class Store:
         )
         return make(self.strategy, self.storage, self.key(ctx.namespace, ctx.name), ctx, options)
 
-    async def collection(self, ctx: Context, options: DeleteOptions, list_options: ListOptions) -> ListResult:
+    async def list_for_deletion(
+        self, ctx: Context, options: DeleteOptions, list_options: ListOptions
+    ) -> ListResult:
         """Lists the objects that a deletecollection request will delete."""
         ctx.warn(*self.strategy.warnings_on_delete(options))
         # Upstream always lists with a limit here, which makes a given resourceVersion an exact match.
@@ -312,14 +327,14 @@ class Store:
     async def delete(self, ctx: Context, options: DeleteOptions) -> None:
         """Deletes an object without admission, for use by the server itself."""
         deleter = await self.begin_delete(ctx, options)
-        while await deleter.plan():
-            await deleter.carry_out()
+        while await deleter.plan_step():
+            await deleter.execute_step()
 
     async def delete_collection(
         self, ctx: Context, options: DeleteOptions, list_options: ListOptions
     ) -> None:
         """Deletes all matching objects without admission, for use by the server itself."""
-        for entry in (await self.collection(ctx, options, list_options)).entries:
+        for entry in (await self.list_for_deletion(ctx, options, list_options)).entries:
             meta: ObjectMeta = entry.object.metadata
             try:
                 await self.delete(replace(ctx, namespace=meta.namespace, name=meta.name), options)

@@ -18,14 +18,14 @@ from kube.api.resources import Resource
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
-from kube.api.warnings.kinds import warnings
+from kube.api.warnings.kinds import warnings_for_kind
 from kube.apimachinery.field import FieldError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
-from kube.apimachinery.names import generate_name, path_segment_name
+from kube.apimachinery.names import check_path_segment_name, generate_name
 from kube.apimachinery.time import from_seconds, to_seconds
 from kube.apiserver.registry.context import Context, Undo
-from kube.apiserver.registry.reset_fields import metadata_after_status
-from kube.base.chance import Chance
+from kube.apiserver.registry.reset_fields import metadata_for_status_update
+from kube.base.chance import SeededRandom
 
 _LEFT_TO_REGISTRY: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
 """Kinds whose upstream validation leaves the metadata to the generic registry."""
@@ -52,7 +52,7 @@ _ONCE_ACCEPTED: Final = re.compile(
 )
 
 
-def _taken(faults: list[FieldError], fault: FieldError) -> bool:
+def _remove_if_present(faults: list[FieldError], fault: FieldError) -> bool:
     """Removes one occurrence of the error from the list, and returns whether it was present."""
     if fault not in faults:
         return False
@@ -80,7 +80,7 @@ class Strategy:
         self.resource = resource
         self._status_is_reset = resource.subresource("status") is not None
 
-    async def check_rights(self, ctx: Context, new: Any, old: Any) -> None:
+    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
         """Raises ApiError (403) if the object's content requires permissions that the user lacks. ``old`` is
         None on create.
         """
@@ -95,7 +95,7 @@ class Strategy:
 
     # -- create
 
-    def generate_name(self, prefix: str, chance: Chance) -> str:
+    def generate_name(self, prefix: str, chance: SeededRandom) -> str:
         return generate_name(prefix, chance)
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
@@ -107,18 +107,18 @@ class Strategy:
 
     def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
         """Returns the validation errors of a new object. If the kind has no rules, only its metadata is checked."""
-        rules = validation.rules(obj.__class__)
+        rules = validation.get_rules(obj.__class__)
         if rules is not None:
-            return validation.errors_of(rules.create, obj, features=ctx.features)
-        return validation.errors_of(
-            validate_object_meta, obj.metadata, self.resource.namespaced, path_segment_name
+            return validation.collect_errors(rules.create, obj, features=ctx.features)
+        return validation.collect_errors(
+            validate_object_meta, obj.metadata, self.resource.namespaced, check_path_segment_name
         )
 
     def warnings_on_create(self, ctx: Context, obj: Any) -> Sequence[str]:
         """Returns client warnings, without a ``Warning:`` prefix. Field warnings have the form
         ``path.to.field: message``.
         """
-        found = warnings(obj.__class__).create
+        found = warnings_for_kind(obj.__class__).create
         return found(obj) if found is not None else ()
 
     def canonicalize(self, obj: Any) -> Any:
@@ -139,13 +139,13 @@ class Strategy:
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
         """Returns the validation errors for replacing ``old`` with ``new``."""
-        rules = validation.rules(new.__class__)
+        rules = validation.get_rules(new.__class__)
         if rules is not None and rules.update is not None:
-            faults = validation.errors_of(rules.update, new, old, features=ctx.features)
-            return self._without_inherited(ctx, faults, old) if faults else faults
+            faults = validation.collect_errors(rules.update, new, old, features=ctx.features)
+            return self._drop_preexisting_errors(ctx, faults, old) if faults else faults
         return self.metadata_errors(new, old)
 
-    def _without_inherited(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
+    def _drop_preexisting_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
         """Drops errors that the old object already had, so that objects accepted under earlier, laxer rules
         can still be updated.
         """
@@ -167,8 +167,8 @@ class Strategy:
         if (ctx.resource.group, self.resource.kind) in _LEFT_TO_REGISTRY:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
         elif self.resource.kind in _NOT_COMPARED:
-            compared = validation.errors_of(validate_object_meta_update, new.metadata, old.metadata)
-            faults = [fault for fault in faults if not _taken(compared, fault)]
+            compared = validation.collect_errors(validate_object_meta_update, new.metadata, old.metadata)
+            faults = [fault for fault in faults if not _remove_if_present(compared, fault)]
         return [*self.metadata_errors(new, old), *faults]
 
     def blocking_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
@@ -193,13 +193,13 @@ class Strategy:
     def metadata_errors(self, new: Any, old: Any) -> list[FieldError]:
         field = Field()
         validate_object_meta(
-            new.metadata, self.resource.namespaced, path_segment_name, field, any_finalizer=True
+            new.metadata, self.resource.namespaced, check_path_segment_name, field, any_finalizer=True
         )
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
         return field.errors
 
     def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
-        found = warnings(new.__class__).update
+        found = warnings_for_kind(new.__class__).update
         return found(new, old) if found is not None else ()
 
     async def after_update(self, ctx: Context, new: Any, old: Any) -> None:
@@ -214,7 +214,7 @@ class Strategy:
         """Returns the grace period in seconds for the first DELETE, or None if the kind has no graceful deletion."""
         return None
 
-    def keeps(self, obj: Any) -> bool:
+    def blocks_removal(self, obj: Any) -> bool:
         """Returns whether a deleted object must stay in storage for a reason other than metadata.finalizers."""
         return False
 
@@ -250,24 +250,26 @@ class StatusStrategy(Strategy):
         self.parent = parent
 
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
-        metadata = metadata_after_status(self.resource, new.metadata, old.metadata)
+        metadata = metadata_for_status_update(self.resource, new.metadata, old.metadata)
         return replace(old, metadata=metadata, status=new.status)
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
-        rules = validation.rules(new.__class__)
+        rules = validation.get_rules(new.__class__)
         if rules is not None and self.subresource in rules.subresources:
-            return validation.errors_of(rules.subresources[self.subresource], new, old, features=ctx.features)
+            return validation.collect_errors(
+                rules.subresources[self.subresource], new, old, features=ctx.features
+            )
         return self.metadata_errors(new, old)
 
     def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
-        found = warnings(new.__class__).status if self.subresource == "status" else None
+        found = warnings_for_kind(new.__class__).status if self.subresource == "status" else None
         return found(new, old) if found is not None else ()
 
     def canonicalize(self, obj: Any) -> Any:
         return self.parent.canonicalize(obj)
 
-    def keeps(self, obj: Any) -> bool:
-        return self.parent.keeps(obj)
+    def blocks_removal(self, obj: Any) -> bool:
+        return self.parent.blocks_removal(obj)
 
     async def after_delete(self, ctx: Context, obj: Any) -> None:
         await self.parent.after_delete(ctx, obj)

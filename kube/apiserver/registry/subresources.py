@@ -15,26 +15,26 @@ from kube.api.validation_base.metadata import validate_object_meta
 from kube.apimachinery import labels
 from kube.apimachinery.errors import conflict, invalid
 from kube.apimachinery.managedfields.fieldsets import Path
-from kube.apimachinery.managedfields.scale import REPLICAS, to_object, to_scale
+from kube.apimachinery.managedfields.scale import REPLICAS, to_parent_entries, to_scale_entries
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta, Preconditions
 from kube.apimachinery.names import name_is_dns_subdomain
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.metadata import with_entries
+from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import Entry, Update
 
 
 class ScaleRest:
-    """Serves the scale subresource. Custom resources override ``read``, ``with_replicas``, ``replicas_path``
-    and ``validate``.
+    """Serves the scale subresource. Custom resources override ``get_scale``, ``with_replicas``,
+    ``replicas_path`` and ``validate``.
     """
 
     def __init__(self, store: Store) -> None:
         self.store = store
 
-    def read(self, ctx: Context, obj: Any) -> Scale:  # noqa: ARG002  # custom resources need the context
-        return scale_of(obj)
+    def get_scale(self, ctx: Context, obj: Any) -> Scale:  # noqa: ARG002  # custom resources need the context
+        return build_scale(obj)
 
     def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:  # noqa: ARG002  # used by overrides
         return replace(obj, spec=replace(obj.spec, replicas=replicas))
@@ -46,43 +46,47 @@ class ScaleRest:
         """Raises ApiError (400, 422)."""
         field = Field()
         validate_object_meta(scale.metadata, True, name_is_dns_subdomain, field)
-        field.child("spec", "replicas").not_negative(scale.spec.replicas)
+        field.child("spec", "replicas").check_non_negative(scale.spec.replicas)
         if field.errors:
             raise invalid("Scale.autoscaling", ctx.name, field.errors)
 
     async def get(self, ctx: Context) -> ObjectResult:
         found = await self.store.get(ctx)
-        return ObjectResult(self.read(ctx, found.object))
+        return ObjectResult(self.get_scale(ctx, found.object))
 
     def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> Update:
-        """Starts an update that never creates the object. The UID precondition is checked later, in ``scaled``."""
+        """Starts an update that never creates the object. The UID precondition is checked later, in
+        ``apply_scale``.
+        """
         return self.store.begin_update(ctx, None, may_create=False)
 
-    def entry(self, ctx: Context, stored: Entry) -> Entry:
+    def get_scale_entry(self, ctx: Context, stored: Entry) -> Entry:
         """Returns a stored object's Scale as an entry, with the field managers of its replica count."""
         paths = {ctx.resource.api_version: self.replicas_path(ctx)}
-        managers = to_scale(stored.object.metadata.managed_fields, paths)
-        return Entry(stored.key, stored.revision, with_entries(self.read(ctx, stored.object), managers))
+        managers = to_scale_entries(stored.object.metadata.managed_fields, paths)
+        return Entry(
+            stored.key, stored.revision, with_managed_fields(self.get_scale(ctx, stored.object), managers)
+        )
 
-    def scaled(self, ctx: Context, old: Any, scale: Scale) -> Any:
+    def apply_scale(self, ctx: Context, old: Any, scale: Scale) -> Any:
         """Returns the object with the Scale's replica count and field managers applied. Raises ApiError (400,
         409, 422).
         """
         self.validate(ctx, scale)
-        _check_identity(ctx, scale, old.metadata.uid)
+        _check_uid_precondition(ctx, scale, old.metadata.uid)
         version = ctx.resource.api_version
         paths = {version: self.replicas_path(ctx)}
         meta = replace(
             old.metadata,  # falls back to the old resourceVersion, which some kinds require
             resource_version=scale.metadata.resource_version or old.metadata.resource_version,
-            managed_fields=to_object(
+            managed_fields=to_parent_entries(
                 old.metadata.managed_fields, scale.metadata.managed_fields, version, paths
             ),
         )
         return self.with_replicas(ctx, replace(old, metadata=meta), scale.spec.replicas)
 
 
-def identity_of(meta: ObjectMeta) -> ObjectMeta:
+def scale_metadata(meta: ObjectMeta) -> ObjectMeta:
     """Returns the subset of an object's metadata that its Scale carries."""
     return ObjectMeta(
         name=meta.name,
@@ -93,7 +97,7 @@ def identity_of(meta: ObjectMeta) -> ObjectMeta:
     )
 
 
-def scale_of(obj: Any) -> Scale:
+def build_scale(obj: Any) -> Scale:
     """Builds a Scale from ``spec.replicas``, ``status.replicas`` and ``spec.selector``. Raises SelectorError."""
     meta: ObjectMeta = obj.metadata
     selector: LabelSelector | Mapping[str, str] | None = obj.spec.selector
@@ -102,13 +106,13 @@ def scale_of(obj: Any) -> Scale:
     else:
         selected = labels.from_label_selector(selector)
     return Scale(
-        metadata=identity_of(meta),
+        metadata=scale_metadata(meta),
         spec=ScaleSpec(replicas=obj.spec.replicas or 0),
         status=ScaleStatus(replicas=obj.status.replicas, selector=str(selected)),
     )
 
 
-def _check_identity(ctx: Context, scale: Scale, uid: str) -> None:
+def _check_uid_precondition(ctx: Context, scale: Scale, uid: str) -> None:
     """Raises ApiError (409)."""
     if scale.metadata.uid and scale.metadata.uid != uid:
         why = f"Precondition failed: UID in precondition: {scale.metadata.uid}, UID in object meta: {uid}"

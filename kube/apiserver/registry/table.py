@@ -1,7 +1,7 @@
 """Wires up the strategies, stores and subresources of all built-in resources.
 
-``STRATEGIES``, ``PARTS`` and ``STORES`` list the special cases. Every other stored resource gets the generic
-strategy, plus ``status`` and ``scale`` if it declares those subresources.
+``STRATEGIES``, ``SUBRESOURCE_STRATEGIES`` and ``STORES`` list the special cases. Every other stored resource
+gets the generic strategy, plus ``status`` and ``scale`` if it declares those subresources.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -23,14 +23,14 @@ from kube.apiserver.registry.auth.certificates import (
     CertificateStatusStrategy,
     CertificateStrategy,
 )
-from kube.apiserver.registry.auth.escalation import EscalationGuard, GuardedStrategy
+from kube.apiserver.registry.auth.escalation import EscalationCheckStrategy, EscalationGuard
 from kube.apiserver.registry.auth.token_requests import TokenRest
 from kube.apiserver.registry.component_status import Checks, ComponentStatuses
-from kube.apiserver.registry.definitions import DefinitionStrategy
+from kube.apiserver.registry.definitions import CrdStrategy
 from kube.apiserver.registry.devices.claims import (
-    DeviceClaimStatusStrategy,
-    DeviceClaimStrategy,
     DeviceTaintRuleStrategy,
+    ResourceClaimStatusStrategy,
+    ResourceClaimStrategy,
     TaintedDevicesStrategy,
 )
 from kube.apiserver.registry.jobs import JobStrategy
@@ -46,7 +46,7 @@ from kube.apiserver.registry.pods.strategy import (
     ResizeStrategy,
 )
 from kube.apiserver.registry.pods.streams import LogRest, StreamRest
-from kube.apiserver.registry.rest import Registry, Resources
+from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.selection import FieldGetter, field_getter
 from kube.apiserver.registry.services.allocation import ServiceAllocator, ServiceRange
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
@@ -54,8 +54,12 @@ from kube.apiserver.registry.services.strategy import ServiceStrategy
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 from kube.apiserver.registry.subresources import ScaleRest
-from kube.apiserver.registry.unattended import UNATTENDED, Unattended
-from kube.apiserver.registry.volumes import ClaimStrategy, VolumeStatusStrategy, VolumeStrategy
+from kube.apiserver.registry.unattended import REQUIRED_CONTROLLERS, RequiredController
+from kube.apiserver.registry.volumes import (
+    PersistentVolumeClaimStrategy,
+    VolumeStatusStrategy,
+    VolumeStrategy,
+)
 from kube.apiserver.registry.workloads import DaemonSetStrategy, DeploymentStrategy
 from kube.apiserver.storage.interface import Storage
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
@@ -72,10 +76,10 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("", "limitranges"): traits.LimitRangeStrategy,
     ("", "namespaces"): NamespaceStrategy,
     ("", "nodes"): NodeStrategy,
-    ("", "persistentvolumeclaims"): ClaimStrategy,
+    ("", "persistentvolumeclaims"): PersistentVolumeClaimStrategy,
     ("", "persistentvolumes"): VolumeStrategy,
     ("", "serviceaccounts"): traits.ServiceAccountStrategy,
-    ("apiextensions.k8s.io", "customresourcedefinitions"): DefinitionStrategy,
+    ("apiextensions.k8s.io", "customresourcedefinitions"): CrdStrategy,
     ("apiregistration.k8s.io", "apiservices"): APIServiceStrategy,
     ("apps", "daemonsets"): DaemonSetStrategy,
     ("apps", "deployments"): DeploymentStrategy,
@@ -93,7 +97,7 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
 }
 """Strategies that are constructed from the resource alone. ``install`` builds those with further dependencies."""
 
-PARTS: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
+SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
     ("", "namespaces", "finalize"): FinalizeStrategy,
     ("", "nodes", "status"): NodeStatusStrategy,
     ("", "persistentvolumes", "status"): VolumeStatusStrategy,
@@ -102,7 +106,7 @@ PARTS: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
     ("", "pods", "status"): PodStatusStrategy,
     ("certificates.k8s.io", "certificatesigningrequests", "approval"): CertificateApprovalStrategy,
     ("certificates.k8s.io", "certificatesigningrequests", "status"): CertificateStatusStrategy,
-    ("resource.k8s.io", "resourceclaims", "status"): DeviceClaimStatusStrategy,
+    ("resource.k8s.io", "resourceclaims", "status"): ResourceClaimStatusStrategy,
 }
 """The strategies of subresources that update part of their parent object."""
 
@@ -113,16 +117,16 @@ STORES: Final[Mapping[Name, type[Store]]] = {
 }
 
 
-def _storage(row: Resource, make_storage: MakeStorage) -> Storage:
+def _create_storage(row: Resource, make_storage: MakeStorage) -> Storage:
     return make_storage(row, {label: field_getter(row, label) for label in row.indexed_fields})
 
 
-def serve(
+def install_resource(
     registry: Registry,
     row: Resource,
     make_storage: MakeStorage,
     strategy: Strategy,
-    unattended: Sequence[Unattended] = (),
+    unattended: Sequence[RequiredController] = (),
     *,
     store_of: Callable[[str, str], Store] | None = None,
     issuer: TokenIssuer | None = None,
@@ -131,22 +135,22 @@ def serve(
     subresources need.
     """
     name = (row.group, row.plural)
-    store = STORES.get(name, Store)(strategy, _storage(row, make_storage), unattended)
-    subresources = {} if store_of is None else _actions(store, store_of, issuer)
+    store = STORES.get(name, Store)(strategy, _create_storage(row, make_storage), unattended)
+    subresources = {} if store_of is None else _action_subresources(store, store_of, issuer)
     for subresource in row.subresources:
         part = subresource.name
-        make = PARTS.get((*name, part), StatusStrategy if part == "status" else None)
+        make = SUBRESOURCE_STRATEGIES.get((*name, part), StatusStrategy if part == "status" else None)
         if make is not None:
             subresources[part] = Store(make(strategy), store.storage)
         elif part == "scale":
             subresources[part] = ScaleRest(store)
         elif part == "binding":
             subresources[part] = BindingRest(store)
-    registry.install(Resources(resource=row, rest=store, subresources=subresources))
+    registry.install(ResourceHandlers(resource=row, rest=store, subresources=subresources))
     return store
 
 
-def _actions(
+def _action_subresources(
     store: Store, store_of: Callable[[str, str], Store], issuer: TokenIssuer | None
 ) -> dict[str, Any]:
     """Returns the handlers for action subresources, such as proxy, eviction and token."""
@@ -167,7 +171,7 @@ def _actions(
     return {}
 
 
-def install(
+def install_all_resources(
     registry: Registry,
     make_storage: MakeStorage,
     *,
@@ -189,20 +193,20 @@ def install(
     holds the health checks behind componentstatuses. ``prepare_ips`` is awaited before a cluster IP is
     allocated. ``issuer`` signs service account tokens. Raises LookupError if a resource has no handler.
     """
-    rows = {(row.group, row.plural): row for row in registry.table.storages()}
+    rows = {(row.group, row.plural): row for row in registry.table.storage_resources()}
 
     @cache
-    def store_of(group: str, plural: str) -> Store:
+    def get_store(group: str, plural: str) -> Store:
         """Returns a resource's store, first creating any stores that its strategy depends on."""
-        row, needed = rows[group, plural], UNATTENDED.get((group, plural), ())
+        row, needed = rows[group, plural], REQUIRED_CONTROLLERS.get((group, plural), ())
         unattended = [
             each for each in needed if controllers is not None and each.controller not in controllers
         ]
-        return serve(
-            registry, row, make_storage, strategy_of(row), unattended, store_of=store_of, issuer=issuer
+        return install_resource(
+            registry, row, make_storage, build_strategy(row), unattended, store_of=get_store, issuer=issuer
         )
 
-    def strategy_of(row: Resource) -> Strategy:
+    def build_strategy(row: Resource) -> Strategy:
         match row.group, row.plural:
             case "", "pods":
                 return PodStrategy(row, has_gangs=POD_GROUPS in registry.table)
@@ -210,22 +214,22 @@ def install(
                 return STRATEGIES.get(("", "events"), Strategy)(replace(row, ttl=tuning.event_ttl))
             case "", "services":
                 addresses, cidrs = (
-                    store_of("networking.k8s.io", each) for each in ("ipaddresses", "servicecidrs")
+                    get_store("networking.k8s.io", each) for each in ("ipaddresses", "servicecidrs")
                 )
                 ips = IPAllocator(service_range, addresses, cidrs.storage, prepare_ips)
                 ranges = ServiceRange(service_range, *tuning.service_node_port_range)
-                allocator = ServiceAllocator(ranges, ips, _storage(row, make_storage))
-                return ServiceStrategy(row, allocator, store_of("", "endpoints"))
+                allocator = ServiceAllocator(ranges, ips, _create_storage(row, make_storage))
+                return ServiceStrategy(row, allocator, get_store("", "endpoints"))
             case "resource.k8s.io", "resourceclaims" | "resourceclaimtemplates":
-                return DeviceClaimStrategy(row, store_of("", "namespaces"), authorizer)
+                return ResourceClaimStrategy(row, get_store("", "namespaces"), authorizer)
             case "rbac.authorization.k8s.io", "roles" | "clusterroles" if guard is not None:
-                return GuardedStrategy(row, guard, {})
+                return EscalationCheckStrategy(row, guard, {})
             case "rbac.authorization.k8s.io", _ if guard is not None:
-                roles = {"Role": store_of(RBAC, "roles"), "ClusterRole": store_of(RBAC, "clusterroles")}
-                return GuardedStrategy(row, guard, roles)
+                roles = {"Role": get_store(RBAC, "roles"), "ClusterRole": get_store(RBAC, "clusterroles")}
+                return EscalationCheckStrategy(row, guard, roles)
         return STRATEGIES.get((row.group, row.plural), Strategy)(row)
 
-    stores = {name: store_of(*name) for name in rows}
+    stores = {name: get_store(*name) for name in rows}
     _install_unstored(registry, stores, {**reviews, ("", "componentstatuses"): ComponentStatuses(components)})
     return stores
 
@@ -238,4 +242,4 @@ def _install_unstored(registry: Registry, stores: Mapping[Name, Store], given: M
             found = computed.get((row.group, row.plural))
             if found is None:
                 raise LookupError(f"{row.group_resource} {row.version} is not served")
-            registry.install(Resources(resource=row, rest=found))
+            registry.install(ResourceHandlers(resource=row, rest=found))

@@ -14,11 +14,11 @@ from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.scheduling_v1 import PriorityClass
 from kube.api.types.storage_v1 import CSIDriver
 from kube.api.validation import event
-from kube.api.validation_base.field import errors_of
+from kube.api.validation_base.field import collect_errors
 from kube.apimachinery.field import FieldError
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy, with_generation
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 if TYPE_CHECKING:
     from kube.api.types.scheduling_v1beta1 import PodGroup, PodGroupSpec, PodGroupTemplate, Workload
@@ -27,29 +27,31 @@ if TYPE_CHECKING:
 class EventStrategy(Strategy):
     def validate(self, ctx: Context, obj: Event) -> list[FieldError]:
         """Applies stricter validation to Events written through events.k8s.io/v1."""
-        return errors_of(event.validate_new_event if ctx.resource.group else event.validate_event, obj)
+        return collect_errors(
+            event.validate_events_v1_event if ctx.resource.group else event.validate_event, obj
+        )
 
     def validate_update(self, ctx: Context, new: Event, old: Event) -> list[FieldError]:
-        return errors_of(
-            event.validate_new_event_update if ctx.resource.group else event.validate_event_update, new, old
+        return collect_errors(
+            event.validate_events_v1_update if ctx.resource.group else event.validate_event_update, new, old
         )
 
 
 class IPAddressStrategy(Strategy):
-    def generate_name(self, prefix: str, chance: Chance) -> str:
+    def generate_name(self, prefix: str, chance: SeededRandom) -> str:
         """Adds no random suffix, because the name must be an IP address."""
         return prefix
 
 
 class ServiceAccountStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: ServiceAccount) -> ServiceAccount:
-        return _with_names_of_secrets(super().prepare_for_create(ctx, obj))
+        return _keep_only_secret_names(super().prepare_for_create(ctx, obj))
 
     def prepare_for_update(self, ctx: Context, new: ServiceAccount, old: ServiceAccount) -> ServiceAccount:
-        return _with_names_of_secrets(super().prepare_for_update(ctx, new, old))
+        return _keep_only_secret_names(super().prepare_for_update(ctx, new, old))
 
 
-def _with_names_of_secrets(account: ServiceAccount) -> ServiceAccount:
+def _keep_only_secret_names(account: ServiceAccount) -> ServiceAccount:
     """Reduces each Secret reference to its name, because the Secrets are always in the ServiceAccount's namespace."""
     if not account.secrets:
         return account
@@ -85,7 +87,7 @@ class PodGroupStrategy(Strategy):
 
     def prepare_for_create(self, ctx: Context, obj: "PodGroup") -> "PodGroup":
         made: PodGroup = super().prepare_for_create(ctx, obj)
-        spec = replace(_without_alpha(made.spec), parent_composite_pod_group_name=None)
+        spec = replace(_drop_alpha_fields(made.spec), parent_composite_pod_group_name=None)
         return replace(made, spec=spec)
 
 
@@ -94,7 +96,7 @@ class WorkloadStrategy(Strategy):
 
     def prepare_for_create(self, ctx: Context, obj: "Workload") -> "Workload":
         made: Workload = super().prepare_for_create(ctx, obj)
-        templates = tuple(map(_without_alpha, made.spec.pod_group_templates))
+        templates = tuple(map(_drop_alpha_fields, made.spec.pod_group_templates))
         spec = replace(made.spec, pod_group_templates=templates, composite_pod_group_templates=())
         return replace(made, spec=spec)
 
@@ -102,7 +104,7 @@ class WorkloadStrategy(Strategy):
 _Group = TypeVar("_Group", "PodGroupSpec", "PodGroupTemplate")
 
 
-def _without_alpha(group: _Group) -> _Group:
+def _drop_alpha_fields(group: _Group) -> _Group:
     return replace(group, scheduling_constraints=None, preemption_policy=None)
 
 
@@ -114,17 +116,17 @@ class CSIDriverStrategy(Strategy):
 
 class EndpointSliceStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: EndpointSlice) -> EndpointSlice:
-        return _without_topology(super().prepare_for_create(ctx, obj))
+        return _drop_deprecated_topology(super().prepare_for_create(ctx, obj))
 
     def prepare_for_update(self, ctx: Context, new: EndpointSlice, old: EndpointSlice) -> EndpointSlice:
         new = super().prepare_for_update(ctx, new, old)
         if new.metadata.labels != old.metadata.labels:  # label changes also increment the generation
             new = with_generation(new, old.metadata.generation + 1)
-        without = _without_topology(new)
+        without = _drop_deprecated_topology(new)
         return new if without is new or new.endpoints == old.endpoints else without
 
 
-def _without_topology(endpoint_slice: EndpointSlice) -> EndpointSlice:
+def _drop_deprecated_topology(endpoint_slice: EndpointSlice) -> EndpointSlice:
     """Drops `deprecatedTopology`, which is read-only in v1."""
     if not any(endpoint.deprecated_topology for endpoint in endpoint_slice.endpoints):
         return endpoint_slice

@@ -38,19 +38,19 @@ class VolumeStatusStrategy(StatusStrategy):
         return replace(old, metadata=new.metadata, status=status)
 
 
-class ClaimStrategy(Strategy):
+class PersistentVolumeClaimStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: v1.PersistentVolumeClaim) -> v1.PersistentVolumeClaim:
         obj = replace(obj, status=v1.PersistentVolumeClaimStatus(phase=_PENDING))
-        return _with_both_sources(_without_unknown_sources(ctx, obj, None))
+        return _sync_data_source_fields(_drop_unsupported_data_sources(ctx, obj, None))
 
     def prepare_for_update(
         self, ctx: Context, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim
     ) -> v1.PersistentVolumeClaim:
         new = super().prepare_for_update(ctx, new, old)
-        return _with_both_sources(_without_unknown_sources(ctx, new, old))
+        return _sync_data_source_fields(_drop_unsupported_data_sources(ctx, new, old))
 
 
-def _without_unknown_sources(
+def _drop_unsupported_data_sources(
     ctx: Context, claim: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None
 ) -> v1.PersistentVolumeClaim:
     """Drops the data sources that upstream ignores: cross-namespace references, and unknown kinds in dataSource."""
@@ -70,7 +70,7 @@ def _without_unknown_sources(
     return claim if spec is claim.spec else replace(claim, spec=spec)
 
 
-def _with_both_sources(claim: v1.PersistentVolumeClaim) -> v1.PersistentVolumeClaim:
+def _sync_data_source_fields(claim: v1.PersistentVolumeClaim) -> v1.PersistentVolumeClaim:
     """Fills in dataSource from dataSourceRef or vice versa, if the source is in the PVC's namespace."""
     spec = claim.spec
     source, reference = spec.data_source, spec.data_source_ref

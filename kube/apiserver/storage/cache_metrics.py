@@ -28,7 +28,7 @@ class CacheCounts(Struct, frozen=True, kw_only=True):
     stored_returned: int
 
 
-class Counted(Protocol):
+class CacheCountsSource(Protocol):
     @property
     def counts(self) -> CacheCounts: ...
 
@@ -76,26 +76,26 @@ _BY_INDEX: Final = {
 }
 
 
-def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], Counted]) -> None:
+def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], CacheCountsSource]) -> None:
     """Registers metrics for ``caches``, a live mapping keyed by group and resource. Caches that never started
     are skipped.
     """
 
-    def counted() -> list[tuple[tuple[str, str], CacheCounts]]:
+    def collect_counts() -> list[tuple[tuple[str, str], CacheCounts]]:
         return [(name, counts) for name, cache in caches.items() if (counts := cache.counts).starts]
 
-    def reading(value: Callable[[CacheCounts], float]) -> Callable[[], Reading]:
-        return lambda: [(name, value(counts)) for name, counts in counted()]
+    def build_reader(value: Callable[[CacheCounts], float]) -> Callable[[], Reading]:
+        return lambda: [(name, value(counts)) for name, counts in collect_counts()]
 
-    def by_index(part: int) -> Callable[[], Reading]:
+    def build_index_reader(part: int) -> Callable[[], Reading]:
         return lambda: [
             ((group, index, resource), numbers[part])
-            for (group, resource), counts in counted()
+            for (group, resource), counts in collect_counts()
             for index, numbers in counts.lists.items()
         ]
 
     for name, (kind, help_, value) in _READINGS.items():
-        metrics.reading(name, help_, reading(value), labels=_LABELS, kind=kind)
+        metrics.register_callback(name, help_, build_reader(value), labels=_LABELS, kind=kind)
     for name, (help_, part) in _BY_INDEX.items():
         labels = ("group", "index", "resource")
-        metrics.reading(name, help_, by_index(part), labels=labels, kind="counter")
+        metrics.register_callback(name, help_, build_index_reader(part), labels=labels, kind="counter")

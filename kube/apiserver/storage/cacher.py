@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.apimachinery.errors import (
     ApiError,
     is_timeout,
@@ -54,7 +54,7 @@ class Cacher:
         self,
         prefix: bytes,
         open_storage: Callable[..., Etcd3Storage],
-        objects: Objects,
+        objects: ObjectHandler,
         fields: Mapping[str, FieldGetter],
         *,
         clock: Clock,
@@ -65,7 +65,7 @@ class Cacher:
         self._clock = clock
         self._cache = WatchCache(prefix, fields, lambda: self._follower.update_presence())  # noqa: PLW0108  # _follower is assigned below
         self._storage = storage = open_storage(peek=self._cache.get)
-        self._watchers = Watchers(self._cache, self._bookmark)
+        self._watchers = Watchers(self._cache, self._build_bookmark)
         self._follower = StoreFollower(
             storage,
             self._cache,
@@ -96,19 +96,19 @@ class Cacher:
         for event in batch.events:
             kv = event.kv
             if event.type is EventType.PUT:
-                changes.append(cache.put(self._entry_of(event), now))
+                changes.append(cache.put(self._entry_from_event(event), now))
             elif (change := cache.delete(kv.key, kv.mod_revision, now)) is not None:
                 changes.append(change)
         cache.revision = batch.revision
         self._watchers.dispatch(changes)
 
-    def _entry_of(self, event: Event) -> Entry:
+    def _entry_from_event(self, event: Event) -> Entry:
         """Returns the writer's entry if this process made the write, and otherwise decodes the stored value."""
         note = event.note
         if type(note) is Entry and note.key == event.kv.key:
-            note.seal(event.kv.mod_revision, event.kv)
+            note.set_revision(event.kv.mod_revision, event.kv)
             return note
-        return self._storage.entry(event.kv)
+        return self._storage.decode_entry(event.kv)
 
     # -- cache state
 
@@ -118,9 +118,9 @@ class Cacher:
         return self._follower.is_following
 
     @property
-    def holds_state(self) -> bool:
+    def is_populated(self) -> bool:
         """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the cache."""
-        return self._follower.holds_state
+        return self._follower.is_populated
 
     @property
     def revision(self) -> int:
@@ -136,7 +136,7 @@ class Cacher:
 
     def peek_indexed(self, field: str, value: str, namespace: str = "") -> Sequence[Entry]:
         """Returns the cached entries whose indexed ``field`` equals ``value``."""
-        found, _ = self._cache.candidates(Selection(namespace=namespace, index=(field, value)))
+        found, _ = self._cache.find_candidates(Selection(namespace=namespace, index=(field, value)))
         return found
 
     def peek_path(self, path: str) -> Entry | None:
@@ -159,7 +159,7 @@ class Cacher:
         )
 
     @property
-    def watches(self) -> int:
+    def watch_count(self) -> int:
         return len(self._watchers)
 
     def close(self) -> None:
@@ -170,22 +170,22 @@ class Cacher:
 
     async def get(self, key: bytes, resource_version: str = "") -> Entry:
         if not resource_version:
-            self._follower.prepare()  # the object is likely to be read again, and the cache keeps it decoded
+            self._follower.start_in_background()  # the object is likely to be read again, and the cache keeps it decoded
             return await self._storage.get(key)
-        revision = continue_token.single_revision(resource_version)
+        revision = continue_token.parse_watch_or_get_revision(resource_version)
         try:
             await self.start()
         except ApiError:
             if self._follower.is_bypassed:
-                return await self._get_past_cache(key, revision)
+                return await self._get_from_store(key, revision)
             raise
-        await self._follower.reach(revision)
+        await self._follower.wait_for_revision(revision)
         entry = self._cache.get(key)
         if entry is None:
             raise KeyNotFoundError(key)
         return entry
 
-    async def _get_past_cache(self, key: bytes, revision: int) -> Entry:
+    async def _get_from_store(self, key: bytes, revision: int) -> Entry:
         """Reads directly from the store. Raises ApiError (504) if the store has not reached the revision."""
         now = await self._storage.current_revision()
         if revision > now:
@@ -193,7 +193,7 @@ class Cacher:
         return await self._storage.get(key)
 
     async def get_list(self, options: ListOptions) -> ListResult:
-        if _is_of_one_revision(options):
+        if _needs_exact_revision(options):
             return await self._storage.get_list(options)
         try:
             await self.start()
@@ -202,16 +202,16 @@ class Cacher:
                 return await self._storage.get_list(options)
             raise
         if options.resource_version:
-            await self._follower.reach(continue_token.parse_revision(options.resource_version))
+            await self._follower.wait_for_revision(continue_token.parse_revision(options.resource_version))
         else:
             try:
-                await self._follower.reach(await self._storage.current_revision())
+                await self._follower.wait_for_revision(await self._storage.current_revision())
             except ApiError as error:
                 if is_timeout(error):  # the cache is lagging, so read from the store
                     return await self._storage.get_list(options)
                 raise
         at = self._cache.revision
-        entries = await self._select(options.selection, is_list=True)
+        entries = await self._select_entries(options.selection, is_list=True)
         limit = 0 if options.resource_version == "0" else options.limit
         self._returned += min(len(entries), limit or len(entries))
         if not limit or len(entries) <= limit:
@@ -234,43 +234,45 @@ class Cacher:
         a compaction.
         """
         await self.start()
-        asked = continue_token.single_revision(options.resource_version)
-        await self._follower.reach(
+        asked = continue_token.parse_watch_or_get_revision(options.resource_version)
+        await self._follower.wait_for_revision(
             asked or (await self._storage.current_revision() if options.is_fresh else 0)
         )
         self._follower.check_open()
         watcher = self._watchers.add(sink, options.selection, bookmarks=options.bookmarks)
         try:
-            initial = await self._initial(options, asked, watcher)
+            initial = await self._get_initial_events(options, asked, watcher)
         except BaseException:
             watcher.cancel()
             raise
-        watcher.begin(initial)
+        watcher.start_delivery(initial)
         return watcher
 
-    async def _initial(self, options: WatchOptions, asked: int, watcher: Watcher) -> Sequence[StoredEvent]:
+    async def _get_initial_events(
+        self, options: WatchOptions, asked: int, watcher: Watcher
+    ) -> Sequence[StoredEvent]:
         """Returns the initial events of a watch. The watcher buffers new events in the meantime."""
         with_state = options.send_initial_events
         if with_state is None:
             with_state = not asked
         if with_state:
             at = self._cache.revision
-            initial = await self._state(await self._select(options.selection))
+            initial = await self._to_added_events(await self._select_entries(options.selection))
             if options.send_initial_events and options.bookmarks:
-                initial.append(self._bookmark(at))
+                initial.append(self._build_bookmark(at))
             return initial
         if not asked or asked >= self._cache.revision:
             return ()
         in_memory = asked >= self._cache.floor
-        changes = self._cache.since(asked) if in_memory else await self._replay(asked)
+        changes = self._cache.changes_since(asked) if in_memory else await self._replay_history(asked)
         events: list[StoredEvent] = []
         async for batch in batches(changes, cost=2):
-            events += filter(None, (self._watchers.seen_by(watcher, each) for each in batch))
+            events += filter(None, (self._watchers.get_event_for_watcher(watcher, each) for each in batch))
         return events
 
-    async def _select(self, selection: Selection, *, is_list: bool = False) -> Sequence[Entry]:
+    async def _select_entries(self, selection: Selection, *, is_list: bool = False) -> Sequence[Entry]:
         """Returns the cached entries that match the selection. Yields to the event loop while filtering a large set."""
-        found, matches = self._cache.candidates(selection)
+        found, matches = self._cache.find_candidates(selection)
         if is_list:
             index = f"f:{selection.index[0]}" if selection.index is not None else ""
             lists, fetched = self._lists.get(index, (0, 0))
@@ -282,13 +284,13 @@ class Cacher:
             selected += [entry for entry in batch if matches(entry.object)]
         return selected
 
-    async def _state(self, entries: Sequence[Entry]) -> list[StoredEvent]:
+    async def _to_added_events(self, entries: Sequence[Entry]) -> list[StoredEvent]:
         events: list[StoredEvent] = []
         async for batch in batches(entries, cost=1):
             events += [StoredEvent("ADDED", entry) for entry in batch]
         return events
 
-    async def _replay(self, after: int) -> list[CacheEvent]:
+    async def _replay_history(self, after: int) -> list[CacheEvent]:
         """Reads the changes between ``after`` and the cache's revision from the store's history. Raises
         ApiError (410).
         """
@@ -296,14 +298,14 @@ class Cacher:
         known: dict[bytes, Entry] = {}
         changes: list[CacheEvent] = []
         try:
-            async for event in self._storage.history(after + 1, upto):
+            async for event in self._storage.iter_history(after + 1, upto):
                 kv = event.kv
                 prev = known.pop(kv.key, None)
                 if prev is None and event.prev_kv is not None:
-                    prev = self._storage.entry(event.prev_kv)
+                    prev = self._storage.decode_entry(event.prev_kv)
                 if prev is None and kv.version != 1:  # the key's earlier versions were compacted
                     raise too_old_resource_version(after, kv.mod_revision)
-                entry = None if event.type is EventType.DELETE else self._storage.entry(kv)
+                entry = None if event.type is EventType.DELETE else self._storage.decode_entry(kv)
                 if entry is not None:
                     known[kv.key] = entry
                 namespace = self._cache.namespace_of(kv.key)
@@ -315,7 +317,7 @@ class Cacher:
             raise too_old_resource_version(after, error.revision) from None
         return changes
 
-    def _bookmark(self, initial_events_end_at: int = 0) -> StoredEvent:
+    def _build_bookmark(self, initial_events_end_at: int = 0) -> StoredEvent:
         """Returns a bookmark for the current revision, or the bookmark that marks the end of the initial events."""
         at = initial_events_end_at or self._cache.revision
         annotations = {INITIAL_EVENTS_END: "true"} if initial_events_end_at else {}
@@ -324,16 +326,16 @@ class Cacher:
 
     def forget_old_events(self) -> None:
         """Drops expired history. Call this periodically, or a burst of events stays in memory until the next change."""
-        self._cache.forget(self._clock.monotonic())
+        self._cache.trim_history(self._clock.monotonic())
 
     def send_bookmarks(self) -> None:
         """Sends bookmarks to the watchers that requested them. Call this about once a minute."""
         if self._follower.is_following and len(self._watchers):
             self._follower.request_progress()
-            self._watchers.bookmark()
+            self._watchers.send_bookmarks()
 
 
-def _is_of_one_revision(options: ListOptions) -> bool:
+def _needs_exact_revision(options: ListOptions) -> bool:
     """Returns whether a list must be read at an exact revision, because of a continue token or an exact
     resourceVersion.
     """

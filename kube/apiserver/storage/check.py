@@ -30,11 +30,11 @@ class StoreCheck:
         """Returns an error message, or "" if the store responds and has a leader. Also updates the size metric."""
         async with self._lock:
             if self._clock.monotonic() - self._checked_at >= FRESH_SECONDS:
-                self._problem = await self._ask_store()
+                self._problem = await self._query_store()
                 self._checked_at = self._clock.monotonic()
         return self._problem
 
-    async def _ask_store(self) -> str:
+    async def _query_store(self) -> str:
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 status = await self._store.status()

@@ -5,19 +5,19 @@ from typing import Any, Final
 from msgspec import Raw
 from msgspec.structs import replace
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import DecodeError, encode, encode_into
-from kube.apiserver.storage.nil_lists import with_nulls, without_nulls
-from kube.base.cache import once_for_equals
+from kube.apiserver.storage.nil_lists import empty_lists_to_null, nulls_to_zero_values
+from kube.base.cache import memoize_recent_calls
 
-LARGE: Final = 64 * 1024
+MAX_REUSED_BUFFER_BYTES: Final = 64 * 1024
 """The encode buffer is not reused after it has held an object larger than this many bytes."""
 
 
-@once_for_equals
-def _encoded_spec(spec: PodSpec) -> Raw:
+@memoize_recent_calls
+def _encode_pod_spec(spec: PodSpec) -> Raw:
     """Encodes a pod spec. The result is cached because new pods from the same template have equal specs."""
     return Raw(encode(spec))
 
@@ -29,7 +29,7 @@ class Codec:
     storage formats.
     """
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: ObjectHandler) -> None:
         self._objects = objects
         self._buffer = bytearray()
 
@@ -38,11 +38,11 @@ class Codec:
         more memory.
         """
         if obj.__class__ is Pod and not obj.spec.node_name:  # bound pods don't share their spec
-            obj = replace(obj, spec=_encoded_spec(obj.spec))
+            obj = replace(obj, spec=_encode_pod_spec(obj.spec))
         buffer, self._buffer = self._buffer, bytearray()  # another thread may encode concurrently
         encode_into(obj, buffer)
-        value = with_nulls(obj, bytes(buffer))
-        if len(value) <= LARGE:
+        value = empty_lists_to_null(obj, bytes(buffer))
+        if len(value) <= MAX_REUSED_BUFFER_BYTES:
             self._buffer = buffer
         return value
 
@@ -51,12 +51,12 @@ class Codec:
         DecodeError.
         """
         objects, is_own = self._objects, value[:3] != b"k8s"
-        read = objects.decode(without_nulls(objects.zero, value)) if is_own else None
-        if read is None or objects.misfit(read):
-            from kube.apiserver.storage.upstream_values import as_served  # noqa: PLC0415  # rarely needed
+        read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None
+        if read is None or objects.describe_type_mismatch(read):
+            from kube.apiserver.storage.upstream_values import convert_upstream_value  # noqa: PLC0415  # rarely needed
 
-            read, is_own = objects.decode(as_served(value)), False
-            if misfit := objects.misfit(read):
+            read, is_own = objects.decode(convert_upstream_value(value)), False
+            if misfit := objects.describe_type_mismatch(read):
                 raise DecodeError(misfit)
         if not read.metadata.name:
             raise DecodeError("metadata.name is missing")

@@ -59,14 +59,14 @@ class Compactor:
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
-                tasks.start(self._follow(grown), name="growth")
+                tasks.start(self._check_on_growth(grown), name="growth")
             while True:
                 until_due = self._seen_at + self._interval - self._clock.monotonic()
                 is_small = grown is not None and self._pause == CHECK_SECONDS
                 await self._clock.sleep(max(until_due if is_small else 0, min(self._pause, self._interval)))
                 await self._try_check()
 
-    async def _follow(self, grown: asyncio.Event) -> None:
+    async def _check_on_growth(self, grown: asyncio.Event) -> None:
         while await grown.wait():
             grown.clear()
             await self._try_check()

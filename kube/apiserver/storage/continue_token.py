@@ -24,7 +24,7 @@ INCONSISTENT: Final = -1
 _NOT_VALID: Final = "invalid continue token: continue key is not valid"
 _ILLEGAL: Final = re.compile(rb"[^\w\-\r\n]", re.ASCII)
 _TOO_OLD: Final = "The provided continue parameter is too old to display a consistent list result."
-_GO_ON: Final = (
+_CONTINUE_EXPIRED_MESSAGE: Final = (
     f"{_TOO_OLD} You can start a new list without the continue parameter, or use the continue token in this response to "
     "retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects "
     "that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list."
@@ -43,7 +43,7 @@ class ContinueExpiredError(ApiError):
     """
 
     def __init__(self, continue_: str) -> None:
-        super().__init__(410, EXPIRED, _GO_ON)
+        super().__init__(410, EXPIRED, _CONTINUE_EXPIRED_MESSAGE)
         self.continue_ = continue_
 
     def to_status(self) -> Status:
@@ -88,12 +88,12 @@ def _decode_base64(raw: bytes) -> bytes:
 def parse_revision(text: str) -> int:
     """Parses the resourceVersion of a list request. Raises ApiError (400)."""
     try:
-        return single_revision(text)
+        return parse_watch_or_get_revision(text)
     except ApiError as error:
         raise bad_request(f"invalid resource version: {error.message}") from None
 
 
-def single_revision(text: str) -> int:
+def parse_watch_or_get_revision(text: str) -> int:
     """Parses the resourceVersion of a watch or get request. Raises ApiError (500, like upstream)."""
     if not text:
         return 0

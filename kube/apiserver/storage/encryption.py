@@ -22,7 +22,7 @@ _BLOCK: Final = 16
 _GCM_NONCE: Final = 12
 
 
-class _Scheme(NamedTuple):
+class _CipherScheme(NamedTuple):
     """A cipher. `seal` takes (secret, plaintext, storage key, rng), and `unseal` takes (secret, ciphertext,
     storage key).
     """
@@ -31,13 +31,13 @@ class _Scheme(NamedTuple):
     unseal: Callable[[bytes, bytes, bytes], bytes]
 
 
-def _seal_cbc(secret: bytes, text: bytes, _: bytes, random: Random) -> bytes:
+def _encrypt_cbc(secret: bytes, text: bytes, _: bytes, random: Random) -> bytes:
     vector, padder = random(_BLOCK), PKCS7(8 * _BLOCK).padder()
     encryptor = Cipher(algorithms.AES(secret), modes.CBC(vector)).encryptor()
     return vector + encryptor.update(padder.update(text) + padder.finalize()) + encryptor.finalize()
 
 
-def _unseal_cbc(secret: bytes, sealed: bytes, _: bytes) -> bytes:
+def _decrypt_cbc(secret: bytes, sealed: bytes, _: bytes) -> bytes:
     if len(sealed) < _BLOCK:
         raise DecodeError(_TOO_SHORT)
     if len(sealed) % _BLOCK:
@@ -50,12 +50,12 @@ def _unseal_cbc(secret: bytes, sealed: bytes, _: bytes) -> bytes:
         raise DecodeError("invalid padding on input") from None
 
 
-def _seal_gcm(secret: bytes, text: bytes, key: bytes, random: Random) -> bytes:
+def _encrypt_gcm(secret: bytes, text: bytes, key: bytes, random: Random) -> bytes:
     nonce = random(_GCM_NONCE)
     return nonce + AESGCM(secret).encrypt(nonce, text, key)
 
 
-def _unseal_gcm(secret: bytes, sealed: bytes, key: bytes) -> bytes:
+def _decrypt_gcm(secret: bytes, sealed: bytes, key: bytes) -> bytes:
     if len(sealed) < _GCM_NONCE:
         raise DecodeError(_TOO_SHORT)
     try:
@@ -64,13 +64,13 @@ def _unseal_gcm(secret: bytes, sealed: bytes, key: bytes) -> bytes:
         raise DecodeError("cipher: message authentication failed") from None
 
 
-def _seal_box(secret: bytes, text: bytes, _: bytes, random: Random) -> bytes:
+def _encrypt_secretbox(secret: bytes, text: bytes, _: bytes, random: Random) -> bytes:
     from nacl.secret import SecretBox  # noqa: PLC0415  # optional dependency
 
     return bytes(SecretBox(secret).encrypt(text, random(SecretBox.NONCE_SIZE)))
 
 
-def _unseal_box(secret: bytes, sealed: bytes, _: bytes) -> bytes:
+def _decrypt_secretbox(secret: bytes, sealed: bytes, _: bytes) -> bytes:
     from nacl.exceptions import CryptoError  # noqa: PLC0415  # optional dependency
     from nacl.secret import SecretBox  # noqa: PLC0415  # optional dependency
 
@@ -82,17 +82,17 @@ def _unseal_box(secret: bytes, sealed: bytes, _: bytes) -> bytes:
         raise DecodeError("output array was not large enough for encryption") from None
 
 
-def _unseal_plain(_: bytes, stored: bytes, __: bytes) -> bytes:
+def _decrypt_identity(_: bytes, stored: bytes, __: bytes) -> bytes:
     if stored.startswith(_ENCRYPTED):
         raise DecodeError("identity transformer tried to read encrypted data")
     return stored
 
 
 SCHEMES: Final = {
-    "aescbc": _Scheme(_seal_cbc, _unseal_cbc),
-    "aesgcm": _Scheme(_seal_gcm, _unseal_gcm),
-    "secretbox": _Scheme(_seal_box, _unseal_box),
-    "identity": _Scheme(lambda _, text, __, ___: text, _unseal_plain),
+    "aescbc": _CipherScheme(_encrypt_cbc, _decrypt_cbc),
+    "aesgcm": _CipherScheme(_encrypt_gcm, _decrypt_gcm),
+    "secretbox": _CipherScheme(_encrypt_secretbox, _decrypt_secretbox),
+    "identity": _CipherScheme(lambda _, text, __, ___: text, _decrypt_identity),
 }
 
 

@@ -42,7 +42,7 @@ class _Provider(Struct):
     identity: dict[str, Any] | None = None
     kms: dict[str, Any] | None = None
 
-    def kinds(self) -> tuple[str, ...]:
+    def configured_types(self) -> tuple[str, ...]:
         return tuple(name for name in _PROVIDERS if getattr(self, name) is not None)
 
 
@@ -74,22 +74,22 @@ def read(data: bytes, source: str = "") -> Encryption:
     """Reads the configuration from a YAML or JSON file. Raises ConfigurationError."""
     file = ConfigFile(data, source, lenient=True)
     found = file.decode_kind(_Configuration, _KIND, (_VERSION,))
-    file.check(_errors(found))
+    file.raise_for_errors(_validate_configuration(found))
     keys: dict[str, tuple[Key, ...]] = {}
     for index, rule in enumerate(found.resources):
-        own = tuple(key for provider in rule.providers for key in _keys(provider))
+        own = tuple(key for provider in rule.providers for key in _decode_keys(provider))
         for resource in rule.resources:
             name = resource.removesuffix(".") if resource != "*." else resource
             group = name.partition(".")[2]
             if masking := next((each for each in (f"*.{group}", "*.*") if each in keys), None):
                 why = f'resource "{resource}" is masked by earlier rule "{masking}"'
-                raise file.fault(("resources", index, "resources"), why)
+                raise file.error_at(("resources", index, "resources"), why)
             keys[name] = keys.get(name, ()) + own
     return Encryption(keys)
 
 
-def _keys(provider: _Provider) -> Iterator[Key]:
-    (kind,) = provider.kinds()
+def _decode_keys(provider: _Provider) -> Iterator[Key]:
+    (kind,) = provider.configured_types()
     if kind == "identity":
         yield Key(kind)
         return
@@ -97,7 +97,7 @@ def _keys(provider: _Provider) -> Iterator[Key]:
         yield Key(kind, key.name, b64decode(key.secret))
 
 
-def _errors(configuration: _Configuration) -> Iterator[FieldError]:
+def _validate_configuration(configuration: _Configuration) -> Iterator[FieldError]:
     root = Path("resources")
     if not configuration.resources:
         yield field.required(root, "at least one resources is required")
@@ -105,17 +105,17 @@ def _errors(configuration: _Configuration) -> Iterator[FieldError]:
         names, providers = root.index(index).child("resources"), root.index(index).child("providers")
         if not rule.resources:
             yield field.required(names, f"at least one {names} is required")
-        yield from _overlaps(rule.resources, names)
+        yield from _validate_no_overlap(rule.resources, names)
         for position, name in enumerate(rule.resources):
-            if wrong := _wrong_name(name):
+            if wrong := _validate_resource_name(name):
                 yield field.invalid(names.index(position), name, wrong)
         if not rule.providers:
             yield field.required(providers, f"at least one {providers} is required")
         for position, provider in enumerate(rule.providers):
-            yield from _provider_errors(provider, providers.index(position))
+            yield from _validate_provider(provider, providers.index(position))
 
 
-def _overlaps(resources: tuple[str, ...], path: Path) -> Iterator[FieldError]:
+def _validate_no_overlap(resources: tuple[str, ...], path: Path) -> Iterator[FieldError]:
     if len(resources) != len(set(resources)):
         yield field.invalid(path, resources, "the same resource cannot be specified multiple times")
     groups = [name.partition(".")[2] for name in set(resources)]
@@ -126,7 +126,7 @@ def _overlaps(resources: tuple[str, ...], path: Path) -> Iterator[FieldError]:
         yield field.invalid(path, resources, why)
 
 
-def _wrong_name(name: str) -> str:
+def _validate_resource_name(name: str) -> str:
     resource, _, group = name.partition(".")
     if name != name.lower():
         return "resource name should not contain capital letters"
@@ -143,8 +143,8 @@ def _wrong_name(name: str) -> str:
     return ""
 
 
-def _provider_errors(provider: _Provider, path: Path) -> Iterator[FieldError]:
-    kinds = provider.kinds()
+def _validate_provider(provider: _Provider, path: Path) -> Iterator[FieldError]:
+    kinds = provider.configured_types()
     if not kinds:
         why = "provider does not contain any of the expected providers: KMS, AESGCM, AESCBC, Secretbox, Identity"
         yield field.invalid(path, field.OMITTED, why)
@@ -159,12 +159,14 @@ def _provider_errors(provider: _Provider, path: Path) -> Iterator[FieldError]:
         why = f"this provider needs a package: {install_command('PyNaCl')}"
         yield field.forbidden(path.child("secretbox"), why)
     elif kinds[0] != "identity":
-        yield from _key_errors(
+        yield from _validate_keys(
             getattr(provider, kinds[0]).keys, path.child(kinds[0], "keys"), _LENGTHS[kinds[0]]
         )
 
 
-def _key_errors(keys: tuple[_NamedSecret, ...], path: Path, lengths: tuple[int, ...]) -> Iterator[FieldError]:
+def _validate_keys(
+    keys: tuple[_NamedSecret, ...], path: Path, lengths: tuple[int, ...]
+) -> Iterator[FieldError]:
     """Validates a provider's keys. The error messages never include the secrets."""
     if not keys:
         yield field.required(path, "at least one keys is required")

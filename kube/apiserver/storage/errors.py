@@ -10,7 +10,7 @@ MAX_CORRUPT: Final = 100
 """The maximum number of corrupt values that a list reports before it stops reading."""
 
 
-def key_text(key: bytes) -> str:
+def format_key(key: bytes) -> str:
     return key.decode(errors="backslashreplace")
 
 
@@ -22,7 +22,7 @@ class StorageError(Exception):
 
     def __init__(self, key: bytes, detail: str = "") -> None:
         super().__init__(
-            f"StorageError: {self.text}, Code: {self.code}, Key: {key_text(key)}, "
+            f"StorageError: {self.text}, Code: {self.code}, Key: {format_key(key)}, "
             f"ResourceVersion: 0, AdditionalErrorMsg: {detail}"
         )
         self.key = key
@@ -39,7 +39,7 @@ class KeyExistsError(StorageError):
     text = "key exists"
 
 
-class LostRaceError(StorageError):
+class WriteConflictError(StorageError):
     """A concurrent write changed the key first."""
 
     code = 3

@@ -24,10 +24,10 @@ from kube.apiserver.storage.errors import (
     CorruptObjectError,
     KeyExistsError,
     KeyNotFoundError,
-    LostRaceError,
     PreconditionError,
+    WriteConflictError,
 )
-from kube.apiserver.storage.headroom import SURELY_FITS, check_headroom
+from kube.apiserver.storage.headroom import MAX_UNCHECKED_BYTES, check_headroom
 from kube.apiserver.storage.interface import (
     Entry,
     ListOptions,
@@ -39,7 +39,7 @@ from kube.apiserver.storage.lease_manager import LeaseManager
 from kube.apiserver.storage.preconditions import check_preconditions
 from kube.base.cause import CURRENT
 from kube.base.checkpoints import checkpoint
-from kube.base.cost import IS_LENGTHY, per_slice
+from kube.base.cost import IS_LENGTHY, items_per_slice
 from kube.base.offload import offload
 from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import Event, KeyValue, RangeResult, Store, WatchSink, WatchStream, prefix_end
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 
 DECODE_COST: Final = 16
 """The approximate time to decode one object, in microseconds."""
-PAGE: Final = per_slice(DECODE_COST)
+PAGE: Final = items_per_slice(DECODE_COST)
 """The maximum number of keys per range request."""
 
 
@@ -82,7 +82,7 @@ class Etcd3Storage:
 
     # -- single objects
 
-    def entry(self, kv: KeyValue) -> Entry:
+    def decode_entry(self, kv: KeyValue) -> Entry:
         """Decodes a stored value, or reuses the cached entry if it has the same revision. Raises CorruptObjectError."""
         found = self.peek(kv.key)
         if found is not None and found.revision == kv.mod_revision:
@@ -98,7 +98,7 @@ class Etcd3Storage:
             raise CorruptObjectError(kv.key, kv.mod_revision, error) from None
         obj = with_resource_version(obj, kv.mod_revision)
         entry = Entry(kv.key, kv.mod_revision, obj, value if exact and is_current else None)
-        entry.seal(kv.mod_revision, kv)
+        entry.set_revision(kv.mod_revision, kv)
         return entry
 
     async def read(self, key: bytes, *, dry_run: bool = False) -> Entry | None:
@@ -106,14 +106,14 @@ class Etcd3Storage:
         if dry_run:  # yield, because one request can dry-run thousands of deletions without blocking
             await checkpoint()
         result = await self._kv.range(key)
-        return self.entry(result.kvs[0]) if result.kvs else None
+        return self.decode_entry(result.kvs[0]) if result.kvs else None
 
     async def get(self, key: bytes) -> Entry:
         """Raises KeyNotFoundError."""
         found = (await self._kv.range(key)).kvs
         if not found:
             raise KeyNotFoundError(key)
-        return self.entry(found[0])
+        return self.decode_entry(found[0])
 
     async def create(self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False) -> Entry:
         if dry_run:
@@ -122,19 +122,21 @@ class Etcd3Storage:
             return Entry(key, 0, obj)
         if obj.metadata.resource_version:
             raise ApiError(500, "", "resourceVersion should not be set on objects to be created")
-        written = await self.swap(key, obj, None, ttl)
+        written = await self.compare_and_swap(key, obj, None, ttl)
         if not isinstance(written, Entry):
             raise KeyExistsError(key)
         return written
 
-    async def swap(self, key: bytes, obj: Any, current: Entry | None, ttl: int) -> Entry | KeyValue | None:
+    async def compare_and_swap(
+        self, key: bytes, obj: Any, current: Entry | None, ttl: int
+    ) -> Entry | KeyValue | None:
         """Writes ``obj`` if the key still has the revision of ``current`` (compare-and-swap). An unchanged
         value is not written.
 
         Returns the object's entry. If a concurrent write won, returns the key's new KeyValue instead, or None
         if it was deleted.
         """
-        # ``Entry.seal`` mutates the object, so make a private copy.
+        # ``Entry.set_revision`` mutates the object, so make a private copy.
         obj = with_metadata(obj, "resource_version", "")
         value = await offload(self._codec.encode, obj) if IS_LENGTHY.get() else self._codec.encode(obj)
         revision = 0
@@ -143,15 +145,15 @@ class Etcd3Storage:
                 return current
             revision = current.revision
         entry = Entry(key, 0, obj, value, CURRENT.get())
-        lease = await self._leases.lease(ttl) if ttl else 0
+        lease = await self._leases.get_lease(ttl) if ttl else 0
         stored = value if self._encryption is None else self._encryption.to_storage(value, key)
-        if len(stored) > SURELY_FITS:
+        if len(stored) > MAX_UNCHECKED_BYTES:
             await check_headroom(self._kv, entry, stored, current)
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
         if not entry.revision:  # the watch cache has not received the write yet
-            entry.seal(result.revision)
+            entry.set_revision(result.revision)
         return entry
 
     def begin_update(
@@ -178,7 +180,7 @@ class Etcd3Storage:
             result = await self._kv.optimistic_delete(key, current.revision)
             if result.succeeded:
                 return Entry(key, result.revision, with_resource_version(current.object, result.revision))
-            current = None if result.kv is None else self.entry(result.kv)
+            current = None if result.kv is None else self.decode_entry(result.kv)
 
     async def delete_corrupt(self, key: bytes, revision: int) -> bool:
         return (await self._kv.optimistic_delete(key, revision)).succeeded
@@ -191,13 +193,13 @@ class Etcd3Storage:
         """
         selection = options.selection
         scope = self.prefix + selection.namespace.encode() + b"/" if selection.namespace else self.prefix
-        start, revision = scope, self._revision_of(options)
+        start, revision = scope, self._get_list_revision(options)
         if options.continue_:
-            start, revision = self._continued(options, scope)
+            start, revision = self._decode_continue_token(options, scope)
         if selection.name:
             start = scope + selection.name.encode()
         try:
-            result = await self._pages(options, scope, start, max(revision, 0))
+            result = await self._read_list(options, scope, start, max(revision, 0))
         except CompactedError:
             if not options.continue_:
                 raise expired("The resourceVersion for the provided list is too old.") from None
@@ -209,32 +211,34 @@ class Etcd3Storage:
         self.returned += len(result.entries)
         return result
 
-    def _revision_of(self, options: ListOptions) -> int:
+    def _get_list_revision(self, options: ListOptions) -> int:
         """Returns the revision to read at, or 0 for the latest."""
         asked = continue_token.parse_revision(options.resource_version)
         exact = options.match == "Exact" or (not options.match and options.limit > 0)
         return asked if exact else 0
 
-    def _continued(self, options: ListOptions, scope: bytes) -> tuple[bytes, int]:
+    def _decode_continue_token(self, options: ListOptions, scope: bytes) -> tuple[bytes, int]:
         start = continue_token.decode(options.continue_, scope)
         if options.resource_version not in ("", "0"):
             raise bad_request("specifying resource version is not allowed when using continue")
         return start
 
-    async def _pages(self, options: ListOptions, scope: bytes, start: bytes, revision: int) -> ListResult:
+    async def _read_list(self, options: ListOptions, scope: bytes, start: bytes, revision: int) -> ListResult:
         selection, limit = options.selection, options.limit
         end = b"" if selection.name else prefix_end(scope)
         minimum = continue_token.parse_revision(options.resource_version)
         matches = selection.matches
         found: list[Entry] = []
         corrupt: list[CorruptObjectError] = []
-        async for result, at in self._ranges(start, end, revision, limit, filtered=matches is not None):
+        async for result, at in self._iter_range_pages(
+            start, end, revision, limit, filtered=matches is not None
+        ):
             if minimum > at:
                 raise too_large_resource_version(minimum, at, 1)
             self.fetched += len(result.kvs)
             for index, kv in enumerate(result.kvs):
                 try:
-                    entry = self.entry(kv)
+                    entry = self.decode_entry(kv)
                 except CorruptObjectError as error:
                     if len(corrupt) == MAX_CORRUPT:
                         raise CorruptListError(corrupt, truncated=True) from None
@@ -244,17 +248,17 @@ class Etcd3Storage:
                     continue
                 found.append(entry)
                 if limit and len(found) == limit and (result.more or index + 1 < len(result.kvs)):
-                    _refuse(corrupt)
+                    _raise_if_corrupt(corrupt)
                     token = continue_token.encode(kv.key + b"\0", scope, at)
                     remaining = result.count - index - 1 if matches is None else None
                     return ListResult(
                         entries=found, resource_version=str(at), continue_=token, remaining=remaining
                     )
             revision = at
-        _refuse(corrupt)
+        _raise_if_corrupt(corrupt)
         return ListResult(entries=found, resource_version=str(revision))
 
-    async def _ranges(
+    async def _iter_range_pages(
         self, start: bytes, end: bytes, revision: int, limit: int, *, filtered: bool
     ) -> AsyncIterator[tuple[RangeResult, int]]:
         """Yields (page, revision) for a key range. All pages are read at the revision of the first page.
@@ -272,10 +276,10 @@ class Etcd3Storage:
             start = result.kvs[-1].key + b"\0"
             page = min(page * 2, PAGE) if filtered else page
 
-    async def everything(self) -> AsyncIterator[tuple[list[Entry], int]]:
+    async def iter_all_pages(self) -> AsyncIterator[tuple[list[Entry], int]]:
         """Yields all objects as (page, revision) pairs. This is used to initialize the watch cache."""
-        async for result, revision in self._ranges(self.prefix, self.end, 0, PAGE, filtered=False):
-            yield [self.entry(kv) for kv in result.kvs], revision
+        async for result, revision in self._iter_range_pages(self.prefix, self.end, 0, PAGE, filtered=False):
+            yield [self.decode_entry(kv) for kv in result.kvs], revision
 
     # -- changes
 
@@ -283,11 +287,11 @@ class Etcd3Storage:
         """Returns a store revision that includes every write acknowledged before this call."""
         return await self._kv.current_revision()
 
-    async def follow(self, revision: int, sink: WatchSink) -> WatchStream:
+    async def watch_from(self, revision: int, sink: WatchSink) -> WatchStream:
         """Starts a watch that delivers every change to ``sink``, beginning at ``revision``."""
         return await self._kv.watch(self.prefix, self.end, revision, sink=sink)
 
-    async def history(self, first: int, last: int) -> AsyncIterator[Event]:
+    async def iter_history(self, first: int, last: int) -> AsyncIterator[Event]:
         """Yields the changes from revision ``first`` to ``last``, with previous values. Raises CompactedError."""
         stream = await self._kv.watch(self.prefix, self.end, first, prev_kv=True)
         try:
@@ -326,10 +330,10 @@ class _Update(Struct):
     async def write(self, obj: Any) -> Entry:
         if self.dry_run:
             return Entry(self.key, 0 if self.current is None else self.current.revision, obj)
-        written = await self.storage.swap(self.key, obj, self.current, self.ttl)
+        written = await self.storage.compare_and_swap(self.key, obj, self.current, self.ttl)
         if not isinstance(written, Entry):
-            self.current = None if written is None else self.storage.entry(written)
-            raise LostRaceError(self.key)
+            self.current = None if written is None else self.storage.decode_entry(written)
+            raise WriteConflictError(self.key)
         return written
 
     async def delete(self) -> Entry | None:
@@ -341,13 +345,13 @@ class _Update(Struct):
             return None
         except PreconditionError:
             self.current = None
-            raise LostRaceError(self.key) from None
+            raise WriteConflictError(self.key) from None
 
     async def should_retry(self, error: Exception) -> bool:
-        return isinstance(error, LostRaceError)
+        return isinstance(error, WriteConflictError)
 
 
-def _refuse(corrupt: list[CorruptObjectError]) -> None:
+def _raise_if_corrupt(corrupt: list[CorruptObjectError]) -> None:
     """Raises CorruptListError if any object was corrupt, because omitting it would make the list incorrect."""
     if corrupt:
         raise CorruptListError(corrupt)

@@ -46,7 +46,7 @@ class StorageFactory:
         self._leases = LeaseManager(store, clock, max_expiring=max_events)
         self._encryption = encryption
         self._metrics = StoreMetrics(metrics, clock)
-        self._forget_metrics = metrics.forget
+        self._forget_metrics = metrics.remove_series
         self.grown = self._metrics.grown
         self._tasks = TaskOwner("watch caches")
         self._cachers: dict[bytes, Cacher] = {}
@@ -64,16 +64,16 @@ class StorageFactory:
             transformer = None
             if self._encryption is not None:
                 transformer = self._encryption(resource.storage_group, resource.plural)
-            store = self._metrics.measured(self._store, resource.storage_group, resource.plural)
+            store = self._metrics.instrument_store(self._store, resource.storage_group, resource.plural)
             storage = partial(Etcd3Storage, store, prefix, Codec(resource.objects), self._leases, transformer)
             cacher = Cacher(prefix, storage, resource.objects, fields, clock=self._clock, tasks=self._tasks)
             self._cachers[prefix] = cacher
             self._named[resource.storage_group, resource.plural] = cacher
         return cacher
 
-    def counts(self) -> Iterator[tuple[tuple[str, str], int]]:
+    def object_counts(self) -> Iterator[tuple[tuple[str, str], int]]:
         """Returns the object count for each group and resource whose watch cache is populated."""
-        return ((name, len(cacher)) for name, cacher in self._named.items() if cacher.holds_state)
+        return ((name, len(cacher)) for name, cacher in self._named.items() if cacher.is_populated)
 
     def remove(self, resource: Resource) -> None:
         """Closes the storage of a custom resource that is no longer served. The stored objects are not deleted."""

@@ -19,19 +19,19 @@ AFTER_GROWTH: Final = 8 * 1024
 AFTER_METADATA: Final = 1024
 """The room reserved for a deletion, which adds a timestamp, a grace period and a finalizer."""
 
-SURELY_FITS: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
+MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
 """Values up to this size always leave enough headroom under the default limit."""
 
 
 async def check_headroom(store: Store, entry: Entry, stored: bytes, current: Entry | None) -> None:
     """Raises RequestTooLargeError if writing ``entry`` as the bytes ``stored`` would leave too little headroom."""
     limit = (await store.status()).max_request_bytes
-    needed = len(entry.key) + len(stored) + _headroom(entry.object, entry.size, current)
+    needed = len(entry.key) + len(stored) + _required_headroom(entry.object, entry.size, current)
     if limit and needed > limit:
         raise RequestTooLargeError(needed, limit)
 
 
-def _headroom(obj: Any, size: int, current: Entry | None) -> int:
+def _required_headroom(obj: Any, size: int, current: Entry | None) -> int:
     """Returns how many bytes must stay free when ``obj`` (``size`` bytes of JSON) replaces ``current``."""
     if current is None:
         return AFTER_CREATION

@@ -12,12 +12,12 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.json.text import in_one_line
+from kube.apimachinery.json.text import to_single_line
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
-from kube.apiserver.storage.nil_lists import with_nulls
+from kube.apiserver.storage.nil_lists import empty_lists_to_null
 from kube.base.cause import Cause
 from kube.client.interface import WatchHandle
 from kube.store.kv import KeyValue
@@ -41,7 +41,7 @@ def with_resource_version(obj: Any, revision: int) -> Any:
     return with_metadata(obj, "resource_version", str(revision) if revision else "")
 
 
-class Viewed(msgspec.Struct, eq=False, kw_only=True):
+class ViewCache(msgspec.Struct, eq=False, kw_only=True):
     """A base class for objects that cache values derived from them."""
 
     _views: dict[Hashable, Any] | None = None
@@ -57,13 +57,13 @@ class Viewed(msgspec.Struct, eq=False, kw_only=True):
         return found
 
 
-class Entry(Viewed, eq=False, gc=False):
+class Entry(ViewCache, eq=False, gc=False):
     """One version of one object.
 
     ``object`` has ``revision`` as its metadata.resourceVersion. ``value`` holds the stored bytes, which
     contain no resourceVersion. ``value`` is None if the object is not stored in this form: it is the result
     of a dry run, is in another API version, or was defaulted on read. ``cause`` is what triggered the write,
-    if this process made it. Entries are immutable except for :meth:`seal`.
+    if this process made it. Entries are immutable except for :meth:`set_revision`.
     """
 
     # gc=False is set because entries are numerous and never form reference cycles.
@@ -77,7 +77,7 @@ class Entry(Viewed, eq=False, gc=False):
     _version_at: int = 0
     """The offset in ``value`` at which to insert the resourceVersion, or 0 if unknown."""
 
-    def seal(self, revision: int, stored: KeyValue | None = None) -> None:
+    def set_revision(self, revision: int, stored: KeyValue | None = None) -> None:
         """Sets the revision at which this entry was written. Later calls do not change the revision.
 
         While a write is in flight, its entry has revision 0 and is passed as the put's ``note``. Nothing else
@@ -106,10 +106,10 @@ class Entry(Viewed, eq=False, gc=False):
     @property
     def encoded(self) -> bytes:
         """The object as one line of JSON, with kind, apiVersion and resourceVersion."""
-        parts = self.parts(0)
+        parts = self.encoded_chunks(0)
         return self._encoded or b"".join(parts)
 
-    def parts(self, start: int) -> tuple[bytes, bytes, memoryview]:
+    def encoded_chunks(self, start: int) -> tuple[bytes, bytes, memoryview]:
         """Returns ``encoded[start:]`` as three chunks to be joined. ``start`` must not be past the kind and
         apiVersion fields.
 
@@ -122,14 +122,14 @@ class Entry(Viewed, eq=False, gc=False):
                 self._version_at = found.end()
             if at := self._version_at:
                 return value[start:at], b'"resourceVersion":"%d",' % self.revision, memoryview(value)[at:]
-            self._encoded = in_one_line(with_nulls(self.object, encode(self.object)))
+            self._encoded = to_single_line(empty_lists_to_null(self.object, encode(self.object)))
         return b"", b"", memoryview(self._encoded)[start:]
 
     def __repr__(self) -> str:
         return f"<Entry {self.key.decode()} at {self.revision}>"
 
 
-class StoredEvent(Viewed, eq=False):
+class StoredEvent(ViewCache, eq=False):
     """A watch event, shared by all streams that deliver it. For a deletion, ``entry`` is the object's last
     state.
 
@@ -254,7 +254,7 @@ class Update(Protocol):
         ...
 
 
-async def rewritten(update: Update, change: Callable[[Any], Any]) -> Entry:
+async def update_with_retry(update: Update, change: Callable[[Any], Any]) -> Entry:
     """Stores ``change(obj)`` for an existing object, retrying on conflict. Errors from ``update`` and
     ``change`` propagate.
     """
@@ -268,7 +268,7 @@ async def rewritten(update: Update, change: Callable[[Any], Any]) -> Entry:
                 raise
 
 
-class Presence:
+class EmptinessTracker:
     """Tracks whether a resource has any objects, so that callers can skip work when it is empty."""
 
     __slots__ = ("is_empty", "readers")
@@ -308,10 +308,10 @@ class Storage(Protocol):
         ...
 
     @property
-    def presence(self) -> Presence: ...
+    def presence(self) -> EmptinessTracker: ...
 
     @property
-    def holds_state(self) -> bool:
+    def is_populated(self) -> bool:
         """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the cache."""
         ...
 

@@ -26,7 +26,7 @@ MAX_EXPIRING: Final = 50_000
 """The maximum number of objects with a TTL that one API server keeps. Each uses a little over a kilobyte."""
 
 
-class _Held(msgspec.Struct):
+class _GrantedLease(msgspec.Struct):
     """A granted lease. ``objects`` is the number of writes that used it or, if ``counted``, the key count
     from the store.
     """
@@ -44,47 +44,47 @@ class LeaseManager:
         self._leases = leases
         self._clock = clock
         self._max_expiring = max_expiring
-        self._held: deque[_Held] = deque()
+        self._held: deque[_GrantedLease] = deque()
         """The granted leases, oldest first. New objects are attached to the newest lease."""
         self._objects = 0
         """The total number of objects in all leases."""
         self._granting = asyncio.Lock()
 
-    async def lease(self, ttl: int) -> int:
+    async def get_lease(self, ttl: int) -> int:
         """Returns the ID of a lease for an object that should expire in ``ttl`` seconds."""
-        found = self._reused(ttl)
+        found = self._try_reuse_lease(ttl)
         if found:
             return found
         async with self._granting:  # concurrent callers share the lease that the first caller obtains
-            found = self._reused(ttl)
+            found = self._try_reuse_lease(ttl)
             if found:
                 return found
             now = self._clock.monotonic()
-            granted = await self._leases.grant(int(ttl + _reuse(ttl)))
-            self._held.append(_Held(granted.id, now + granted.ttl, 1))
+            granted = await self._leases.grant(int(ttl + _reuse_seconds(ttl)))
+            self._held.append(_GrantedLease(granted.id, now + granted.ttl, 1))
             self._objects += 1
             try:
-                await self._make_room(now)
+                await self._enforce_object_limit(now)
             except StoreError as error:
                 log.debug(
                     "could not free space for objects that expire", error=str(error)
                 )  # the next grant tries again
             return granted.id
 
-    def _reused(self, ttl: int) -> int:
+    def _try_reuse_lease(self, ttl: int) -> int:
         """Attaches an object to the newest lease and returns its ID, or returns 0 if the lease is full or
         does not fit ``ttl``.
         """
         if not self._held:
             return 0
         last, ends = self._held[-1], self._clock.monotonic() + ttl
-        if last.objects >= MAX_OBJECTS or not ends <= last.ends <= ends + _reuse(ttl):
+        if last.objects >= MAX_OBJECTS or not ends <= last.ends <= ends + _reuse_seconds(ttl):
             return 0
         last.objects += 1
         self._objects += 1
         return last.id
 
-    async def _make_room(self, now: float) -> None:
+    async def _enforce_object_limit(self, now: float) -> None:
         """Drops expired leases, then revokes the oldest leases until the number of objects is within the
         limit.
 
@@ -97,14 +97,14 @@ class LeaseManager:
             if self._objects <= self._max_expiring:
                 return
             if not lease.counted:
-                objects = await self._count(lease.id)
+                objects = await self._count_objects(lease.id)
                 self._objects += objects - lease.objects
                 lease.objects, lease.counted = objects, True
         while len(held) > 2 and self._objects > self._max_expiring:
             await self._revoke(held[0].id)
             self._objects -= held.popleft().objects
 
-    async def _count(self, lease: int) -> int:
+    async def _count_objects(self, lease: int) -> int:
         """Returns how many objects are still attached to the lease. Later writes may have moved some to
         another lease.
         """
@@ -120,6 +120,6 @@ class LeaseManager:
             log.debug("lease expired", lease=lease)
 
 
-def _reuse(ttl: int) -> float:
+def _reuse_seconds(ttl: int) -> float:
     """Returns how many seconds an object may outlive its TTL."""
     return min(REUSE_SHARE * ttl, REUSE_SECONDS)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar, cast
 
-from kube.base.clock import Clock, stopwatch_of
+from kube.base.clock import Clock, get_stopwatch
 from kube.base.metrics import Counter, Family, Histogram, Metrics, Reading
 from kube.store.kv import OptimisticResult, RangeResult, Store
 
@@ -22,31 +22,35 @@ class StoreMetrics:
         self.grown = asyncio.Event()
         """Set each time another ``GROWTH_BYTES`` bytes have been written."""
         self._written = 0
-        self._stopwatch = stopwatch_of(clock)
+        self._stopwatch = get_stopwatch(clock)
         self._seconds = metrics.histogram(
             "etcd_request_duration_seconds", "Time that the store took for a request.", _LABELS, _BUCKETS
         )
         self._errors = metrics.counter("etcd_request_errors_total", "Store requests that failed.", _LABELS)
-        metrics.reading(
-            "etcd_requests_total", "Requests to the store.", self._counts, labels=_LABELS, kind="counter"
+        metrics.register_callback(
+            "etcd_requests_total",
+            "Requests to the store.",
+            self._read_request_counts,
+            labels=_LABELS,
+            kind="counter",
         )
 
-    def measured(self, store: Store, group: str, plural: str) -> Store:
+    def instrument_store(self, store: Store, group: str, plural: str) -> Store:
         """Wraps ``store`` so that its requests are recorded in the metrics of one resource."""
         return cast(
             "Store",
             _MeasuredStore(
-                store, self._stopwatch, self._seconds, self._errors, (group, plural), wrote=self._wrote
+                store, self._stopwatch, self._seconds, self._errors, (group, plural), wrote=self._record_write
             ),
         )
 
-    def _wrote(self, size: int) -> None:
+    def _record_write(self, size: int) -> None:
         self._written += size
         if self._written >= GROWTH_BYTES:
             self._written = 0
             self.grown.set()
 
-    def _counts(self) -> Reading:
+    def _read_request_counts(self) -> Reading:
         return [(labels, seconds.count) for labels, seconds in self._seconds.children()]
 
 
@@ -76,19 +80,21 @@ class _MeasuredStore:
         return getattr(self._store, name)
 
     def range(self, key: bytes, range_end: bytes = b"", **options: Any) -> Awaitable[RangeResult]:
-        return self._timed("list" if range_end else "get", self._store.range(key, range_end, **options))
+        return self._time_request(
+            "list" if range_end else "get", self._store.range(key, range_end, **options)
+        )
 
     def optimistic_put(
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
     ) -> Awaitable[OptimisticResult]:
         self._wrote(len(value))
         request = self._store.optimistic_put(key, value, mod_revision, lease, note=note)
-        return self._timed("update" if mod_revision else "create", request)
+        return self._time_request("update" if mod_revision else "create", request)
 
     def optimistic_delete(self, key: bytes, mod_revision: int) -> Awaitable[OptimisticResult]:
-        return self._timed("delete", self._store.optimistic_delete(key, mod_revision))
+        return self._time_request("delete", self._store.optimistic_delete(key, mod_revision))
 
-    async def _timed(self, operation: str, request: Awaitable[T]) -> T:
+    async def _time_request(self, operation: str, request: Awaitable[T]) -> T:
         began = self._stopwatch()
         try:
             return await request

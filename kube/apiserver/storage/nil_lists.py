@@ -46,7 +46,7 @@ _MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw] | None).decode
 _ITEMS: Final = msgspec.json.Decoder(list[Raw] | None).decode
 
 
-class _Swap:
+class _FieldReplacer:
     """Replaces the JSON value ``old`` with ``new`` in the field at ``path``."""
 
     def __init__(self, path: str, old: str, new: str) -> None:
@@ -57,33 +57,39 @@ class _Swap:
 
     def __call__(self, data: bytes) -> bytes:
         try:
-            return bytes(self._within(Raw(data), self._path))
+            return bytes(self._replace_at_path(Raw(data), self._path))
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             return data  # the data is malformed, and the decoder will report why
 
-    def _within(self, value: Raw, path: Sequence[str]) -> Raw:
+    def _replace_at_path(self, value: Raw, path: Sequence[str]) -> Raw:
         """Parses only the objects and lists along the path. All other values keep their original bytes."""
         if not path:
             return self._new if value == self._old else value
         name, *rest = path
         if name == "*":
             items = _ITEMS(value)
-            return Raw(msgspec.json.encode([self._within(each, rest) for each in items])) if items else value
+            return (
+                Raw(msgspec.json.encode([self._replace_at_path(each, rest) for each in items]))
+                if items
+                else value
+            )
         members = _MEMBERS(value)
         if not members or name not in members:
             return value
-        return Raw(msgspec.json.encode(members | {name: self._within(members[name], rest)}))
+        return Raw(msgspec.json.encode(members | {name: self._replace_at_path(members[name], rest)}))
 
 
-_WRITTEN: Final = {kind: [_Swap(path, "[]", "null") for path in paths] for kind, paths in _LISTS.items()}
+_WRITTEN: Final = {
+    kind: [_FieldReplacer(path, "[]", "null") for path in paths] for kind, paths in _LISTS.items()
+}
 _READ: Final = {
-    kind: [_Swap(path, "null", "[]") for path in _LISTS.get(kind, ())]
-    + [_Swap(path, "null", f'"{ZERO_TIME}"') for path in _TIMES.get(kind, ())]
+    kind: [_FieldReplacer(path, "null", "[]") for path in _LISTS.get(kind, ())]
+    + [_FieldReplacer(path, "null", f'"{ZERO_TIME}"') for path in _TIMES.get(kind, ())]
     for kind in (*_LISTS, *_TIMES)
 }
 
 
-def with_nulls(obj: Any, data: bytes) -> bytes:
+def empty_lists_to_null(obj: Any, data: bytes) -> bytes:
     """Returns an object's JSON with the empty lists in ``_LISTS`` replaced by null."""
     for swap in _WRITTEN.get((obj.api_version, obj.kind), ()):
         if swap.hint in data:
@@ -91,7 +97,7 @@ def with_nulls(obj: Any, data: bytes) -> bytes:
     return data
 
 
-def without_nulls(zero: Any, data: bytes) -> bytes:
+def nulls_to_zero_values(zero: Any, data: bytes) -> bytes:
     """Replaces nulls with empty lists, which the fast decoder requires, and with zero timestamps, which
     differ from unset ones.
 

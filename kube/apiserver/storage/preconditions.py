@@ -7,11 +7,11 @@ from kube.apiserver.storage.interface import Entry
 
 def check_preconditions(key: bytes, preconditions: Preconditions | None, entry: Entry | None) -> None:
     """Raises PreconditionError."""
-    if preconditions is not None and (complaint := unmet(preconditions, entry)):
+    if preconditions is not None and (complaint := find_failed_precondition(preconditions, entry)):
         raise PreconditionError(key, complaint)
 
 
-def unmet(preconditions: Preconditions, entry: Entry | None) -> str:
+def find_failed_precondition(preconditions: Preconditions, entry: Entry | None) -> str:
     """Returns a message for the failed precondition, or "". A missing object has an empty uid and resourceVersion."""
     meta = None if entry is None else entry.object.metadata
     uid = "" if meta is None else meta.uid

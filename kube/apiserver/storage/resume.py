@@ -12,7 +12,7 @@ from kube.base.tasks import TaskOwner
 _BACKOFF: Final = Backoff(initial=0.05, cap=5.0)
 
 
-def resume(what: str, start: Callable[[], Awaitable[None]], tasks: TaskOwner, clock: Clock) -> None:
+def restart_watch(what: str, start: Callable[[], Awaitable[None]], tasks: TaskOwner, clock: Clock) -> None:
     """Calls ``start`` in a background task until it succeeds, logging each ApiError."""
 
     async def run() -> None:

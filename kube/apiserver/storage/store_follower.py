@@ -9,9 +9,9 @@ from collections.abc import Callable
 from typing import Final
 
 from kube.apimachinery.errors import service_unavailable, too_large_resource_version, too_many_requests
-from kube.apiserver.storage.errors import CorruptObjectError, key_text
+from kube.apiserver.storage.errors import CorruptObjectError, format_key
 from kube.apiserver.storage.etcd3 import Etcd3Storage
-from kube.apiserver.storage.interface import Entry, Presence
+from kube.apiserver.storage.interface import EmptinessTracker, Entry
 from kube.apiserver.storage.watch_cache import WatchCache
 from kube.apiserver.storage.watchers import Watchers
 from kube.base.backoff import Backoff, BackoffState
@@ -67,7 +67,7 @@ class StoreFollower:
         self._waiting: dict[asyncio.Future[None], int] = {}
         self._retry = BackoffState(_RETRY)
         self._closed = False
-        self.presence = Presence()
+        self.presence = EmptinessTracker()
 
     @property
     def is_following(self) -> bool:
@@ -78,7 +78,7 @@ class StoreFollower:
         return self._closed or self._tasks.closed
 
     @property
-    def holds_state(self) -> bool:
+    def is_populated(self) -> bool:
         """Whether the cache has the current state, or the last state before a corrupt value stopped it."""
         return self._stream is not None or (self._corrupt is not None and self._cache.revision > 0)
 
@@ -126,22 +126,24 @@ class StoreFollower:
             stream.cancel()
         self._watchers.close()
 
-    def prepare(self) -> None:
+    def start_in_background(self) -> None:
         """Starts the cache in the background, without waiting for it to sync."""
         if self._stream is None and self._corrupt is None and not self._closed:
             self._start_task()
 
     def _start_task(self) -> asyncio.Task[None]:
         if self._starting is None or self._starting.done():
-            self._starting = self._tasks.start(self._run_start(), name=f"watch cache {self._prefix}")
+            self._starting = self._tasks.start(self._start_with_retries(), name=f"watch cache {self._prefix}")
         return self._starting
 
-    async def _run_start(self) -> None:
+    async def _start_with_retries(self) -> None:
         """Starts watching the store, after a relist if the cache is stale. Retries until it succeeds."""
-        while not self._closed and (error := await self._follow()) is not None:
+        while not self._closed and (error := await self._try_start_watch()) is not None:
             if isinstance(error, CorruptObjectError):
-                self._note(error)
-                self._tasks.start(self._outlast(error.key), name=f"corrupt object {self._prefix}")
+                self._record_corruption(error)
+                self._tasks.start(
+                    self._restart_when_repaired(error.key), name=f"corrupt object {self._prefix}"
+                )
                 break
             if isinstance(error, CompactedError):
                 self._stale = True
@@ -150,16 +152,16 @@ class StoreFollower:
             await self._clock.sleep(self._retry.next())
         self._retry.reset()
 
-    def _note(self, error: CorruptObjectError) -> None:
+    def _record_corruption(self, error: CorruptObjectError) -> None:
         if self._corrupt is None or self._corrupt.key != error.key:
             log.error(
                 "a stored value cannot be decoded: the resource cannot be watched until the value is deleted",
-                key=key_text(error.key),
+                key=format_key(error.key),
                 error=error.detail,
             )
         self._corrupt = error
 
-    async def _outlast(self, key: bytes) -> None:
+    async def _restart_when_repaired(self, key: bytes) -> None:
         """Restart the cache when the value under ``key`` can be read or is deleted."""
         while not self._closed and await self._is_corrupt(key):
             await self._clock.sleep(CORRUPT_SECONDS)
@@ -175,13 +177,13 @@ class StoreFollower:
             return False  # the restart will wait for the store and log the outage
         return False
 
-    async def _follow(self) -> StoreError | CorruptObjectError | None:
+    async def _try_start_watch(self) -> StoreError | CorruptObjectError | None:
         """Makes one attempt to start watching the store. Returns the error if it fails."""
         self._errors.clear()
         try:
             if self._stale:
-                await self._load()
-            stream = await self._storage.follow(self._cache.revision + 1, self._receive)
+                await self._relist()
+            stream = await self._storage.watch_from(self._cache.revision + 1, self._handle_batch)
         except (StoreError, CorruptObjectError) as error:
             return error
         except Exception as error:
@@ -194,7 +196,7 @@ class StoreFollower:
         self.update_presence()
         return None
 
-    async def _load(self) -> None:
+    async def _relist(self) -> None:
         """Fill the cache from a new list.
 
         Existing watches are closed, because the events that they missed are unknown. The old content stays in
@@ -203,7 +205,7 @@ class StoreFollower:
         self._watchers.close()
         revision = 0
         listed: list[Entry] = []
-        async for entries, at in self._storage.everything():
+        async for entries, at in self._storage.iter_all_pages():
             revision = at
             listed += entries
         if self._corrupt is not None:
@@ -219,11 +221,11 @@ class StoreFollower:
         self._stale = False
 
     def update_presence(self) -> None:
-        self.presence.set(is_empty=self.holds_state and self._cache.is_empty)
+        self.presence.set(is_empty=self.is_populated and self._cache.is_empty)
 
     # -- watching the store
 
-    def _receive(self, batch: WatchBatch) -> None:
+    def _handle_batch(self, batch: WatchBatch) -> None:
         """Handles a batch of events. The store calls this in the same event loop iteration in which it
         applies the revision.
         """
@@ -233,26 +235,26 @@ class StoreFollower:
             elif batch.revision > self._cache.revision:
                 self._cache.revision = batch.revision
         except CorruptObjectError as error:
-            self._note(error)
-            self._give_up(error)
+            self._record_corruption(error)
+            self._invalidate_cache(error)
             return
         except Exception as error:
             log.exception("watch cache cannot read the stored objects", prefix=self._prefix)
-            self._give_up(CorruptError(str(error)))
+            self._invalidate_cache(CorruptError(str(error)))
             return
         if self._waiting:
-            self._wake()
+            self._wake_waiters()
         if batch.error is not None:
-            self._break(batch.error)
+            self._handle_watch_error(batch.error)
 
-    def _give_up(self, error: StoreError | CorruptObjectError) -> None:
+    def _invalidate_cache(self, error: StoreError | CorruptObjectError) -> None:
         """Forces a relist after a batch failed to apply, because the cache no longer matches any revision."""
         if self._stream is not None:
             self._stream.cancel()
         self._stale = True
-        self._break(error)
+        self._handle_watch_error(error)
 
-    def _break(self, error: StoreError | CorruptObjectError) -> None:
+    def _handle_watch_error(self, error: StoreError | CorruptObjectError) -> None:
         self._errors.append(error)
         self._stream = None
         self._cache.memo.clear()
@@ -263,7 +265,7 @@ class StoreFollower:
 
     # -- waiting for revisions
 
-    async def reach(self, revision: int) -> None:
+    async def wait_for_revision(self, revision: int) -> None:
         """Wait until the cache has reached ``revision``. Raises ApiError (504) when that takes too long."""
         if self._cache.revision >= revision:
             return
@@ -273,7 +275,7 @@ class StoreFollower:
         try:
             async with asyncio.timeout(self._wait_seconds):
                 while self._cache.revision < revision:
-                    await self._progress(revision)
+                    await self._wait_for_progress(revision)
         except TimeoutError:
             raise too_large_resource_version(revision, self._cache.revision, 1) from None
 
@@ -282,7 +284,7 @@ class StoreFollower:
         if self._stream is not None:
             self._stream.request_progress()
 
-    async def _progress(self, revision: int) -> None:
+    async def _wait_for_progress(self, revision: int) -> None:
         """Waits briefly for the revision, and requests a progress notification if it does not arrive."""
         future = asyncio.get_running_loop().create_future()
         self._waiting[future] = revision
@@ -294,7 +296,7 @@ class StoreFollower:
         finally:
             del self._waiting[future]
 
-    def _wake(self) -> None:
+    def _wake_waiters(self) -> None:
         for future, revision in self._waiting.items():
             if revision <= self._cache.revision and not future.done():
                 future.set_result(None)

@@ -12,11 +12,11 @@ from kube.api.protobuf import protobuf_to_json
 from kube.api.protobuf.messages import MAGIC
 from kube.apimachinery.serializer import DecodeError
 
-_OF_ALL_VERSIONS: Final = ("subresources", "additionalPrinterColumns", "selectableFields")
+_SHARED_VERSION_FIELDS: Final = ("subresources", "additionalPrinterColumns", "selectableFields")
 """In v1beta1, these fields are at the top level of the spec if they are equal in all versions."""
 
 
-def as_served(value: bytes) -> bytes:
+def convert_upstream_value(value: bytes) -> bytes:
     """Converts a value that kube-apiserver stored to JSON in a served API version. Raises DecodeError."""
     if value.startswith(b"k8s:enc:"):
         provider = value.split(b":", 3)[2][:20].decode(errors="replace")
@@ -40,7 +40,7 @@ def as_served(value: bytes) -> bytes:
 
 
 def _convert_crd_spec(spec: dict[str, Any]) -> None:
-    shared: dict[str, Any] = {name: spec.pop(name) for name in _OF_ALL_VERSIONS if name in spec}
+    shared: dict[str, Any] = {name: spec.pop(name) for name in _SHARED_VERSION_FIELDS if name in spec}
     if "validation" in spec:
         shared["schema"] = spec.pop("validation")
     versions = spec.get("versions") or [{"name": spec["version"], "served": True, "storage": True}]

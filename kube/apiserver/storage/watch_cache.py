@@ -25,7 +25,7 @@ FieldGetter = Callable[[Any], str]
 Filter = Callable[[Any], bool]
 
 
-class Shelf:
+class SortedEntries:
     """A map from key to entry that is sorted lazily, when it is listed."""
 
     __slots__ = ("_last", "_ordered", "by_key")
@@ -74,7 +74,7 @@ class CacheEvent(Struct, eq=False):
     time: float = 0.0
 
 
-class Views(Struct, eq=False):
+class ChangeEvents(Struct, eq=False):
     """The watch events that different watchers receive for one change. Each event is built and encoded only
     once.
 
@@ -86,7 +86,7 @@ class Views(Struct, eq=False):
     _modified: StoredEvent | None = None
     _deleted: StoredEvent | None = None
 
-    def seen(self, was: bool, now: bool) -> StoredEvent | None:
+    def get_event(self, was: bool, now: bool) -> StoredEvent | None:
         """Returns the event for a watcher, given whether the object matched before (``was``) and matches ``now``."""
         entry, prev = self.change.entry, self.change.prev
         if now and entry is not None:
@@ -106,11 +106,11 @@ class Views(Struct, eq=False):
             self._deleted = StoredEvent("DELETED", Entry(key, revision, obj, prev.value, cause), prev)
         return self._deleted
 
-    def filtered(self, filter_: Filter, was: bool, now: bool) -> StoredEvent | None:
+    def get_filtered_event(self, filter_: Filter, was: bool, now: bool) -> StoredEvent | None:
         """Returns the event for a watcher whose selection also depends on ``filter_``."""
         entry, prev = self.change.entry, self.change.prev
         was = was and prev is not None and filter_(prev.object)
-        return self.seen(was, now and entry is not None and filter_(entry.object))
+        return self.get_event(was, now and entry is not None and filter_(entry.object))
 
 
 class WatchCache:
@@ -134,7 +134,7 @@ class WatchCache:
         self.floor = 0
         self.memo: dict[Any, Any] = {}
         """Memoized results that readers derived from the current state. Every change clears it."""
-        self._turned = turned
+        self._on_emptiness_change = turned
         self.history: deque[CacheEvent] = deque()
         self.history_bytes = 0
         """The total stored size of the objects in ``history``."""
@@ -144,20 +144,20 @@ class WatchCache:
         """Counters for metrics: initializations, objects loaded by them, and changes applied."""
         self.fields = tuple(fields.items())
         """The indexed fields, each with the function that reads it."""
-        self._spaces: dict[bytes, Shelf] = {}
-        self._shelves: dict[str, dict[str, Shelf]] = {field: {} for field, _ in self.fields}
+        self._namespaces: dict[bytes, SortedEntries] = {}
+        self._indexes: dict[str, dict[str, SortedEntries]] = {field: {} for field, _ in self.fields}
 
     @property
-    def indexed(self) -> Mapping[str, object]:
+    def indexed_fields(self) -> Mapping[str, object]:
         """A mapping whose keys are the indexed fields."""
-        return self._shelves
+        return self._indexes
 
     @property
     def is_empty(self) -> bool:
-        return not self._spaces
+        return not self._namespaces
 
     def __len__(self) -> int:
-        return sum([len(shelf.by_key) for shelf in self._spaces.values()])
+        return sum([len(shelf.by_key) for shelf in self._namespaces.values()])
 
     def namespace_of(self, key: bytes) -> bytes:
         start = self._start
@@ -167,13 +167,13 @@ class WatchCache:
     def get(self, key: bytes) -> Entry | None:
         start = self._start
         at = key.find(b"/", start)  # `namespace_of`, inlined because this is a hot path
-        shelf = self._spaces.get(key[start:at] if at >= 0 else b"")
+        shelf = self._namespaces.get(key[start:at] if at >= 0 else b"")
         return None if shelf is None else shelf.by_key.get(key)
 
     def load(self, entry: Entry) -> None:
         """Adds an object from the initial list without recording an event."""
         self.memo.clear()
-        self._put(entry, self.namespace_of(entry.key))
+        self._store_entry(entry, self.namespace_of(entry.key))
 
     def clear(self) -> None:
         """Remove everything before a new initial list."""
@@ -181,56 +181,56 @@ class WatchCache:
         self.revision = self.floor = self.history_bytes = 0
         self._fresh_until = 0.0
         self.history.clear()
-        self._spaces.clear()
-        self._turned()
-        for shelves in self._shelves.values():
+        self._namespaces.clear()
+        self._on_emptiness_change()
+        for shelves in self._indexes.values():
             shelves.clear()
 
     def put(self, entry: Entry, time: float) -> CacheEvent:
         key = entry.key
         namespace = self.namespace_of(key)
-        prev = self._put(entry, namespace)
-        return self._record(CacheEvent(key, namespace, entry.revision, entry, prev, entry.size, time))
+        prev = self._store_entry(entry, namespace)
+        return self._record_event(CacheEvent(key, namespace, entry.revision, entry, prev, entry.size, time))
 
     def delete(self, key: bytes, revision: int, time: float) -> CacheEvent | None:
         """Returns None if the object did not exist."""
         namespace = self.namespace_of(key)
-        shelf = self._spaces.get(namespace)
+        shelf = self._namespaces.get(namespace)
         prev = None if shelf is None else shelf.by_key.pop(key, None)
         if shelf is None or prev is None:
             return None
         if not shelf.by_key:
-            del self._spaces[namespace]
-            self._turned()
+            del self._namespaces[namespace]
+            self._on_emptiness_change()
         for field, getter in self.fields:
-            self._unshelve(field, getter(prev.object), key)
-        return self._record(CacheEvent(key, namespace, revision, None, prev, prev.size, time))
+            self._remove_from_index(field, getter(prev.object), key)
+        return self._record_event(CacheEvent(key, namespace, revision, None, prev, prev.size, time))
 
-    def _put(self, entry: Entry, namespace: bytes) -> Entry | None:
-        shelf = self._spaces.get(namespace)
+    def _store_entry(self, entry: Entry, namespace: bytes) -> Entry | None:
+        shelf = self._namespaces.get(namespace)
         if shelf is None:
-            shelf = self._spaces[namespace] = Shelf()
-            self._turned()
+            shelf = self._namespaces[namespace] = SortedEntries()
+            self._on_emptiness_change()
         prev = shelf.put(entry)
         for field, getter in self.fields:
             value = getter(entry.object)
             if prev is not None and (before := getter(prev.object)) != value:
-                self._unshelve(field, before, entry.key)
-            shelves = self._shelves[field]
+                self._remove_from_index(field, before, entry.key)
+            shelves = self._indexes[field]
             indexed = shelves.get(value)
             if indexed is None:
-                indexed = shelves[value] = Shelf()
+                indexed = shelves[value] = SortedEntries()
             indexed.put(entry)
         return prev
 
-    def _unshelve(self, field: str, value: str, key: bytes) -> None:
-        shelves = self._shelves[field]
+    def _remove_from_index(self, field: str, value: str, key: bytes) -> None:
+        shelves = self._indexes[field]
         shelf = shelves[value]
         shelf.by_key.pop(key, None)
         if not shelf.by_key:
             del shelves[value]
 
-    def _record(self, event: CacheEvent) -> CacheEvent:
+    def _record_event(self, event: CacheEvent) -> CacheEvent:
         self.memo.clear()
         self.changes += 1
         self.history.append(event)
@@ -240,10 +240,10 @@ class WatchCache:
             or self.history_bytes > MAX_HISTORY_BYTES
             or len(self.history) > MAX_HISTORY
         ):
-            self.forget(event.time)
+            self.trim_history(event.time)
         return event
 
-    def forget(self, now: float) -> None:
+    def trim_history(self, now: float) -> None:
         """Drops the oldest events until the history is within its age and size limits."""
         history = self.history
         while len(history) > MIN_HISTORY or self.history_bytes > MIN_HISTORY_BYTES:
@@ -255,7 +255,7 @@ class WatchCache:
             self.floor = oldest.revision
         self._fresh_until = history[0].time + FRESH_SECONDS if history else 0.0
 
-    def since(self, revision: int) -> list[CacheEvent]:
+    def changes_since(self, revision: int) -> list[CacheEvent]:
         """Returns the changes after ``revision``, which must be at least ``floor``."""
         found: list[CacheEvent] = []
         for event in reversed(self.history):
@@ -265,16 +265,16 @@ class WatchCache:
         found.reverse()
         return found
 
-    def candidates(self, selection: Selection) -> tuple[list[Entry], Filter | None]:
+    def find_candidates(self, selection: Selection) -> tuple[list[Entry], Filter | None]:
         """Returns the entries that an index lookup finds, sorted by key, and the filter that must still be applied."""
         namespace = selection.namespace.encode()
         if selection.name:
             key = self.prefix + (namespace + b"/" if namespace else b"") + selection.name.encode()
             entry = self.get(key)
             return [] if entry is None else [entry], selection.matches
-        if selection.index is not None and selection.index[0] in self._shelves:
+        if selection.index is not None and selection.index[0] in self._indexes:
             field, value = selection.index
-            indexed = self._shelves[field].get(value)
+            indexed = self._indexes[field].get(value)
             found = [] if indexed is None else indexed.entries()
             if namespace:
                 scope = self.prefix + namespace + b"/"
@@ -284,10 +284,10 @@ class WatchCache:
 
     def entries(self, namespace: bytes) -> list[Entry]:
         """Returns the entries of a namespace, or all entries if ``namespace`` is empty, sorted by key."""
-        shelf = self._spaces.get(namespace)
+        shelf = self._namespaces.get(namespace)
         if shelf is not None:
             return shelf.entries()
         if namespace:
             return []
-        spaces = sorted(self._spaces, key=lambda space: space + b"/")
-        return [entry for space in spaces for entry in self._spaces[space].entries()]
+        spaces = sorted(self._namespaces, key=lambda space: space + b"/")
+        return [entry for space in spaces for entry in self._namespaces[space].entries()]

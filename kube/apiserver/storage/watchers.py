@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.storage.interface import EventSink, Selection, StoredEvent
-from kube.apiserver.storage.watch_cache import CacheEvent, Views, WatchCache
+from kube.apiserver.storage.watch_cache import CacheEvent, ChangeEvents, WatchCache
 from kube.base.logging import get_logger
 
 log = get_logger(__name__)
@@ -23,7 +23,7 @@ Place = bytes | tuple[str, str]
 ANY: Final = ("", "")
 """The index key for watchers of all objects. It is an empty field name, because clients may send any namespace name."""
 
-_Change = tuple[Views, bool, bool]
+_Change = tuple[ChangeEvents, bool, bool]
 """A change, and whether its object matched a ``Place`` before and after the change."""
 
 
@@ -86,7 +86,7 @@ class Watcher:
             self.deliver((self._watchers.make_bookmark(),))
         self.close()
 
-    def begin(self, initial: Sequence[StoredEvent]) -> None:
+    def start_delivery(self, initial: Sequence[StoredEvent]) -> None:
         """Delivers the initial events, then the buffered events. Later events are delivered immediately."""
         if not self.active:
             return
@@ -125,8 +125,8 @@ class Watchers:
         return len(self._all)
 
     def add(self, sink: EventSink, selection: Selection, *, bookmarks: bool) -> Watcher:
-        """Registers a watcher, which buffers events until ``begin`` is called."""
-        place, filter_ = self._place(selection)
+        """Registers a watcher, which buffers events until ``start_delivery`` is called."""
+        place, filter_ = self._choose_index_key(selection)
         watcher = Watcher(self, sink, place, filter_, bookmarks=bookmarks)
         self._places.setdefault(place, {})[watcher] = None
         self._all[watcher] = None
@@ -139,36 +139,36 @@ class Watchers:
         if not place:
             del self._places[watcher.place]
 
-    def _place(self, selection: Selection) -> tuple[Place, Filter | None]:
+    def _choose_index_key(self, selection: Selection) -> tuple[Place, Filter | None]:
         namespace = selection.namespace.encode()
         if selection.name:
             key = self._cache.prefix + (namespace + b"/" if namespace else b"") + selection.name.encode()
             return key, selection.matches
-        if selection.index is not None and selection.index[0] in self._cache.indexed:
-            return selection.index, _within(selection.namespace, selection.residual)
+        if selection.index is not None and selection.index[0] in self._cache.indexed_fields:
+            return selection.index, _restrict_to_namespace(selection.namespace, selection.residual)
         if namespace:
             return namespace, selection.matches
         return ANY, selection.matches
 
     def dispatch(self, events: Sequence[CacheEvent]) -> None:
         """Deliver a batch of changes. Each watcher gets its part of the batch in one call."""
-        for place, part in self._parts(events).items():
-            plain = [seen for views, was, now in part if (seen := views.seen(was, now)) is not None]
+        for place, part in self._group_by_index_key(events).items():
+            plain = [seen for views, was, now in part if (seen := views.get_event(was, now)) is not None]
             for watcher in tuple(self._places.get(place, ())):
                 batch, filter_ = plain, watcher.filter
                 if filter_ is not None:
-                    filtered = [views.filtered(filter_, was, now) for views, was, now in part]
+                    filtered = [views.get_filtered_event(filter_, was, now) for views, was, now in part]
                     batch = [seen for seen in filtered if seen is not None]
                 if batch:
                     watcher.deliver(batch)
 
-    def _parts(self, events: Sequence[CacheEvent]) -> dict[Place, list[_Change]]:
+    def _group_by_index_key(self, events: Sequence[CacheEvent]) -> dict[Place, list[_Change]]:
         """Groups the changes by the ``Place`` of the watchers that they affect."""
         places, fields = self._places, self._cache.fields
         parts: defaultdict[Place, list[_Change]] = defaultdict(list)
         everything = parts[ANY] if ANY in places else []
         for event in events:
-            entry, prev, views = event.entry, event.prev, Views(event)
+            entry, prev, views = event.entry, event.prev, ChangeEvents(event)
             change = views, prev is not None, entry is not None
             everything.append(change)
             if event.namespace in places:
@@ -184,13 +184,17 @@ class Watchers:
                     parts[after].append((views, False, True))
         return parts
 
-    def seen_by(self, watcher: Watcher, event: CacheEvent) -> StoredEvent | None:
+    def get_event_for_watcher(self, watcher: Watcher, event: CacheEvent) -> StoredEvent | None:
         """Returns the event that a watcher should receive for a past change, or None."""
-        for views, was, now in self._parts((event,)).get(watcher.place, ()):
-            return views.filtered(watcher.filter, was, now) if watcher.filter else views.seen(was, now)
+        for views, was, now in self._group_by_index_key((event,)).get(watcher.place, ()):
+            return (
+                views.get_filtered_event(watcher.filter, was, now)
+                if watcher.filter
+                else views.get_event(was, now)
+            )
         return None
 
-    def bookmark(self) -> None:
+    def send_bookmarks(self) -> None:
         event = (self.make_bookmark(),)
         for watcher in tuple(self._all):
             if watcher.bookmarks and watcher.live:
@@ -202,7 +206,7 @@ class Watchers:
             watcher.close(error)
 
 
-def _within(namespace: str, filter_: Filter | None) -> Filter | None:
+def _restrict_to_namespace(namespace: str, filter_: Filter | None) -> Filter | None:
     """Returns the filter, restricted to ``namespace`` if that is not empty."""
     if not namespace:
         return filter_

@@ -8,12 +8,12 @@ from typing import Any, Self, TypeVar, Unpack, cast
 
 from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.interception import Call, Interceptor, OpenWatch
-from kube.apiserver.testbench.injection import Fault, LateWatch, inject
-from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, checked
+from kube.apiserver.interception import InterceptedCall, Interceptor, OpenWatch
+from kube.apiserver.testbench.injection import DelayedWatch, Fault, inject
+from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, parse_rule
 from kube.apiserver.testbench.spans import Span
-from kube.base.chance import Chance
-from kube.base.clock import Clock, timeline_of
+from kube.base.chance import SeededRandom
+from kube.base.clock import Clock, get_timeline
 from kube.client.interface import WatchSink
 
 T = TypeVar("T")
@@ -30,8 +30,8 @@ class Rule:
         self.hits = 0
         self._removed = removed
         self._seen = 0
-        self._chance = Chance(spec.seed)
-        self._late: dict[LateWatch, None] = {}
+        self._rng = SeededRandom(spec.seed)
+        self._delayed_watches: dict[DelayedWatch, None] = {}
         self._seconds = spec.seconds or inf
 
     def __enter__(self) -> Self:
@@ -47,29 +47,29 @@ class Rule:
         """Deactivates the fault. Watch events that it delayed are delivered immediately. Idempotent."""
         self._removed(self.id)
         self._seconds = 0.0
-        for late in tuple(self._late):
+        for late in tuple(self._delayed_watches):
             late.flush(everything=True)
 
-    def takes(self, call: Call) -> bool:
+    def takes(self, call: InterceptedCall) -> bool:
         """Counts the request and returns whether the rule applies to it."""
         spec = self.spec
-        if self.hits == (spec.times or (1 if spec.nth else inf)) or not spec.selects(call):
+        if self.hits == (spec.times or (1 if spec.nth else inf)) or not spec.matches(call):
             return False
         self._seen += 1
-        is_hit = self._seen >= (spec.nth or 1) and self._chance.random() < spec.share
+        is_hit = self._seen >= (spec.nth or 1) and self._rng.random() < spec.share
         self.hits += is_hit
         return is_hit
 
     def hold(self, watch: OpenWatch, clock: Clock) -> None:
         """Starts delaying the watch's events."""
-        late: LateWatch = LateWatch(
+        late: DelayedWatch = DelayedWatch(
             cast("WatchSink", watch.sink),
             lambda: self._seconds,
-            timeline=timeline_of(clock),
-            on_end=lambda: self._late.pop(late, None),
+            timeline=get_timeline(clock),
+            on_end=lambda: self._delayed_watches.pop(late, None),
         )
         late.handle, watch.sink = watch, late
-        self._late[late] = None
+        self._delayed_watches[late] = None
 
 
 class Faults:
@@ -125,8 +125,8 @@ class Faults:
 
     def add(self, fields: dict[str, Any]) -> Rule:
         """Adds a rule from the JSON fields that the HTTP route accepts."""
-        spec = checked(fields, self._table())
-        rule = Rule(next(self._ids), spec, self._removed)
+        spec = parse_rule(fields, self._table())
+        rule = Rule(next(self._ids), spec, self._unregister_rule)
         self._rules[rule.id] = rule
         self._interceptor.faults = self
         for watch in tuple(self._interceptor.watches) if spec.action in WATCH_ACTIONS else ():
@@ -136,7 +136,7 @@ class Faults:
                 rule.hold(watch, self._clock)
             else:
                 watch.cancel()
-                watch.sink.closed(spec.error(watch.call))
+                watch.sink.closed(spec.build_error(watch.call))
         return rule
 
     def clear(self) -> None:
@@ -144,12 +144,14 @@ class Faults:
         for rule in self:
             rule.remove()
 
-    def _removed(self, id_: int) -> None:
+    def _unregister_rule(self, id_: int) -> None:
         self._rules.pop(id_, None)
         if not self._rules:
             self._interceptor.faults = None
 
-    async def disturb(self, call: Call, send: Callable[[], Awaitable[T]], watch: OpenWatch | None) -> T:
+    async def disturb(
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+    ) -> T:
         """Applies the rules to a request in order. Delays accumulate, and the first rule that injects an
         error stops the search.
         """
@@ -163,12 +165,12 @@ class Faults:
             elif spec.action == "delay-watches" and watch is not None:
                 rule.hold(watch, self._clock)
             else:
-                error, is_lost = partial(_error, spec, call), spec.action == "lose-answer"
+                error, is_lost = partial(_build_error, spec, call), spec.action == "lose-answer"
                 return await inject(
                     Fault(delay=delay, error=error, is_carried_out=is_lost), send, self._clock.sleep
                 )
         return await inject(Fault(delay=delay), send, self._clock.sleep)
 
 
-async def _error(spec: RuleSpec, call: Call) -> ApiError:
-    return spec.error(call)
+async def _build_error(spec: RuleSpec, call: InterceptedCall) -> ApiError:
+    return spec.build_error(call)

@@ -16,7 +16,7 @@ from kube.client.interface import WatchHandle, WatchSink
 
 T = TypeVar("T")
 
-MAX_LATE: Final = 10_000
+MAX_DELAYED_BATCHES: Final = 10_000
 """The maximum number of delayed batches. Beyond it the watch is closed, and the client must resume it."""
 
 
@@ -45,13 +45,13 @@ async def inject(
     raise await fault.error()
 
 
-class _End(Struct, frozen=True):
+class _EndOfStream(Struct, frozen=True):
     """Marks the end of the server's stream in the event queue."""
 
     error: ApiError | None
 
 
-class LateWatch:
+class DelayedWatch:
     """Forwards the events of one watch with a delay, preserving their order."""
 
     def __init__(
@@ -73,7 +73,7 @@ class LateWatch:
         self._is_cut = is_cut
         self._on_wait = on_wait
         self._on_end = on_end
-        self._queue: deque[tuple[float, Sequence[Any] | _End]] = deque()
+        self._queue: deque[tuple[float, Sequence[Any] | _EndOfStream]] = deque()
         self._due = 0.0
         self._timer: Cancellable | None = None
         self.handle: WatchHandle | None = None
@@ -85,11 +85,11 @@ class LateWatch:
         if self.over:
             return False
         lag = self._lag()
-        if len(self._queue) >= MAX_LATE:
+        if len(self._queue) >= MAX_DELAYED_BATCHES:
             self._finish()
             self._sink.closed(None)
         elif self._queue or lag or self._is_cut():
-            self._put(events, lag)
+            self._enqueue(events, lag)
             return True
         elif not self._sink.deliver(events):
             self._finish()
@@ -97,9 +97,9 @@ class LateWatch:
 
     def closed(self, error: ApiError | None) -> None:
         if not self.over:
-            self._put(_End(error), self._lag())
+            self._enqueue(_EndOfStream(error), self._lag())
 
-    def _put(self, what: Sequence[Any] | _End, lag: float) -> None:
+    def _enqueue(self, what: Sequence[Any] | _EndOfStream, lag: float) -> None:
         self._due = max(self._due, self._timeline.time() + lag)
         self._queue.append((self._due, what))
         self.flush()
@@ -118,7 +118,7 @@ class LateWatch:
                     self._on_wait()
                 return
             self._queue.popleft()
-            if isinstance(what, _End):
+            if isinstance(what, _EndOfStream):
                 self._finish()
                 self._sink.closed(what.error)
             elif not self._sink.deliver(what):

@@ -8,20 +8,25 @@ from typing import Any, Final
 import msgspec
 
 from kube.apimachinery import errors
-from kube.apimachinery.config_files import hint
+from kube.apimachinery.config_files import suggest_name
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.authorization.interface import Attributes, Authorizer, RefusedError, permit
-from kube.apiserver.endpoints.filters import Exchange, Inner
-from kube.apiserver.http.messages import Answer, HttpResponse, first, text
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    AuthorizationDeniedError,
+    Authorizer,
+    authorize_or_raise,
+)
+from kube.apiserver.endpoints.filters import Inner, RequestState
+from kube.apiserver.http.messages import Answer, HttpResponse, first_query_value, text_response
 from kube.apiserver.interception import Interceptor, Route
 from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.testbench.faults import Faults, Rule
-from kube.apiserver.testbench.settling import settled
+from kube.apiserver.testbench.settling import wait_for_settling
 
 PREFIX: Final = "/testbench/"
 
 
-def table(
+def build_routes(
     interceptor: Interceptor,
     faults: Faults,
     advance: Callable[[str], Awaitable[datetime]],
@@ -30,57 +35,60 @@ def table(
     """Returns the routes, keyed by HTTP method and name. ``snapshot`` returns the contents of a snapshot file."""
     log = interceptor.requests
 
-    def rules(query: dict[str, str]) -> list[Rule]:
-        (id_,) = parameters(query, id="")
+    def find_rules(query: dict[str, str]) -> list[Rule]:
+        (id_,) = parse_parameters(query, id="")
         found = [rule for rule in faults if id_ in ("", str(rule.id))]
         if id_ and not found:
             raise ApiError(404, errors.NOT_FOUND, f"there is no rule {id_}")
         return found
 
     async def add_rule(query: dict[str, str], body: bytes) -> object:
-        parameters(query)
+        parse_parameters(query)
         try:
             fields = msgspec.json.decode(body, type=dict[str, Any])
         except msgspec.DecodeError as error:
             raise ValueError(f'a rule is a JSON object such as {{"action": "drop"}}: {error}') from None
-        return _shown(faults.add(fields))
+        return _rule_to_dict(faults.add(fields))
 
     async def list_rules(query: dict[str, str], _: bytes) -> object:
-        return [_shown(rule) for rule in rules(query)]
+        return [_rule_to_dict(rule) for rule in find_rules(query)]
 
     async def remove_rules(query: dict[str, str], _: bytes) -> object:
-        found = rules(query)
+        found = find_rules(query)
         for rule in found:
             rule.remove()
-        return [_shown(rule) for rule in found]
+        return [_rule_to_dict(rule) for rule in found]
 
     async def list_requests(query: dict[str, str], _: bytes) -> object:
-        user, agent, writes = parameters(query, user="", agent="", writes="false")
+        user, agent, writes = parse_parameters(query, user="", agent="", writes="false")
         if writes not in ("true", "false"):
             raise ValueError(f"writes is true or false, not {writes!r}")
         select = log.writes if writes == "true" else log.select
-        return {"items": list(map(_encodable, select(user=user, agent=agent))), "dropped": log.dropped}
+        return {
+            "items": list(map(_escape_surrogates, select(user=user, agent=agent))),
+            "dropped": log.dropped,
+        }
 
     async def clear_requests(query: dict[str, str], _: bytes) -> object:
-        parameters(query)
+        parse_parameters(query)
         log.clear()
         return {}
 
-    async def role(query: dict[str, str], _: bytes) -> object:
-        name, user, agent = parameters(query, name="operator", user="", agent="")
+    async def get_role(query: dict[str, str], _: bytes) -> object:
+        name, user, agent = parse_parameters(query, name="operator", user="", agent="")
         return log.role(name, user=user, agent=agent)
 
-    async def wait(query: dict[str, str], _: bytes) -> object:
+    async def wait_until_settled(query: dict[str, str], _: bytes) -> object:
         # The parameter is called "within" because the API server itself consumes "timeout".
-        quiet, within = parameters(query, quiet="1s", within="30s")
+        quiet, within = parse_parameters(query, quiet="1s", within="30s")
         try:
-            await settled(interceptor, quiet, within)
+            await wait_for_settling(interceptor, quiet, within)
         except TimeoutError as error:
             raise ApiError(504, errors.TIMEOUT, str(error)) from None
         return {}
 
-    async def jump(query: dict[str, str], _: bytes) -> object:
-        (by,) = parameters(query, by="")
+    async def advance_clock(query: dict[str, str], _: bytes) -> object:
+        (by,) = parse_parameters(query, by="")
         if not by:
             raise ValueError("say how far the clock is to jump, as in advance?by=2h")
         try:
@@ -88,32 +96,32 @@ def table(
         except RuntimeError as error:
             raise ApiError(409, errors.CONFLICT, str(error)) from None
 
-    async def save(query: dict[str, str], _: bytes) -> object:
-        parameters(query)
+    async def take_snapshot(query: dict[str, str], _: bytes) -> object:
+        parse_parameters(query)
         return await snapshot()
 
     return {
-        ("POST", "advance"): jump,
+        ("POST", "advance"): advance_clock,
         ("POST", "faults"): add_rule,
         ("GET", "faults"): list_rules,
         ("DELETE", "faults"): remove_rules,
         ("GET", "requests"): list_requests,
         ("DELETE", "requests"): clear_requests,
-        ("GET", "role"): role,
-        ("GET", "settled"): wait,
-        ("GET", "snapshot"): save,
+        ("GET", "role"): get_role,
+        ("GET", "settled"): wait_until_settled,
+        ("GET", "snapshot"): take_snapshot,
     }
 
 
-def parameters(query: Mapping[str, str], **defaults: str) -> list[str]:
+def parse_parameters(query: Mapping[str, str], **defaults: str) -> list[str]:
     """Returns the values of the given query parameters. Raises ValueError for an unknown parameter."""
     for name in query.keys() - defaults.keys() - {"timeout"}:
-        remedy = hint(name, [*defaults], "parameters") if defaults else "this route has none"
+        remedy = suggest_name(name, [*defaults], "parameters") if defaults else "this route has none"
         raise ValueError(f"there is no parameter {name!r}: {remedy}")
     return [query.get(name, default) for name, default in defaults.items()]
 
 
-def _encodable(request: LoggedRequest) -> LoggedRequest:
+def _escape_surrogates(request: LoggedRequest) -> LoggedRequest:
     """Escapes surrogates in the names. In-process callers can send them, for example from a file name."""
     if request.name.isascii() and request.namespace.isascii():
         return request
@@ -123,20 +131,20 @@ def _encodable(request: LoggedRequest) -> LoggedRequest:
     return msgspec.structs.replace(request, name=name, namespace=namespace)
 
 
-def _shown(rule: Rule) -> dict[str, Any]:
+def _rule_to_dict(rule: Rule) -> dict[str, Any]:
     return {"id": rule.id, "hits": rule.hits, **msgspec.to_builtins(rule.spec)}
 
 
 async def serve(
-    routes: Mapping[tuple[str, str], Route], authorizer: Authorizer, inner: Inner, exchange: Exchange
+    routes: Mapping[tuple[str, str], Route], authorizer: Authorizer, inner: Inner, exchange: RequestState
 ) -> Answer:
     """An HTTP filter that serves the test bench routes. The user must be allowed all verbs on all resources."""
     request, user = exchange.request, exchange.user
     if not request.path.startswith(PREFIX):
         return await inner(exchange)
     try:
-        await permit(authorizer, Attributes(user=user, verb="*", api_group="*", resource="*"))
-    except RefusedError:
+        await authorize_or_raise(authorizer, Attributes(user=user, verb="*", api_group="*", resource="*"))
+    except AuthorizationDeniedError:
         raise errors.forbidden(
             "", "", f"the test bench is for administrators, not for {user.username}"
         ) from None
@@ -146,15 +154,21 @@ async def serve(
         names = sorted({each for _, each in routes})
         if name in names:
             raise errors.method_not_allowed()
-        raise ApiError(404, errors.NOT_FOUND, f"there is no such route: {hint(name, names, 'routes')}")
-    query, body = {key: first(request.query, key) for key in request.query}, await request.body()
+        raise ApiError(
+            404, errors.NOT_FOUND, f"there is no such route: {suggest_name(name, names, 'routes')}"
+        )
+    query, body = {key: first_query_value(request.query, key) for key in request.query}, await request.body()
     # Advancing the clock by several days can take minutes.
     time_limit = exchange.deadline.suspended() if name == "advance" else nullcontext()
     try:
-        with request.ending_with_client(), time_limit:
+        with request.cancel_on_disconnect(), time_limit:
             answer = await route(query, body)
     except ValueError as error:
         raise errors.bad_request(str(error)) from None
     if isinstance(answer, bytes):
         return HttpResponse(200, answer, content_type="application/octet-stream")
-    return text(200, answer) if isinstance(answer, str) else HttpResponse(200, msgspec.json.encode(answer))
+    return (
+        text_response(200, answer)
+        if isinstance(answer, str)
+        else HttpResponse(200, msgspec.json.encode(answer))
+    )

@@ -8,21 +8,21 @@ from msgspec.structs import replace
 
 from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery import errors
-from kube.apimachinery.config_files import hint
+from kube.apimachinery.config_files import suggest_name
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.serializer import prepared
+from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.http.messages import ConnectionDroppedError
-from kube.apiserver.interception import Call
+from kube.apiserver.interception import InterceptedCall
 from kube.apiserver.request_log import WRITES
-from kube.apiserver.testbench.spans import seconds_of
-from kube.client.kinds import resource_of
+from kube.apiserver.testbench.spans import parse_positive_duration
+from kube.client.kinds import resolve_resource
 
 WATCH_ACTIONS: Final = ("delay-watches", "break-watches", "expire-watches")
 ACTIONS: Final = ("fail", "delay", "drop", "lose-answer", *WATCH_ACTIONS)
 _VERBS: Final = ("get", "list", "watch", *WRITES, "write")
-_MEANT: Final = {"put": "update", "replace": "update", "post": "create", "apply": "patch"}
+_VERB_ALIASES: Final = {"put": "update", "replace": "update", "post": "create", "apply": "patch"}
 """Maps HTTP and kubectl terms to Kubernetes verbs, for "did you mean" hints."""
-_WHY: Final = "a test bench rule rejected the request"
+_REJECTION_MESSAGE: Final = "a test bench rule rejected the request"
 
 
 class Selection(TypedDict, total=False):
@@ -62,7 +62,7 @@ class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, re
     retry_after: int | None = None
     seconds: float | None = None
 
-    def selects(self, call: Call) -> bool:
+    def matches(self, call: InterceptedCall) -> bool:
         request = call.request
         if call.agent is None and not self.user:
             return False
@@ -78,7 +78,7 @@ class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, re
             )
         )
 
-    def error(self, call: Call) -> ApiError:
+    def build_error(self, call: InterceptedCall) -> ApiError:
         """Returns the error that the client receives instead of a response."""
         if self.action == "expire-watches":
             return errors.expired("too old resource version: a rule of the test bench has expired the watch")
@@ -88,38 +88,38 @@ class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, re
             case 409:
                 return errors.conflict(call.request.resource.group_resource, call.name)
             case 429:
-                return errors.too_many_requests(_WHY, self.retry_after or 1)
+                return errors.too_many_requests(_REJECTION_MESSAGE, self.retry_after or 1)
             case 500:
-                return errors.internal_error(_WHY)
+                return errors.internal_error(_REJECTION_MESSAGE)
             case 503:
-                return errors.service_unavailable(_WHY)
+                return errors.service_unavailable(_REJECTION_MESSAGE)
             case 403:
-                return errors.forbidden(call.request.resource.group_resource, call.name, _WHY)
+                return errors.forbidden(call.request.resource.group_resource, call.name, _REJECTION_MESSAGE)
             case 404:
                 return errors.not_found(call.request.resource.group_resource, call.name)
-        return ApiError(self.status, errors.reason_of(self.status), _WHY)
+        return ApiError(self.status, errors.reason_for_code(self.status), _REJECTION_MESSAGE)
 
 
-def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
+def parse_rule(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
     """Builds and validates a rule from its JSON fields. Raises ValueError."""
     known = RuleSpec.__struct_encode_fields__
     for name in fields.keys() - known:
-        raise ValueError(f"a rule has no {name!r}: {hint(name, known, 'fields')}")
+        raise ValueError(f"a rule has no {name!r}: {suggest_name(name, known, 'fields')}")
     fields = {
         name: value for name, value in fields.items() if value != "*" or name not in ("verb", "resource")
     }
     if fields.get("seconds") is not None:
-        fields["seconds"] = seconds_of(fields["seconds"], "the delay")
+        fields["seconds"] = parse_positive_duration(fields["seconds"], "the delay")
     if isinstance(kind := fields.get("resource"), type):
-        fields["resource"] = _row(table, kind).group_resource
+        fields["resource"] = _find_resource(table, kind).group_resource
     try:
-        rule = msgspec.convert(fields, prepared(RuleSpec))
+        rule = msgspec.convert(fields, ensure_decoder(RuleSpec))
     except msgspec.ValidationError as error:
         raise ValueError(f"the rule is not valid: {error}") from None
     for what, given, allowed in (("action", rule.action, ACTIONS), ("verb", rule.verb or "get", _VERBS)):
         if given not in allowed:
             raise ValueError(
-                f"there is no {what} {given!r}: {hint(_MEANT.get(given.lower(), given), allowed, f'{what}s')}"
+                f"there is no {what} {given!r}: {suggest_name(_VERB_ALIASES.get(given.lower(), given), allowed, f'{what}s')}"
             )
     action = rule.action
     if action == "fail" and rule.status is None:
@@ -141,19 +141,19 @@ def checked(fields: dict[str, Any], table: ResourceTable) -> RuleSpec:
     }
     for mistake in filter(mistakes.get, mistakes):
         raise ValueError(mistake)
-    return replace(rule, resource=_resource(rule, table)) if rule.resource else rule
+    return replace(rule, resource=_resolve_resource_name(rule, table)) if rule.resource else rule
 
 
-def _resource(rule: RuleSpec, table: ResourceTable) -> str:
+def _resolve_resource_name(rule: RuleSpec, table: ResourceTable) -> str:
     """Returns the full resource name, such as ``deployments.apps/status`` for ``deploy/status``. Raises ValueError."""
     name, _, part = rule.resource.partition("/")
     if part and not table.resolve(name) and table.resolve(part):
         raise ValueError(f'the group comes after the resource: did you mean "{part}.{name}"?')
-    row = _row(table, name)
+    row = _find_resource(table, name)
     served = row.subresource(part) if part else row
     if served is None:
         parts = [each.name for each in row.subresources]
-        remedy = hint(part, parts, "subresources") if parts else "it has none"
+        remedy = suggest_name(part, parts, "subresources") if parts else "it has none"
         raise ValueError(f"{row.plural} has no subresource {part!r}: {remedy}")
     if rule.verb not in ("", "write", *served.verbs):
         raise ValueError(f"{rule.resource} has no verb {rule.verb}: its verbs are {', '.join(served.verbs)}")
@@ -162,8 +162,8 @@ def _resource(rule: RuleSpec, table: ResourceTable) -> str:
     return f"{row.group_resource}/{part}".rstrip("/")
 
 
-def _row(table: ResourceTable, kind: str | type[Any]) -> Resource:
+def _find_resource(table: ResourceTable, kind: str | type[Any]) -> Resource:
     try:
-        return resource_of(table, kind)
+        return resolve_resource(table, kind)
     except LookupError as error:
         raise ValueError(str(error)) from None

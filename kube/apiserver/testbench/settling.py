@@ -7,39 +7,41 @@ from typing import Final
 from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.interception import Interceptor
 from kube.apiserver.request_log import LIMIT, LoggedRequest
-from kube.apiserver.testbench.spans import Span, seconds_of
+from kube.apiserver.testbench.spans import Span, parse_positive_duration
 
-_SHOWN: Final = 10
+_MAX_REPORTED_WRITES: Final = 10
 
 
-async def settled(interceptor: Interceptor, quiet: Span, limit: Span) -> None:
+async def wait_for_settling(interceptor: Interceptor, quiet: Span, limit: Span) -> None:
     """See ``Cluster.settled``."""
-    quiet, limit = seconds_of(quiet, "quiet"), seconds_of(limit, "timeout")
+    quiet, limit = parse_positive_duration(quiet, "quiet"), parse_positive_duration(limit, "timeout")
     if limit < quiet:
         raise ValueError(f"the timeout of {limit:g} s is shorter than the quiet time of {quiet:g} s")
     now = asyncio.get_running_loop().time
     begin = last = now()
     writes = Counter[str]()
 
-    def note(request: LoggedRequest) -> None:
+    def record_write(request: LoggedRequest) -> None:
         nonlocal last
         if request.is_write and not _is_heartbeat(request):
             last = now()
             if len(writes) == LIMIT:
                 writes.popitem()
-            writes[_described(request)] += 1
+            writes[_describe_request(request)] += 1
 
-    interceptor.listeners.append(note)
+    interceptor.listeners.append(record_write)
     try:
         while (left := last + quiet - now()) > 1e-6:  # tolerate rounding errors
             if now() >= begin + limit:
-                lines = "".join(f"\n  {count} x {write}" for write, count in writes.most_common(_SHOWN))
+                lines = "".join(
+                    f"\n  {count} x {write}" for write, count in writes.most_common(_MAX_REPORTED_WRITES)
+                )
                 raise TimeoutError(
                     f"the cluster has not settled within {limit:g} s. These writes keep arriving:{lines}"
                 )
             await asyncio.sleep(min(left, max(begin + limit - now(), 1e-3)))
     finally:
-        interceptor.listeners.remove(note)
+        interceptor.listeners.remove(record_write)
 
 
 def _is_heartbeat(request: LoggedRequest) -> bool:
@@ -48,7 +50,7 @@ def _is_heartbeat(request: LoggedRequest) -> bool:
     return (request.group, request.resource) == ("coordination.k8s.io", "leases")
 
 
-def _described(request: LoggedRequest) -> str:
+def _describe_request(request: LoggedRequest) -> str:
     agent = f" ({request.agent})" if request.agent else ""
     outcome = "" if request.changed else f", which changed nothing (status {request.status})"
     return f"{request.action} by {request.user}{agent}{outcome}"

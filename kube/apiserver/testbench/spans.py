@@ -10,9 +10,9 @@ Span = float | str | timedelta
 _LONGEST: Final = 1e9
 
 
-def seconds_of(given: object, what: str, *, is_jump: bool = False) -> float:
+def parse_positive_duration(given: object, what: str, *, is_jump: bool = False) -> float:
     """Converts a duration to a positive number of seconds. Zero is allowed only for a clock jump. Raises ValueError."""
-    seconds = _seconds(given)
+    seconds = _try_parse_duration(given)
     if is_jump and seconds is not None and seconds < 0:
         raise ValueError(f"time does not go back: give a positive duration, not {given!r}")
     if seconds is None or not 0 <= seconds < _LONGEST or not (seconds or is_jump):
@@ -23,7 +23,7 @@ def seconds_of(given: object, what: str, *, is_jump: bool = False) -> float:
     return seconds
 
 
-def _seconds(given: object) -> float | None:
+def _try_parse_duration(given: object) -> float | None:
     """Returns the duration in seconds, or None if the value is not a duration."""
     if isinstance(given, timedelta):
         return given.total_seconds()

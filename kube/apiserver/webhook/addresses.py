@@ -8,7 +8,7 @@ their callers. Loopback and link-local addresses are allowed only if the URL con
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 
-class RefusedAddressError(OSError):
+class ForbiddenAddressError(OSError):
     """A host name resolved to a forbidden address."""
 
 
@@ -20,7 +20,7 @@ def is_local(address: str) -> bool:
     return found.is_loopback or found.is_link_local or found.is_unspecified
 
 
-def is_address(host: str) -> bool:
+def is_ip_address(host: str) -> bool:
     """Returns whether ``host`` is an IP address rather than a name."""
     try:
         ip_address(host.partition("%")[0])
@@ -29,7 +29,7 @@ def is_address(host: str) -> bool:
     return True
 
 
-def means_loopback(host: str) -> bool:
+def is_localhost_name(host: str) -> bool:
     """Returns whether a name is reserved for the loopback address (RFC 6761, section 6.3)."""
     host = host.rstrip(".").lower()
     return host == "localhost" or host.endswith(".localhost")

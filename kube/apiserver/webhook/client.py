@@ -14,13 +14,19 @@ from urllib.parse import urljoin, urlsplit
 from msgspec.structs import replace
 
 from kube.apimachinery.netip import join_host_port
-from kube.apiserver.webhook.addresses import is_address
-from kube.apiserver.webhook.errors import DEADLINE, OutgoingError, TrustError
+from kube.apiserver.webhook.addresses import is_ip_address
+from kube.apiserver.webhook.errors import DEADLINE, OutgoingRequestError, TrustError
 from kube.apiserver.webhook.services import ServiceResolver
-from kube.apiserver.webhook.target import HTTPS_PORT, Answer, Headers, Target, passed_on
-from kube.apiserver.webhook.tls import Contexts
+from kube.apiserver.webhook.target import (
+    HTTPS_PORT,
+    Headers,
+    Target,
+    WebhookResponse,
+    filter_forwarded_headers,
+)
+from kube.apiserver.webhook.tls import TlsContextCache
 from kube.base.metrics import Metrics
-from kube.base.offload import in_thread
+from kube.base.offload import run_in_thread
 from kube.client.http.metrics import RestMetrics
 
 if TYPE_CHECKING:
@@ -29,7 +35,7 @@ if TYPE_CHECKING:
     from kube.apiserver.webhook.transport import Transport
 
 _MAX_PORT: Final = 65535
-MAX_ANSWER_BYTES: Final = 1024 * 1024
+MAX_RESPONSE_BYTES: Final = 1024 * 1024
 """Large enough for a review response, a user with thousands of groups, or a discovery document."""
 _REDIRECTS: Final = {301: False, 302: False, 303: False, 307: True, 308: True}
 """Maps each redirect status to whether it preserves the method and body."""
@@ -48,18 +54,18 @@ class WebhookClient:
     def __init__(self, services: ServiceResolver, metrics: Metrics | None = None) -> None:
         self._metrics = RestMetrics(metrics or Metrics())
         self.services = services
-        self._contexts = Contexts()
+        self._contexts = TlsContextCache()
         self._transport: Transport | None = None
         self._library: Any = None
         self._in_flight: list[tuple[str, float]] = []
         """The description and start time (event loop time) of each in-flight request."""
 
     @property
-    def is_waiting(self) -> bool:
+    def has_pending_requests(self) -> bool:
         return bool(self._in_flight)
 
     @property
-    def unanswered(self) -> list[str]:
+    def overdue_requests(self) -> list[str]:
         """Descriptions of the requests whose response is overdue, such as ``Post "https://…"``."""
         now = asyncio.get_running_loop().time()
         return [subject for subject, began in self._in_flight if now - began >= OVERDUE_SECONDS]
@@ -73,26 +79,26 @@ class WebhookClient:
         headers: Headers = (),
         body: bytes = b"",
         seconds: float,
-        limit: int = MAX_ANSWER_BYTES,
-    ) -> Answer:
+        limit: int = MAX_RESPONSE_BYTES,
+    ) -> WebhookResponse:
         """Returns the complete response, whatever its status. `path` is appended to the target's path and may
         have a query.
 
         Raises OutgoingError if no response arrives within `seconds` or the body exceeds `limit` bytes.
         """
-        await self._load()
-        with self._explained(target, method, path):
+        await self._import_transport()
+        with self._track_and_wrap_errors(target, method, path):
             async with (
                 asyncio.timeout(seconds),
-                await self._follow(target, method, path, tuple(headers), body) as response,
+                await self._send_with_redirects(target, method, path, tuple(headers), body) as response,
             ):
                 parts = []
                 async for part in response.content.iter_any():
                     limit -= len(part)
                     if limit < 0:
-                        raise OutgoingError("the response is too large")
+                        raise OutgoingRequestError("the response is too large")
                     parts.append(part)
-                return Answer(response.status, response.headers, b"".join(parts))
+                return WebhookResponse(response.status, response.headers, b"".join(parts))
 
     async def open(
         self, target: Target, method: str, *, path: str = "", headers: Headers = (), body: bytes = b""
@@ -101,8 +107,8 @@ class WebhookClient:
 
         Raises OutgoingError if the request fails.
         """
-        await self._load()
-        with self._explained(target, method, path):
+        await self._import_transport()
+        with self._track_and_wrap_errors(target, method, path):
             return await self._send(target, method, path, headers, body)
 
     async def connect(self, target: Target) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
@@ -110,13 +116,13 @@ class WebhookClient:
 
         Raises OutgoingError.
         """
-        await self._load()
-        with self._explained(target, "GET", ""):
-            url, _, name = await self._route(target)
+        await self._import_transport()
+        with self._track_and_wrap_errors(target, "GET", ""):
+            url, _, name = await self._resolve_target(target)
             parts = urlsplit(url)
             port = parts.port or HTTPS_PORT
             host = parts.hostname or ""
-            if not is_address(host):
+            if not is_ip_address(host):
                 host = (await self._library.Resolver().resolve(host, port))[0]["host"]
             trust = replace(target.trust, server_name=target.trust.server_name or name)
             return await asyncio.open_connection(
@@ -131,12 +137,12 @@ class WebhookClient:
         if transport is not None:
             await transport.aclose()
 
-    async def _load(self) -> None:
+    async def _import_transport(self) -> None:
         if self._library is None:
             # The import takes 0.2 s, which would block the event loop.
-            self._library = await in_thread(lambda: import_module("kube.apiserver.webhook.transport"))
+            self._library = await run_in_thread(lambda: import_module("kube.apiserver.webhook.transport"))
 
-    async def _follow(
+    async def _send_with_redirects(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
         """Sends a request and, unless the target is guarded, follows redirects as Go's client does."""
@@ -146,16 +152,16 @@ class WebhookClient:
             if target.is_guarded or response.status not in _REDIRECTS or not location:
                 return response
             response.close()
-            target, path = _redirected(target, urljoin(target.url + path, location)), ""
+            target, path = _redirect_target(target, urljoin(target.url + path, location)), ""
             if not _REDIRECTS[response.status]:
                 method, body = "GET", b""
-        raise OutgoingError(f"stopped after {_MAX_REDIRECTS} redirects")
+        raise OutgoingRequestError(f"stopped after {_MAX_REDIRECTS} redirects")
 
     async def _send(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
         """Raises TimeoutError or one of ``transport.FAILURES``."""
-        url, host, name = await self._route(target)
+        url, host, name = await self._resolve_target(target)
         trust = target.trust
         if not trust.server_name:
             # Include the server name in the TLS context, so that connections are also pooled by name.
@@ -163,8 +169,8 @@ class WebhookClient:
         tls = await self._contexts.get(trust)
         if self._transport is None:
             self._transport = self._library.Transport()
-        sent = (*passed_on(headers), *target.headers, ("Host", host))
-        with self._metrics.measured(method, host) as attempt:
+        sent = (*filter_forwarded_headers(headers), *target.headers, ("Host", host))
+        with self._metrics.measure_request(method, host) as attempt:
             response = await self._transport.send(
                 method,
                 url + path,
@@ -177,42 +183,42 @@ class WebhookClient:
             attempt.code = response.status
         return response
 
-    async def _route(self, target: Target) -> tuple[str, str, str]:
+    async def _resolve_target(self, target: Target) -> tuple[str, str, str]:
         """Returns the URL to connect to, the Host header, and the name expected in the server's certificate."""
         service = target.service
         if service is None:
             parts = urlsplit(target.url)
             schemes = ("https",) if target.is_guarded else ("https", "http")
             if parts.scheme not in schemes or not parts.hostname:
-                raise OutgoingError("the URL must have the form https://host[:port][/path]")
+                raise OutgoingRequestError("the URL must have the form https://host[:port][/path]")
             host = parts.netloc.rpartition("@")[2]
             port = host.rpartition(":")[2]
             if port.isdecimal() and int(port) > _MAX_PORT:  # validation accepts such a port, as upstream does
-                raise OutgoingError(f"dial tcp: address {port}: invalid port")
+                raise OutgoingRequestError(f"dial tcp: address {port}: invalid port")
             return target.url, host, parts.hostname
         address = await self.services.resolve(service.namespace, service.name, service.port)
         url = f"https://{join_host_port(address.host, address.port)}{target.path}"
         return url, f"{service.host}:{service.port}", service.host
 
     @contextmanager
-    def _explained(self, target: Target, method: str, path: str) -> Iterator[None]:
+    def _track_and_wrap_errors(self, target: Target, method: str, path: str) -> Iterator[None]:
         """Tracks the request, and converts any failure to an OutgoingError that starts with the method and URL."""
-        subject = f'{method.capitalize()} "{target.shown}{path}"'
+        subject = f'{method.capitalize()} "{target.display_url}{path}"'
         entry = subject, asyncio.get_running_loop().time()
         self._in_flight.append(entry)
         try:
             yield
         except TimeoutError:
-            raise OutgoingError(f"{subject}: {DEADLINE}", timed_out=True) from None
+            raise OutgoingRequestError(f"{subject}: {DEADLINE}", timed_out=True) from None
         except TrustError:
             raise
         except self._library.FAILURES as error:
-            raise OutgoingError(f"{subject}: {self._library.text(error)}") from error
+            raise OutgoingRequestError(f"{subject}: {self._library.text(error)}") from error
         finally:
             self._in_flight.remove(entry)
 
 
-def _redirected(target: Target, url: str) -> Target:
+def _redirect_target(target: Target, url: str) -> Target:
     """Returns the target with a new URL. A redirect to another origin drops the credentials and the expected
     server name.
     """

@@ -5,16 +5,16 @@ include.
 from collections.abc import Mapping
 from typing import Final
 
-from kube.apimachinery.errors import ApiError, from_status, generic
+from kube.apimachinery.errors import ApiError, from_status, generic_server_response
 from kube.apimachinery.meta.v1 import Status
-from kube.apimachinery.serializer import DecodeError, decode, peek
+from kube.apimachinery.serializer import DecodeError, decode, peek_type_meta
 
 DEADLINE: Final = "context deadline exceeded"
 
 _SHOWN_BYTES: Final = 2048
 
 
-class OutgoingError(Exception):
+class OutgoingRequestError(Exception):
     """An external server did not return a usable response. The message gives the reason."""
 
     def __init__(self, text: str, *, timed_out: bool = False) -> None:
@@ -22,17 +22,17 @@ class OutgoingError(Exception):
         self.timed_out = timed_out
 
 
-class TrustError(OutgoingError):
+class TrustError(OutgoingRequestError):
     """The certificates of the target are unusable, so the request was not sent."""
 
 
-def unsuccessful(status: int, method: str, headers: Mapping[str, str], body: bytes) -> ApiError:
+def error_from_response(status: int, method: str, headers: Mapping[str, str], body: bytes) -> ApiError:
     """Builds the error that client-go returns for a response status outside 200 to 206."""
     try:
-        if peek(body).kind == "Status":
+        if peek_type_meta(body).kind == "Status":
             return from_status(decode(Status, body))
     except DecodeError:
         pass  # Most servers respond with plain text.
     is_text = headers.get("Content-Type", "").startswith("text/")
     said = body[:_SHOWN_BYTES].decode("utf-8", "replace").strip() if is_text else "unknown"
-    return generic(status, method, server_message=said, unexpected=True)
+    return generic_server_response(status, method, server_message=said, unexpected=True)

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from aiohttp.abc import AbstractResolver, ResolveResult
 
-from kube.apiserver.webhook.addresses import RefusedAddressError, is_local, means_loopback
+from kube.apiserver.webhook.addresses import ForbiddenAddressError, is_local, is_localhost_name
 
 
 class Resolver(AbstractResolver):
@@ -18,18 +18,18 @@ class Resolver(AbstractResolver):
         """Raises OSError."""
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(host, port, family=family, type=socket.SOCK_STREAM)
-        return checked(host, [(kind, str(where[0]), port) for kind, _, _, _, where in found])
+        return check_addresses(host, [(kind, str(where[0]), port) for kind, _, _, _, where in found])
 
     async def close(self) -> None:
         pass
 
 
-def checked(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveResult]:
+def check_addresses(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveResult]:
     """Checks the resolved addresses and converts them to aiohttp's format. Raises RefusedAddressError."""
     results: list[ResolveResult] = []
     for family, address, port in found:
-        if not means_loopback(host) and is_local(address):
-            raise RefusedAddressError(
+        if not is_localhost_name(host) and is_local(address):
+            raise ForbiddenAddressError(
                 0, f"{host} resolves to {address}, which is allowed only as a literal IP in the URL"
             )
         results.append(

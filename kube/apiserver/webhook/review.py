@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from kube.apiserver.webhook.client import WebhookClient
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import Target
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
@@ -21,14 +21,14 @@ VERSIONS: Final = ("v1", "v1beta1")
 _SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5
 _BACKOFF: Final = Backoff(initial=0.5, cap=3.0, factor=1.5)
-_MAY_PASS: Final = (429, 500, 504)
+_RETRYABLE_STATUSES: Final = (429, 500, 504)
 
 
-class _Answer(Struct):
+class _ReviewResponse(Struct):
     status: dict[str, Any]
 
 
-_answer: Final = msgspec.json.Decoder(_Answer)
+_answer: Final = msgspec.json.Decoder(_ReviewResponse)
 
 
 class ReviewWebhook(Struct, frozen=True, kw_only=True):
@@ -49,7 +49,7 @@ class Reviewer:
         self._client = client
         self._clock = clock
 
-    async def ask(self, spec: Mapping[str, Any], seconds: float = _SECONDS) -> dict[str, Any]:
+    async def send_review(self, spec: Mapping[str, Any], seconds: float = _SECONDS) -> dict[str, Any]:
         """Sends a review and returns the response's status field. ``seconds`` is the timeout per attempt.
         Raises OutgoingError.
         """
@@ -61,12 +61,14 @@ class Reviewer:
                 self._target, "POST", headers=headers, body=body, seconds=seconds
             )
             attempt += 1
-            if answer.status not in _MAY_PASS or attempt == _ATTEMPTS:
+            if answer.status not in _RETRYABLE_STATUSES or attempt == _ATTEMPTS:
                 break
             await self._clock.sleep(_BACKOFF.delay(attempt - 1))
         if not 200 <= answer.status < 300:
-            raise OutgoingError(f'Post "{self._target.shown}": the server answered {answer.status}')
+            raise OutgoingRequestError(
+                f'Post "{self._target.display_url}": the server answered {answer.status}'
+            )
         try:
             return _answer.decode(answer.body).status
         except msgspec.DecodeError as error:
-            raise OutgoingError(f'Post "{self._target.shown}": {error}') from None
+            raise OutgoingRequestError(f'Post "{self._target.display_url}": {error}') from None

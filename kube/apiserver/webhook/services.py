@@ -9,8 +9,8 @@ from typing import Any, NamedTuple, Protocol
 from kube.api.types.core_v1 import Service, ServicePort
 from kube.api.types.discovery_v1 import Endpoint, EndpointSlice
 from kube.apimachinery.errors import not_found, service_unavailable
-from kube.apiserver.webhook.errors import OutgoingError
-from kube.base.chance import Chance
+from kube.apiserver.webhook.errors import OutgoingRequestError
+from kube.base.chance import SeededRandom
 
 
 class Address(NamedTuple):
@@ -19,7 +19,7 @@ class Address(NamedTuple):
     port: int
 
 
-class Objects(Protocol):
+class ObjectLookup(Protocol):
     """Read access to the objects of one resource. `admission.plugins.lookup.Lookup` implements this."""
 
     async def get(self, namespace: str, name: str) -> Any: ...
@@ -27,10 +27,10 @@ class Objects(Protocol):
     async def list(self, namespace: str = "") -> Sequence[Any]: ...
 
 
-class PodPorts(Protocol):
+class PodPortResolver(Protocol):
     """Resolves a pod's port to an address that the API server can connect to."""
 
-    async def address(self, namespace: str, pod: str, port: int) -> Address | None:
+    async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
         """Returns the forwarding address for a pod's port, or None if the pod's own IP and port are
         reachable.
 
@@ -42,20 +42,26 @@ class PodPorts(Protocol):
 class SimulatedPods:
     """Implements PodPorts for clusters whose pods run no real programs."""
 
-    async def address(self, namespace: str, pod: str, port: int) -> Address | None:
-        raise OutgoingError(f"pod {namespace}/{pod} is simulated, so no program answers at its port {port}")
+    async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
+        raise OutgoingRequestError(
+            f"pod {namespace}/{pod} is simulated, so no program answers at its port {port}"
+        )
 
 
 class ServiceResolver:
     """Resolves Services to addresses. `pods` forwards the ports of simulated pods, which are otherwise unreachable."""
 
     def __init__(
-        self, services: Objects, slices: Objects, chance: Chance, pods: PodPorts | None = None
+        self,
+        services: ObjectLookup,
+        slices: ObjectLookup,
+        chance: SeededRandom,
+        pods: PodPortResolver | None = None,
     ) -> None:
         self._pods = pods or SimulatedPods()
         self._services = services
         self._slices = slices
-        self._chance = chance
+        self._rng = chance
 
     async def resolve(self, namespace: str, name: str, port: int) -> Address:
         """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or OutgoingError."""
@@ -64,21 +70,21 @@ class ServiceResolver:
             raise not_found("service", name)
         if service.spec.type == "ExternalName":
             return Address(service.spec.external_name, port)
-        wanted = service_port(service, port)
-        of_service = await slices_of(self._slices, namespace, name)
+        wanted = find_service_port(service, port)
+        of_service = await list_service_slices(self._slices, namespace, name)
         found = ready_endpoints(of_service, wanted.name, (*service.spec.ip_families, "")[0])
         if not found:
             raise service_unavailable(f'no endpoints available for service "{name}"')
-        endpoint, target_port = self._chance.choice(found)
+        endpoint, target_port = self._rng.choice(found)
         pod = endpoint.target_ref
         if pod is not None and pod.kind == "Pod":
-            forwarded = await self._pods.address(pod.namespace or namespace, pod.name, target_port)
+            forwarded = await self._pods.resolve_port(pod.namespace or namespace, pod.name, target_port)
             if forwarded is not None:
                 return forwarded
         return Address(endpoint.addresses[0], target_port)
 
 
-async def slices_of(slices: Objects, namespace: str, service: str) -> list[EndpointSlice]:
+async def list_service_slices(slices: ObjectLookup, namespace: str, service: str) -> list[EndpointSlice]:
     return [
         each
         for each in await slices.list(namespace)
@@ -86,7 +92,7 @@ async def slices_of(slices: Objects, namespace: str, service: str) -> list[Endpo
     ]
 
 
-def service_port(service: Service, port: int) -> ServicePort:
+def find_service_port(service: Service, port: int) -> ServicePort:
     """Raises ApiError (503)."""
     for each in service.spec.ports:
         if each.port == port:

@@ -7,7 +7,7 @@ from urllib.parse import quote, unquote_to_bytes, urlsplit
 
 from msgspec import Struct
 
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 
 if TYPE_CHECKING:
     from kube.api.types.admissionregistration_v1 import WebhookClientConfig
@@ -46,7 +46,7 @@ class Target(Struct, frozen=True, kw_only=True):
     service: ServiceReference | None = None
     path: str = ""
     """The URL path, used only together with ``service``."""
-    trust: Trust = Trust()
+    trust: TlsConfig = TlsConfig()
     headers: tuple[tuple[str, str], ...] = ()
     """Headers to send with every request, such as credentials for this server."""
     is_guarded: bool = True
@@ -56,27 +56,27 @@ class Target(Struct, frozen=True, kw_only=True):
     """
 
     @property
-    def shown(self) -> str:
+    def display_url(self) -> str:
         """The URL to display in messages."""
         if self.service is None:
             return self.url
         return f"https://{self.service.host}:{self.service.port}{self.path}"
 
 
-class Answer(Struct, frozen=True):
+class WebhookResponse(Struct, frozen=True):
     status: int
     headers: Mapping[str, str]
     """Header lookups are case-insensitive."""
     body: bytes
 
 
-def passed_on(headers: Headers) -> list[tuple[str, str]]:
+def filter_forwarded_headers(headers: Headers) -> list[tuple[str, str]]:
     """Returns the headers of a client's request that may be forwarded to other servers."""
     return [(name, value) for name, value in headers if name.lower() not in _DROPPED]
 
 
-def target_of(config: "WebhookClientConfig | ConversionConfig") -> Target:
-    trust = Trust(ca=config.ca_bundle)
+def target_from_config(config: "WebhookClientConfig | ConversionConfig") -> Target:
+    trust = TlsConfig(ca=config.ca_bundle)
     if config.service is None:
         return Target(url=clean_url(config.url or ""), trust=trust)
     service = config.service

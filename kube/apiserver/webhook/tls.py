@@ -10,13 +10,13 @@ from kube.apiserver.webhook.errors import TrustError
 from kube.base.cache import LruCache
 from kube.base.wire import pem
 
-_MAX_KEPT: Final = 200
+_MAX_CONTEXTS: Final = 200
 """The maximum number of cached contexts. It equals the size of upstream's client cache."""
 _MAX_BYTES: Final = 8 << 20
 """The limit on the total size of the cached certificates. A CA bundle can be as large as an API object."""
 
 
-class Trust(Struct, frozen=True, kw_only=True):
+class TlsConfig(Struct, frozen=True, kw_only=True):
     """The TLS settings for a connection. Certificates and keys are PEM-encoded."""
 
     ca: bytes = b""
@@ -30,24 +30,24 @@ class Trust(Struct, frozen=True, kw_only=True):
     key: bytes = b""
 
 
-class Contexts:
-    """Caches one TLS context per ``Trust``, so that connections can be reused."""
+class TlsContextCache:
+    """Caches one TLS context per ``TlsConfig``, so that connections can be reused."""
 
     def __init__(self) -> None:
-        self._kept: LruCache[Trust, ssl.SSLContext] = LruCache(_MAX_KEPT, _MAX_BYTES)
+        self._cache: LruCache[TlsConfig, ssl.SSLContext] = LruCache(_MAX_CONTEXTS, _MAX_BYTES)
 
-    async def get(self, trust: Trust) -> ssl.SSLContext:
+    async def get(self, trust: TlsConfig) -> ssl.SSLContext:
         """Raises TrustError for unusable certificates."""
-        found = self._kept.get(trust)
+        found = self._cache.get(trust)
         if found is None:
             # Loading the system CAs takes 20 ms or more, which would block the event loop.
-            make = context if trust.ca or trust.insecure else None
-            found = make(trust) if make is not None else await asyncio.to_thread(context, trust)
-            self._kept[trust] = found
+            make = create_context if trust.ca or trust.insecure else None
+            found = make(trust) if make is not None else await asyncio.to_thread(create_context, trust)
+            self._cache[trust] = found
         return found
 
 
-def context(trust: Trust) -> ssl.SSLContext:
+def create_context(trust: TlsConfig) -> ssl.SSLContext:
     """Raises TrustError."""
     try:
         made = pem.client_context(b"" if trust.insecure else trust.ca, insecure=trust.insecure)

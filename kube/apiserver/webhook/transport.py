@@ -9,8 +9,8 @@ import aiohttp
 import yarl
 
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.webhook.addresses import RefusedAddressError
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.addresses import ForbiddenAddressError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.resolver import Resolver
 from kube.apiserver.webhook.target import Headers
 from kube.base.outgoing import connections
@@ -19,13 +19,13 @@ from kube.base.version import KUBERNETES_GIT_VERSION
 
 _LARGE_BODY: Final = 1 << 20
 """Larger bodies are sent as a stream, which aiohttp writes in chunks. It warns about larger plain bytes."""
-KEPT_SECONDS: Final = 4.0
+KEEPALIVE_SECONDS: Final = 4.0
 """The idle connection timeout. It is shorter than that of servers (5 s in Node.js), so they never close a
 connection in use.
 """
 CONNECT_SECONDS: Final = 30.0
 
-FAILURES: Final = (*connections.FAILURES, ApiError, OutgoingError, ValueError)
+FAILURES: Final = (*connections.FAILURES, ApiError, OutgoingRequestError, ValueError)
 """The exceptions that a failed request can raise. ApiError comes from resolving a Service's endpoints, and
 ValueError from an invalid host or an invalid proxy environment variable.
 """
@@ -36,7 +36,7 @@ class Transport:
 
     def __init__(self) -> None:
         # Two pools, so that a guarded request never gets a connection that was not checked.
-        self._guarded, self._others = _connections(resolver=Resolver()), _connections()
+        self._guarded, self._others = _create_pool(resolver=Resolver()), _create_pool()
 
     async def send(
         self,
@@ -68,9 +68,9 @@ class Transport:
         await self._others.aclose()
 
 
-def _connections(**pool: Any) -> connections.Connections:
-    return connections.Connections(
-        {"use_dns_cache": False, "keepalive_timeout": KEPT_SECONDS, **pool},
+def _create_pool(**pool: Any) -> connections.ConnectionPool:
+    return connections.ConnectionPool(
+        {"use_dns_cache": False, "keepalive_timeout": KEEPALIVE_SECONDS, **pool},
         auto_decompress=False,
         timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS),
         headers={"User-Agent": f"kube-apiserver/{KUBERNETES_GIT_VERSION}", "Accept-Encoding": "identity"},
@@ -80,6 +80,6 @@ def _connections(**pool: Any) -> connections.Connections:
 def text(error: Exception) -> str:
     """Formats one of ``FAILURES`` with the wording of Go's HTTP client."""
     cause = error.__cause__
-    if isinstance(error, aiohttp.ClientConnectorError) and isinstance(cause, RefusedAddressError):
+    if isinstance(error, aiohttp.ClientConnectorError) and isinstance(cause, ForbiddenAddressError):
         return f"dial tcp: {cause.strerror}"
-    return connections.failure_text(error)
+    return connections.format_request_error(error)

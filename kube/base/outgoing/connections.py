@@ -11,7 +11,7 @@ from urllib.parse import unquote, urlsplit
 import aiohttp
 from yarl import URL
 
-from kube.base.outgoing.errors import connection_text
+from kube.base.outgoing.errors import format_connection_error
 
 T = TypeVar("T")
 
@@ -32,7 +32,7 @@ class SocksError(aiohttp.ClientError):
         self.error_code: int | None = getattr(error, "error_code", None)
 
 
-class Connections:
+class ConnectionPool:
     """A connection pool. It does not follow redirects, store cookies or read ``.netrc``.
 
     ``pool`` holds extra arguments for aiohttp's connectors, and ``options`` are passed to its sessions.
@@ -53,34 +53,36 @@ class Connections:
         ``proxy`` is a validated URL, or "" for no proxy. ``options``, such as ``ssl`` and ``data``, are
         passed to aiohttp.
         """
-        session, route = self._route(url, proxy, headers)
-        return await self._made(session.request(method, url, allow_redirects=False, **route, **options))
+        session, route = self._prepare_request(url, proxy, headers)
+        return await self._wrap_socks_errors(
+            session.request(method, url, allow_redirects=False, **route, **options)
+        )
 
-    async def websocket(
+    async def open_websocket(
         self, url: URL, *, proxy: str, headers: Iterable[tuple[str, str]], **options: Any
     ) -> aiohttp.ClientWebSocketResponse:
         """Opens a WebSocket. The arguments and errors are the same as for ``request``."""
-        session, route = self._route(url, proxy, headers)
-        opened = await self._made(session.ws_connect(url, **route, **options))
+        session, route = self._prepare_request(url, proxy, headers)
+        opened = await self._wrap_socks_errors(session.ws_connect(url, **route, **options))
         return cast("aiohttp.ClientWebSocketResponse", opened)
 
     async def aclose(self) -> None:
         while self._sessions:
             await self._sessions.popitem()[1].close()
 
-    async def _made(self, request: Awaitable[T]) -> T:
+    async def _wrap_socks_errors(self, request: Awaitable[T]) -> T:
         try:
             return await request
         except self._socks_errors as error:
             raise SocksError(error) from error.__cause__ or error
 
-    def _route(
+    def _prepare_request(
         self, url: URL, proxy: str, headers: Iterable[tuple[str, str]]
     ) -> tuple[aiohttp.ClientSession, dict[str, Any]]:
         """Return the session, and aiohttp's arguments for the headers and the proxy."""
         route: dict[str, Any] = {"headers": list(headers)}
         if not proxy or proxy.startswith("socks"):
-            return self._session(proxy), route
+            return self._get_session(proxy), route
         parts = urlsplit(proxy)
         # Keep the credentials out of the URL, because aiohttp includes it in error messages.
         route["proxy"] = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"
@@ -88,19 +90,21 @@ class Connections:
             login = unquote(f"{parts.username}:{parts.password or ''}").encode()
             header = "Proxy-Authorization", f"Basic {b64encode(login).decode()}"
             route.setdefault("proxy_headers" if url.scheme == "https" else "headers", []).append(header)
-        return self._session(""), route
+        return self._get_session(""), route
 
-    def _session(self, socks_proxy: str) -> aiohttp.ClientSession:
+    def _get_session(self, socks_proxy: str) -> aiohttp.ClientSession:
         if socks_proxy not in self._sessions:
             self._sessions[socks_proxy] = aiohttp.ClientSession(
-                connector=self._through(socks_proxy) if socks_proxy else aiohttp.TCPConnector(**self._pool),
+                connector=self._create_socks_connector(socks_proxy)
+                if socks_proxy
+                else aiohttp.TCPConnector(**self._pool),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 trust_env=False,
                 **self._options,
             )
         return self._sessions[socks_proxy]
 
-    def _through(self, socks_proxy: str) -> aiohttp.TCPConnector:
+    def _create_socks_connector(self, socks_proxy: str) -> aiohttp.TCPConnector:
         import aiohttp_socks as socks  # noqa: PLC0415  # rarely needed
 
         self._socks_errors = socks.ProxyError, socks.ProxyConnectionError, socks.ProxyTimeoutError
@@ -129,13 +133,13 @@ def _socket_with_keepalive(address: aiohttp.AddrInfoType) -> socket.socket:
     return made
 
 
-def failure_text(error: Exception) -> str:
+def format_request_error(error: Exception) -> str:
     """Formats one of ``FAILURES`` with the wording of Go's HTTP client."""
     if isinstance(error.__cause__, ssl.SSLError):
-        return connection_text(error.__cause__, "")
+        return format_connection_error(error.__cause__, "")
     if isinstance(error, aiohttp.ClientConnectorError):
         step = "proxyconnect tcp: " if isinstance(error, aiohttp.ClientProxyConnectionError) else ""
-        return step + connection_text(error.os_error, f"{error.host}:{error.port}")
+        return step + format_connection_error(error.os_error, f"{error.host}:{error.port}")
     if isinstance(error, aiohttp.ServerDisconnectedError):
         return "EOF"
     if isinstance(error, aiohttp.ClientPayloadError):
@@ -147,5 +151,5 @@ def failure_text(error: Exception) -> str:
     if isinstance(error, TimeoutError):
         return "i/o timeout"
     if isinstance(error, OSError) and not isinstance(error, socket.gaierror):
-        return connection_text(error, "")
+        return format_connection_error(error, "")
     return str(error) or type(error).__name__

@@ -4,7 +4,7 @@ import socket
 import ssl
 from typing import Final
 
-_CERTIFICATE_FAULTS: Final = {
+_CERTIFICATE_ERRORS: Final = {
     2: "certificate signed by unknown authority",
     9: "certificate has expired or is not yet valid",
     10: "certificate has expired or is not yet valid",
@@ -16,10 +16,10 @@ _CERTIFICATE_FAULTS: Final = {
 """Maps OpenSSL's verification error codes (X509_V_ERR_*) to Go's messages."""
 
 
-def connection_text(error: OSError, address: str) -> str:
+def format_connection_error(error: OSError, address: str) -> str:
     """Returns the error message for a failed connection to ``address``."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        why = _CERTIFICATE_FAULTS.get(error.verify_code) or error.verify_message.rstrip(".")
+        why = _CERTIFICATE_ERRORS.get(error.verify_code) or error.verify_message.rstrip(".")
         return f"tls: failed to verify certificate: x509: {why}"
     if isinstance(error, ssl.SSLError):
         reason = (error.reason or str(error)).lower().replace("_", " ")

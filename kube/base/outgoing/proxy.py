@@ -27,16 +27,16 @@ def from_environment(url: str, environ: Mapping[str, str]) -> str:
     """
     target = urlsplit(url)
     name = f"{target.scheme}_proxy"
-    value = _variable(environ, name)
+    value = _get_env_var(environ, name)
     port = target.port or _PORTS[target.scheme]
     if name == "http_proxy" and environ.get("REQUEST_METHOD"):
         return ""  # under CGI, HTTP_PROXY comes from the client's "Proxy" header
-    if not value or _is_excepted(target.hostname or "", port, _variable(environ, "no_proxy")):
+    if not value or _should_bypass_proxy(target.hostname or "", port, _get_env_var(environ, "no_proxy")):
         return ""
-    return checked(value if "://" in value else f"http://{value}", name.upper())
+    return validate_proxy_url(value if "://" in value else f"http://{value}", name.upper())
 
 
-def checked(url: str, origin: str) -> str:
+def validate_proxy_url(url: str, origin: str) -> str:
     """Validates and returns a proxy URL. Raises ProxyError with ``origin`` in the message."""
     shown = re.sub("//.*@", "//", url)  # strip the credentials
     try:
@@ -53,11 +53,11 @@ def checked(url: str, origin: str) -> str:
     return url
 
 
-def _variable(environ: Mapping[str, str], name: str) -> str:
+def _get_env_var(environ: Mapping[str, str], name: str) -> str:
     return (environ.get(name.upper()) or environ.get(name) or "").strip()
 
 
-def _is_excepted(host: str, port: int, exceptions: str) -> bool:
+def _should_bypass_proxy(host: str, port: int, exceptions: str) -> bool:
     listed = [each.strip().lower() for each in exceptions.split(",") if each.strip()]
     if host == "localhost" or "*" in listed:
         return True
@@ -69,11 +69,11 @@ def _is_excepted(host: str, port: int, exceptions: str) -> bool:
     return (
         address.is_loopback
         or not {host, f"{host}:{port}", f"[{host}]:{port}"}.isdisjoint(listed)
-        or any(address in network for network in _networks(listed))
+        or any(address in network for network in _parse_cidrs(listed))
     )
 
 
-def _networks(listed: list[str]) -> Iterator[ipaddress.IPv4Network | ipaddress.IPv6Network]:
+def _parse_cidrs(listed: list[str]) -> Iterator[ipaddress.IPv4Network | ipaddress.IPv6Network]:
     for each in listed:
         if "/" in each:
             with contextlib.suppress(ValueError):

@@ -25,8 +25,8 @@ def read(der: bytes) -> Certificate:
     try:
         found = x509.load_der_x509_certificate(der)
         return Certificate(
-            _attributes(found.subject, NameOID.COMMON_NAME),
-            _attributes(found.subject, NameOID.ORGANIZATION_NAME),
+            _get_name_attributes(found.subject, NameOID.COMMON_NAME),
+            _get_name_attributes(found.subject, NameOID.ORGANIZATION_NAME),
             found.not_valid_before_utc.timestamp(),
             found.not_valid_after_utc.timestamp(),
             found.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo),
@@ -46,5 +46,5 @@ def is_issued_by(der: bytes, ca_bundle: bytes) -> bool:
     return False
 
 
-def _attributes(name: x509.Name, oid: x509.ObjectIdentifier) -> tuple[str, ...]:
+def _get_name_attributes(name: x509.Name, oid: x509.ObjectIdentifier) -> tuple[str, ...]:
     return tuple(str(each.value) for each in name.get_attributes_for_oid(oid))

@@ -31,7 +31,7 @@ def parse(pem: bytes) -> CertificateRequest:
     if not request.is_signature_valid:
         raise ValueError("the signature does not belong to the key")
 
-    def subject(oid: x509.ObjectIdentifier) -> tuple[str, ...]:
+    def get_subject_values(oid: x509.ObjectIdentifier) -> tuple[str, ...]:
         return tuple(str(each.value) for each in request.subject.get_attributes_for_oid(oid))
 
     names: x509.SubjectAlternativeName | None = None
@@ -39,8 +39,8 @@ def parse(pem: bytes) -> CertificateRequest:
         names = request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     values_of: Any = names.get_values_for_type if names else lambda _: ()
     return CertificateRequest(
-        common_name="".join(subject(NameOID.COMMON_NAME)[-1:]),
-        organizations=subject(NameOID.ORGANIZATION_NAME),
+        common_name="".join(get_subject_values(NameOID.COMMON_NAME)[-1:]),
+        organizations=get_subject_values(NameOID.ORGANIZATION_NAME),
         dns_names=tuple(values_of(x509.DNSName)),
         addresses=tuple(map(str, values_of(x509.IPAddress))),
         emails=tuple(values_of(x509.RFC822Name)),

@@ -12,7 +12,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kube.base.streams import write_and_drain
-from kube.base.wire.spdy import Accepted, Data, GoAway, Opened, Parser, Ping, Reset, Writer
+from kube.base.wire.spdy import Data, GoAway, Parser, Ping, Reset, StreamAccepted, StreamOpened, Writer
 
 if TYPE_CHECKING:
     from aiohttp import web
@@ -21,7 +21,7 @@ BUFFER: Final = 64 * 1024
 """The maximum number of unread bytes per channel. Above it, reading from the connection pauses."""
 MAX_CHANNELS: Final = 500
 """The maximum number of open channels per client."""
-_PIECE: Final = 32 * 1024
+_CHUNK_BYTES: Final = 32 * 1024
 _CLOSE: Final = 255
 """The first byte of a message that closes a channel (``v5.channel.k8s.io``)."""
 
@@ -36,7 +36,7 @@ class Channel:
         self.number = number
         self.headers = headers
         self._send = send
-        self._pieces: deque[bytes] = deque()
+        self._chunks: deque[bytes] = deque()
         self._size = 0
         self._is_ended = False
         self._is_closed = False
@@ -45,20 +45,20 @@ class Channel:
 
     async def read(self) -> bytes:
         """Returns the next chunk from the peer, or b"" at EOF."""
-        while not self._pieces:
+        while not self._chunks:
             if self._is_ended:
                 return b""
             self._arrived.clear()
             await self._arrived.wait()
-        piece = self._pieces.popleft()
+        piece = self._chunks.popleft()
         self._size -= len(piece)
         self._taken.set()
         return piece
 
     async def write(self, data: bytes) -> None:
         """Writes data, blocking while the peer is slow. Raises ConnectionError if the peer has disconnected."""
-        for start in range(0, len(data), _PIECE):
-            await self._send(data[start : start + _PIECE], False)
+        for start in range(0, len(data), _CHUNK_BYTES):
+            await self._send(data[start : start + _CHUNK_BYTES], False)
 
     async def close(self) -> None:
         """Sends EOF to the peer. Idempotent."""
@@ -69,14 +69,14 @@ class Channel:
     async def feed(self, data: bytes) -> None:
         """Buffers a chunk from the peer, and blocks while the buffer is full."""
         if data and not self._is_ended:
-            self._pieces.append(data)
+            self._chunks.append(data)
             self._size += len(data)
             self._arrived.set()
         while self._size > BUFFER and not self._is_ended:
             self._taken.clear()
             await self._taken.wait()
 
-    def end(self) -> None:
+    def feed_eof(self) -> None:
         """Marks the end of the peer's data. Reads return b"" once the buffer is empty."""
         self._is_ended = True
         self._arrived.set()
@@ -126,25 +126,25 @@ class SpdyChannels:
                 for event in self._parser.receive(data):
                     if isinstance(event, GoAway):
                         return
-                    await self._take(event)
+                    await self._handle_event(event)
         finally:
             for channel in self._channels.values():
-                channel.end()
+                channel.feed_eof()
             for number in tuple(self._opening):
-                self._answered(number, ConnectionResetError("the connection was closed"))
+                self._resolve_pending_open(number, ConnectionResetError("the connection was closed"))
 
     async def open(self, headers: Mapping[str, str]) -> Channel:
         """Opens a channel as the client and waits for the server to accept it. `run` must be running. Raises
         ConnectionError.
         """
         number = self._last = (self._last + 1) | 1
-        channel = self._channels[number] = self._channel(number, headers)
+        channel = self._channels[number] = self._create_channel(number, headers)
         answer = self._opening[number] = asyncio.get_running_loop().create_future()
-        await self._pipe.write(self._writer.open(number, headers))
+        await self._pipe.write(self._writer.syn_stream_frame(number, headers))
         await answer
         return channel
 
-    def _answered(self, number: int, error: ConnectionError | None = None) -> None:
+    def _resolve_pending_open(self, number: int, error: ConnectionError | None = None) -> None:
         answer = self._opening.pop(number, None)
         if answer is None or answer.done():
             return
@@ -153,43 +153,43 @@ class SpdyChannels:
         else:
             answer.set_exception(error)
 
-    async def _take(self, event: Opened | Accepted | Data | Reset | Ping) -> None:
+    async def _handle_event(self, event: StreamOpened | StreamAccepted | Data | Reset | Ping) -> None:
         match event:
-            case Opened(number, headers):
-                await self._opened_by_peer(number, headers)
-            case Accepted(number):
-                self._answered(number)
+            case StreamOpened(number, headers):
+                await self._accept_channel(number, headers)
+            case StreamAccepted(number):
+                self._resolve_pending_open(number)
             case Data(number, data, last):
                 channel = self._channels.get(number)
                 if channel is not None:
                     await channel.feed(data)
                     if last:
-                        channel.end()
+                        channel.feed_eof()
             case Reset(number):
                 channel = self._channels.pop(number, None)
                 if channel is not None:
-                    channel.end()
-                self._answered(number, ConnectionRefusedError("the server has refused a channel"))
+                    channel.feed_eof()
+                self._resolve_pending_open(number, ConnectionRefusedError("the server has refused a channel"))
             case Ping(number):
-                await self._pipe.write(self._writer.pong(number))
+                await self._pipe.write(self._writer.ping_frame(number))
 
-    def _channel(self, number: int, headers: Mapping[str, str]) -> Channel:
+    def _create_channel(self, number: int, headers: Mapping[str, str]) -> Channel:
         async def send(data: bytes, last: bool) -> None:  # matches the Send signature
             if number in self._channels:
-                await self._pipe.write(self._writer.data(number, data, last=last))
+                await self._pipe.write(self._writer.data_frame(number, data, last=last))
 
         return Channel(number, send, headers)
 
-    async def _opened_by_peer(self, number: int, headers: Mapping[str, str]) -> None:
-        channel = self._channel(number, headers)
+    async def _accept_channel(self, number: int, headers: Mapping[str, str]) -> None:
+        channel = self._create_channel(number, headers)
         self._last = max(self._last, number)
         if len(self._channels) >= MAX_CHANNELS or number in self._channels or not self._opened(channel):
-            await self._pipe.write(self._writer.reset(number, 3))
+            await self._pipe.write(self._writer.rst_stream_frame(number, 3))
             return
         self._channels[number] = channel
-        await self._pipe.write(self._writer.reply(number))
+        await self._pipe.write(self._writer.syn_reply_frame(number))
 
-    def forget(self, channel: Channel) -> None:
+    def remove_channel(self, channel: Channel) -> None:
         """Free a channel that both sides have closed."""
         self._channels.pop(channel.number, None)
 
@@ -197,7 +197,7 @@ class SpdyChannels:
         """Closes all channels and sends a GOAWAY frame."""
         for channel in tuple(self._channels.values()):
             await channel.close()
-        await self._pipe.write(self._writer.go_away(self._last))
+        await self._pipe.write(self._writer.goaway_frame(self._last))
 
 
 class WebSocketChannels:
@@ -207,9 +207,9 @@ class WebSocketChannels:
         self._socket = socket
         self._is_binary = not protocol.startswith(("base64.", "v4.base64."))
         self._has_close = protocol.startswith("v5.")
-        self.channels = {number: self._channel(number) for number in numbers}
+        self.channels = {number: self._create_channel(number) for number in numbers}
 
-    def _channel(self, number: int) -> Channel:
+    def _create_channel(self, number: int) -> Channel:
         async def send(data: bytes, last: bool) -> None:  # matches the Send signature
             if not last:  # clients don't expect an EOF message
                 await self.send(number, data)
@@ -232,7 +232,7 @@ class WebSocketChannels:
                 if self._has_close and data[0] == _CLOSE:
                     if len(data) != 2 or data[1] not in self.channels:
                         return
-                    self.channels[data[1]].end()
+                    self.channels[data[1]].feed_eof()
                     continue
                 channel = self.channels.get(data[0] if self._is_binary else data[0] - ord("0"))
                 if channel is not None:
@@ -241,4 +241,4 @@ class WebSocketChannels:
             return
         finally:
             for channel in self.channels.values():
-                channel.end()
+                channel.feed_eof()

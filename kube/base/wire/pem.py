@@ -23,31 +23,31 @@ class PEMError(ValueError):
     """The file has no usable certificate or key. The message gives the cause and a suggested fix."""
 
 
-def certificates(data: bytes) -> bytes:
+def normalize_certificates(data: bytes) -> bytes:
     """Returns all certificates in a file as normalized PEM, in order. Raises PEMError."""
     if data[:1] == b"0" and b"-----" not in data[:64]:  # DER starts with the byte 0x30
         if data[4:5] != b"0":
             raise PEMError("this is a PKCS #12 file: convert it with openssl pkcs12 -in FILE -nodes")
         return ssl.DER_cert_to_PEM_cert(data).encode()
-    return _blocks(data, "CERTIFICATE")
+    return _extract_blocks(data, "CERTIFICATE")
 
 
-def encoded_certificates(data: bytes) -> tuple[bytes, ...]:
+def certificates_to_der(data: bytes) -> tuple[bytes, ...]:
     """Returns all certificates in a file, DER-encoded. Raises ValueError."""
-    return tuple(b64decode(body) for _, body in _BLOCK.findall(certificates(data).decode()))
+    return tuple(b64decode(body) for _, body in _BLOCK.findall(normalize_certificates(data).decode()))
 
 
-def private_key(data: bytes) -> bytes:
+def normalize_private_key(data: bytes) -> bytes:
     """Returns the private key in a file as normalized PEM. Raises PEMError."""
-    return _blocks(data, "PRIVATE KEY")
+    return _extract_blocks(data, "PRIVATE KEY")
 
 
-def blocks(data: bytes) -> bytes:
+def normalize_blocks(data: bytes) -> bytes:
     """Returns all PEM blocks in a file, of any type, or b"" if there are no blocks. Raises PEMError."""
-    return _blocks(data, "")
+    return _extract_blocks(data, "")
 
 
-def _blocks(data: bytes, kind: str) -> bytes:
+def _extract_blocks(data: bytes, kind: str) -> bytes:
     try:
         content = text.decode(data)
     except text.EncodingError:
@@ -57,26 +57,28 @@ def _blocks(data: bytes, kind: str) -> bytes:
         others = sorted({label for label, _ in _BLOCK.findall(content)})
         there = f"it has {', '.join(others)}" if others else "it has no line -----BEGIN"
         if not others and (begin := content.find("-----BEGIN")) >= 0:
-            there = f"the block in line {_line(content, begin)} has no line -----END"
+            there = f"the block in line {_line_number(content, begin)} has no line -----END"
         raise PEMError(f"it contains no {kind.lower()} in PEM form: {there}")
     for block in found:
         if "ENCRYPTED" in block[0]:
             raise PEMError("the private key is encrypted: decrypt it with openssl pkey -in FILE -out NEW")
         if wrong := _NOT_BASE64.search(content, *block.span(2)):
-            raise PEMError(f"line {_line(content, wrong.start())}: {wrong[0]!r} is not a base64 character")
-    return "".join(_block(block[1], "".join(block[2].split())) for block in found).encode()
+            raise PEMError(
+                f"line {_line_number(content, wrong.start())}: {wrong[0]!r} is not a base64 character"
+            )
+    return "".join(_format_block(block[1], "".join(block[2].split())) for block in found).encode()
 
 
-def _line(content: str, position: int) -> int:
+def _line_number(content: str, position: int) -> int:
     return content.count("\n", 0, position) + 1
 
 
-def _block(label: str, body: str) -> str:
+def _format_block(label: str, body: str) -> str:
     lines = "\n".join(body[start : start + _LINE] for start in range(0, len(body), _LINE))
     return f"-----BEGIN {label}-----\n{lines}\n-----END {label}-----\n"
 
 
-def relax(context: ssl.SSLContext) -> ssl.SSLContext:
+def relax_verification(context: ssl.SSLContext) -> ssl.SSLContext:
     """Makes a context accept the same certificate chains as Go. Any trusted certificate, even an
     intermediate, can be the root of a chain. CAs may lack the RFC 5280 extensions that Python requires since
     3.13.
@@ -96,17 +98,17 @@ def client_context(authorities: bytes = b"", *, insecure: bool = False) -> ssl.S
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # skip the system CAs, which take 20 ms to load
     else:
         context = ssl.create_default_context(
-            cadata=certificates(authorities).decode() if authorities else None
+            cadata=normalize_certificates(authorities).decode() if authorities else None
         )
     if insecure:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    return relax(context)
+    return relax_verification(context)
 
 
 def load_chain(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
     """Loads a certificate chain and its private key into a context. Raises PEMError."""
-    chain = certificates(certificate) + private_key(key)
+    chain = normalize_certificates(certificate) + normalize_private_key(key)
     # The ssl module can only load from a file, so write a temporary one that only its owner can read.
     from tempfile import TemporaryDirectory  # noqa: PLC0415  # tempfile also imports shutil
 

@@ -24,7 +24,7 @@ class WireError(ValueError):
     """The bytes are not a valid protobuf message. The error text matches Go's decoder."""
 
 
-def varint(number: int) -> bytes:
+def encode_varint(number: int) -> bytes:
     """Encodes a 64-bit integer as a varint. A negative number takes ten bytes."""
     if 0x80 <= number < 0x4000:  # fast path for the size of most objects
         return (number << 8 & 0x7F00 | 0x8000 | number >> 7).to_bytes(2)
@@ -37,23 +37,23 @@ def varint(number: int) -> bytes:
     return bytes(found)
 
 
-_SMALL: Final = tuple(map(varint, range(1024)))
+_SMALL: Final = tuple(map(encode_varint, range(1024)))
 
 
 @cache
 def field_tag(field: int, wire_type: int) -> bytes:
-    return varint(field << 3 | wire_type)
+    return encode_varint(field << 3 | wire_type)
 
 
-def sized(data: bytes) -> bytes:
+def with_length_prefix(data: bytes) -> bytes:
     """Prefixes the data with its length as a varint."""
     size = len(data)
-    return (_SMALL[size] if size < 1024 else varint(size)) + data
+    return (_SMALL[size] if size < 1024 else encode_varint(size)) + data
 
 
 def bytes_field(field: int, data: bytes) -> bytes:
     """Encodes a length-delimited field: bytes, a string or a nested message."""
-    return field_tag(field, BYTES) + sized(data)
+    return field_tag(field, BYTES) + with_length_prefix(data)
 
 
 def string_field(field: int, value: str) -> bytes:
@@ -65,14 +65,14 @@ def bool_field(field: int, value: bool) -> bytes:
 
 
 def number_field(field: int, value: int) -> bytes:
-    return field_tag(field, VARINT) + varint(value)
+    return field_tag(field, VARINT) + encode_varint(value)
 
 
 def double_field(field: int, value: float) -> bytes:
     return field_tag(field, FIXED64) + pack("<d", value)
 
 
-def varint_at(data: bytes, at: int) -> tuple[int, int]:
+def decode_varint(data: bytes, at: int) -> tuple[int, int]:
     """Returns the varint at offset ``at`` and the offset after it. Raises WireError."""
     number = shift = 0
     for byte in data[at : at + _MAX_VARINT_BYTES]:
@@ -84,12 +84,12 @@ def varint_at(data: bytes, at: int) -> tuple[int, int]:
     raise WireError("unexpected EOF" if at >= len(data) else "proto: integer overflow")
 
 
-def signed(number: int) -> int:
+def to_signed(number: int) -> int:
     """Reinterprets an unsigned 64-bit integer as signed."""
     return number - 2**64 if number >= 2**63 else number
 
 
-def fields(data: bytes) -> Iterator[tuple[int, Value]]:
+def iter_fields(data: bytes) -> Iterator[tuple[int, Value]]:
     """Yields (field number, value) for each field of a message. Raises WireError."""
     at, end = 0, len(data)
     while at < end:
@@ -97,15 +97,15 @@ def fields(data: bytes) -> Iterator[tuple[int, Value]]:
         if tag < 0x80:  # inline the one-byte case, which halves the decoding time
             at += 1
         else:
-            tag, at = varint_at(data, at)
+            tag, at = decode_varint(data, at)
         number, wire_type = tag >> 3, tag & 7
         if wire_type == BYTES and at < end and data[at] < 0x80:
             size: int | None = data[at]
             at += 1
         elif wire_type == BYTES:
-            size, at = varint_at(data, at)
+            size, at = decode_varint(data, at)
         elif wire_type == VARINT and number:
-            value, at = varint_at(data, at)
+            value, at = decode_varint(data, at)
             yield number, value
             continue
         else:

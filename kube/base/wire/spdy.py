@@ -91,12 +91,12 @@ _REST: Final = (
 )
 
 
-def _text(text: str) -> bytes:
+def _encode_string(text: str) -> bytes:
     data = text.encode()
     return len(data).to_bytes(4, "big") + data
 
 
-DICTIONARY: Final = b"".join(_text(word.replace("_", " ")) for word in _WORDS) + _REST.encode()
+DICTIONARY: Final = b"".join(_encode_string(word.replace("_", " ")) for word in _WORDS) + _REST.encode()
 """The zlib dictionary for header compression, from section 2.6.10.1 of the SPDY draft."""
 
 _FIN: Final = 1
@@ -116,13 +116,13 @@ class SpdyError(ConnectionError):
     """The peer's bytes are not valid SPDY."""
 
 
-class Opened(NamedTuple):
+class StreamOpened(NamedTuple):
     stream: int
     headers: Mapping[str, str]
     """The header names are in lower case."""
 
 
-class Accepted(NamedTuple):
+class StreamAccepted(NamedTuple):
     """The server has accepted a stream."""
 
     stream: int
@@ -148,7 +148,7 @@ class GoAway(NamedTuple):
     """The peer is closing the connection."""
 
 
-Event = Opened | Accepted | Data | Reset | Ping | GoAway
+Event = StreamOpened | StreamAccepted | Data | Reset | Ping | GoAway
 
 
 class Parser:
@@ -167,7 +167,7 @@ class Parser:
             if self._data is not None:
                 if not self._buffer and self._data[1]:
                     return
-                yield self._part(*self._data)
+                yield self._read_data_chunk(*self._data)
                 continue
             if len(self._buffer) < 8:
                 return
@@ -183,25 +183,27 @@ class Parser:
                 return
             body = bytes(self._buffer[8 : 8 + size])
             del self._buffer[: 8 + size]
-            yield from self._control(head & 0xFFFF, body, is_last=is_last)
+            yield from self._parse_control_frame(head & 0xFFFF, body, is_last=is_last)
 
-    def _part(self, stream: int, left: int, last: bool) -> Data:  # the arguments are the fields of _data
+    def _read_data_chunk(
+        self, stream: int, left: int, last: bool
+    ) -> Data:  # the arguments are the fields of _data
         part = bytes(self._buffer[:left])
         del self._buffer[:left]
         left -= len(part)
         self._data = (stream, left, last) if left else None
         return Data(stream, part, last and not left)
 
-    def _control(self, type_: int, body: bytes, *, is_last: bool) -> Iterator[Event]:
+    def _parse_control_frame(self, type_: int, body: bytes, *, is_last: bool) -> Iterator[Event]:
         number = int.from_bytes(body[:4], "big")
         match type_:
             case _Type.SYN_STREAM:
-                yield Opened(number, self._headers(body[10:]))
+                yield StreamOpened(number, self._decode_headers(body[10:]))
                 if is_last:
                     yield Data(number, b"", last=True)
             case _Type.SYN_REPLY:
-                self._headers(body[4:])  # keep the decompressor's state in sync
-                yield Accepted(number)
+                self._decode_headers(body[4:])  # keep the decompressor's state in sync
+                yield StreamAccepted(number)
             case _Type.RST_STREAM:
                 yield Reset(number)
             case _Type.PING:
@@ -209,7 +211,7 @@ class Parser:
             case _Type.GOAWAY:
                 yield GoAway()
 
-    def _headers(self, packed: bytes) -> Mapping[str, str]:
+    def _decode_headers(self, packed: bytes) -> Mapping[str, str]:
         try:
             block = self._inflate.decompress(packed, MAX_CONTROL)
         except zlib.error as error:
@@ -230,34 +232,36 @@ class Writer:
     def __init__(self) -> None:
         self._deflate = zlib.compressobj(zdict=DICTIONARY)
 
-    def open(self, stream: int, headers: Mapping[str, str]) -> bytes:
+    def syn_stream_frame(self, stream: int, headers: Mapping[str, str]) -> bytes:
         """Builds the frame that opens a stream. Clients use odd stream IDs, and header names must be in lower case."""
-        return _control(_Type.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._pack(headers))
+        return _control_frame(
+            _Type.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._encode_headers(headers)
+        )
 
-    def reply(self, stream: int, headers: Mapping[str, str] = MappingProxyType({})) -> bytes:
-        return _control(_Type.SYN_REPLY, stream.to_bytes(4, "big") + self._pack(headers))
+    def syn_reply_frame(self, stream: int, headers: Mapping[str, str] = MappingProxyType({})) -> bytes:
+        return _control_frame(_Type.SYN_REPLY, stream.to_bytes(4, "big") + self._encode_headers(headers))
 
-    def _pack(self, headers: Mapping[str, str]) -> bytes:
-        texts = [_text(part) for header in headers.items() for part in header]
+    def _encode_headers(self, headers: Mapping[str, str]) -> bytes:
+        texts = [_encode_string(part) for header in headers.items() for part in header]
         block = len(headers).to_bytes(4, "big") + b"".join(texts)
         return self._deflate.compress(block) + self._deflate.flush(zlib.Z_SYNC_FLUSH)
 
     @staticmethod
-    def data(stream: int, data: bytes, *, last: bool = False) -> bytes:
+    def data_frame(stream: int, data: bytes, *, last: bool = False) -> bytes:
         return stream.to_bytes(4, "big") + bytes((_FIN * last,)) + len(data).to_bytes(3, "big") + data
 
     @staticmethod
-    def reset(stream: int, status: int = 5) -> bytes:
-        return _control(_Type.RST_STREAM, stream.to_bytes(4, "big") + status.to_bytes(4, "big"))
+    def rst_stream_frame(stream: int, status: int = 5) -> bytes:
+        return _control_frame(_Type.RST_STREAM, stream.to_bytes(4, "big") + status.to_bytes(4, "big"))
 
     @staticmethod
-    def pong(number: int) -> bytes:
-        return _control(_Type.PING, number.to_bytes(4, "big"))
+    def ping_frame(number: int) -> bytes:
+        return _control_frame(_Type.PING, number.to_bytes(4, "big"))
 
     @staticmethod
-    def go_away(last_stream: int) -> bytes:
-        return _control(_Type.GOAWAY, last_stream.to_bytes(4, "big") + bytes(4))
+    def goaway_frame(last_stream: int) -> bytes:
+        return _control_frame(_Type.GOAWAY, last_stream.to_bytes(4, "big") + bytes(4))
 
 
-def _control(type_: int, body: bytes) -> bytes:
+def _control_frame(type_: int, body: bytes) -> bytes:
     return (_CONTROL | type_).to_bytes(4, "big") + len(body).to_bytes(4, "big") + body

@@ -5,13 +5,13 @@ from typing import Any, Final
 
 from kube.cel.errors import EvaluationError
 from kube.cel.interpreter.steps import Frame, Run
-from kube.cel.standard import find_key
+from kube.cel.standard import contains_key
 from kube.cel.values import NONE, DefaultMap, Optional, type_of
 
 _ABSENT: Final = object()
 
 
-def field(run: Run, key: str, *, is_object: bool = False) -> Run:
+def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
     """Builds a closure that reads a field. In an object that a schema declares, a null field counts as absent."""
 
     def select(frame: Frame) -> Any:
@@ -25,13 +25,13 @@ def field(run: Run, key: str, *, is_object: bool = False) -> Run:
             return found
         if is_object and type(value) is dict:
             raise EvaluationError(f"no such key: {key}")
-        return _got(frame, get(value, key))
+        return _refund_if_absent(frame, get_item(value, key))
 
     return select
 
 
-def presence(run: Run, key: str, *, is_object: bool = False) -> Run:
-    def test(frame: Frame) -> bool:
+def build_presence_test(run: Run, key: str, *, is_object: bool = False) -> Run:
+    def has_field(frame: Frame) -> bool:
         try:
             value = run(frame)
         except EvaluationError:
@@ -39,13 +39,13 @@ def presence(run: Run, key: str, *, is_object: bool = False) -> Run:
             raise
         if is_object and type(value) is dict:
             return value.get(key) is not None
-        return key in value if type(value) is dict else has(value, key)
+        return key in value if type(value) is dict else has_key(value, key)
 
-    return test
+    return has_field
 
 
-def optional_field(run: Run, key: str, *, is_object: bool = False) -> Run:
-    get_field = optional_item(run, lambda _: key)
+def build_optional_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
+    get_field = build_optional_index_access(run, lambda _: key)
     if not is_object:
         return get_field
 
@@ -56,7 +56,7 @@ def optional_field(run: Run, key: str, *, is_object: bool = False) -> Run:
     return select
 
 
-def item(run: Run, position: Run) -> Run:
+def build_index_access(run: Run, position: Run) -> Run:
     def index(frame: Frame) -> Any:
         try:
             value = run(frame)
@@ -68,19 +68,19 @@ def item(run: Run, position: Run) -> Run:
             return value[key]
         if type(value) is dict and type(key) is str and key in value:
             return value[key]
-        return _got(frame, get(value, key))
+        return _refund_if_absent(frame, get_item(value, key))
 
     return index
 
 
-def _got(frame: Frame, found: Any) -> Any:
+def _refund_if_absent(frame: Frame, found: Any) -> Any:
     """Returns ``found``, and refunds the access cost if it is an empty optional."""
     if found is NONE:
         frame[0] += 1
     return found
 
 
-def optional_item(run: Run, position: Run) -> Run:
+def build_optional_index_access(run: Run, position: Run) -> Run:
     """Builds a closure for `value[?key]`, which costs 1 only if the key is present."""
 
     def index(frame: Frame) -> Optional:
@@ -92,11 +92,11 @@ def optional_item(run: Run, position: Run) -> Run:
     return index
 
 
-def get(value: Any, key: Any) -> Any:
+def get_item(value: Any, key: Any) -> Any:
     """Evaluates `value[key]`. If ``value`` is an optional, so is the result."""
     if type(value) is Optional:
         return get_optional(value, key)
-    found = _find(value, key)
+    found = _lookup_item(value, key)
     if found is not _ABSENT:
         return found
     if _is_list(value):
@@ -110,21 +110,21 @@ def get_optional(value: Any, key: Any) -> Optional:
         if value is NONE:
             return NONE
         value = value.value
-    found = _find(value, key)
+    found = _lookup_item(value, key)
     return NONE if found is _ABSENT else Optional(found)
 
 
-def has(value: Any, key: str) -> bool:
+def has_key(value: Any, key: str) -> bool:
     if type(value) is Optional:
-        return value is not NONE and has(value.value, key)
-    return _find(value, key) is not _ABSENT
+        return value is not NONE and has_key(value.value, key)
+    return _lookup_item(value, key) is not _ABSENT
 
 
-def _find(value: Any, key: Any) -> Any:
+def _lookup_item(value: Any, key: Any) -> Any:
     if type(value) is dict and type(key) is str:
         return value.get(key, _ABSENT)
     if isinstance(value, Mapping):
-        if find_key(value, key):
+        if contains_key(value, key):
             return value[key]
         return value.default if type(value) is DefaultMap else _ABSENT
     if not _is_list(value):
@@ -142,7 +142,7 @@ def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, (str, bytes))
 
 
-def entries(value: Any, *, pairs: bool) -> Any:
+def iteration_range(value: Any, *, pairs: bool) -> Any:
     """Returns the elements or keys to iterate over. With `pairs`, returns (index, element) or (key, value) pairs."""
     if type(value) is list or _is_list(value):
         return list(enumerate(value)) if pairs else value

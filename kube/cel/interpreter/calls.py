@@ -4,12 +4,12 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from kube.cel.errors import EvaluationError
-from kube.cel.interpreter.dispatch import dispatcher
-from kube.cel.interpreter.steps import Frame, Run, Step, constant, spend, work
-from kube.cel.patterns import compiled, matching
-from kube.cel.standard import traversal
+from kube.cel.interpreter.dispatch import build_dispatcher
+from kube.cel.interpreter.steps import Frame, Run, Step, charge_cost, charge_work, constant_step
+from kube.cel.patterns import compile_pattern, regex_match_cost
+from kube.cel.standard import traversal_cost
 from kube.cel.syntax.tree import Call, Node
-from kube.cel.values import Seen, Uint, equal, size
+from kube.cel.values import Uint, VisitedPairs, equal, size
 
 
 def plan_call(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
@@ -17,21 +17,21 @@ def plan_call(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
     folding fails.
     """
     special = _SPECIAL.get(node.function)
-    return (special and special(node, steps)) or _plain(node, arguments, steps)
+    return (special and special(node, steps)) or _plan_generic_call(node, arguments, steps)
 
 
-def _plain(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
-    call, cost = dispatcher(node.function, node.overloads, [argument.type for argument in arguments])
-    if node.function in _CONVERSIONS and steps[0].known:
-        return constant(call(steps[0].constant))
+def _plan_generic_call(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
+    call, cost = build_dispatcher(node.function, node.overloads, [argument.type for argument in arguments])
+    if node.function in _CONVERSIONS and steps[0].is_constant:
+        return constant_step(call(steps[0].constant))
     fixed = sum(step.cost for step in steps)
     runs = [step.run for step in steps]
     if callable(cost):
-        return Step(_measured(call, cost, runs), fixed)
-    return Step(_apply(call, runs), fixed + cost)
+        return Step(_build_metered_call(call, cost, runs), fixed)
+    return Step(_build_call(call, runs), fixed + cost)
 
 
-def _apply(call: Callable[..., Any], runs: list[Run]) -> Run:
+def _build_call(call: Callable[..., Any], runs: list[Run]) -> Run:
     if len(runs) == 1:
         (only,) = runs
         return lambda frame: call(only(frame))
@@ -41,7 +41,7 @@ def _apply(call: Callable[..., Any], runs: list[Run]) -> Run:
     return lambda frame: call(*[run(frame) for run in runs])
 
 
-def _measured(call: Callable[..., Any], cost: Callable[..., int], runs: list[Run]) -> Run:
+def _build_metered_call(call: Callable[..., Any], cost: Callable[..., int], runs: list[Run]) -> Run:
     """Builds a closure for a call whose cost depends on its arguments and result."""
 
     def run(frame: Frame) -> Any:
@@ -51,37 +51,37 @@ def _measured(call: Callable[..., Any], cost: Callable[..., int], runs: list[Run
             frame[0] -= 1  # cel-go charges for the call even if an argument fails.
             raise
         result = call(*arguments)
-        spend(frame, cost(*arguments, result))
+        charge_cost(frame, cost(*arguments, result))
         if type(result) is list:
-            work(frame, 100 * len(result))
+            charge_work(frame, 100 * len(result))
         return result
 
     return run
 
 
-def _membership(_: Call, steps: list[Step]) -> Step | None:
+def _plan_membership(_: Call, steps: list[Step]) -> Step | None:
     """Plans `x in [1, 2]`. A constant list costs nothing and can be searched as a set."""
     value, over = steps
-    if not over.known or not isinstance(over.constant, list):
+    if not over.is_constant or not isinstance(over.constant, list):
         return None
     elements = over.constant
     if not elements:
-        return constant(False)
+        return constant_step(False)
     run = value.run
     for kind, equals in _HASHED.items():
         if all(type(element) is kind for element in elements):
             known = frozenset(elements)
-            return Step(_is_in(run, known, equals), value.cost)
+            return Step(_build_set_lookup(run, known, equals), value.cost)
 
     def search(frame: Frame) -> bool:
         found = run(frame)
-        work(frame, 20 * len(elements))
+        charge_work(frame, 20 * len(elements))
         return any(equal(element, found) for element in elements)
 
     return Step(search, value.cost)
 
 
-def _is_in(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) -> Run:
+def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) -> Run:
     return lambda frame: type(found := run(frame)) in kinds and found in known
 
 
@@ -89,10 +89,10 @@ _HASHED: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, fl
 """Maps each element type that supports set lookup to the types of values that can equal it."""
 
 
-def _matches(node: Call, steps: list[Step]) -> Step:
+def _plan_matches(node: Call, steps: list[Step]) -> Step:
     """Plans `matches`. A literal pattern is compiled only once."""
     subject, pattern = steps
-    known = compiled(pattern.constant) if type(pattern.constant) is str else None
+    known = compile_pattern(pattern.constant) if type(pattern.constant) is str else None
     member = node.target is not None
 
     def run(frame: Frame) -> bool:
@@ -103,19 +103,19 @@ def _matches(node: Call, steps: list[Step]) -> Step:
             raise
         if type(text) is not str or type(source) is not str:
             raise EvaluationError("no such overload")
-        spend(frame, matching(text, source) if member else 1)
-        expression = known or compiled(source)
-        work(frame, expression.size * (len(text) if known else 100 + len(text)))
+        charge_cost(frame, regex_match_cost(text, source) if member else 1)
+        expression = known or compile_pattern(source)
+        charge_work(frame, expression.size * (len(text) if known else 100 + len(text)))
         return expression.matches(text)
 
     return Step(run, subject.cost + pattern.cost)
 
 
-def _equality(node: Call, steps: list[Step]) -> Step:
+def _plan_equality(node: Call, steps: list[Step]) -> Step:
     """Plans `==` or `!=`, with a fast path for strings and integers."""
     left, right = (step.run for step in steps)
     expected = node.function == "_==_"
-    price = 0 if any(step.known and size(step.constant) == 0 for step in steps) else 1
+    price = 0 if any(step.is_constant and size(step.constant) == 0 for step in steps) else 1
 
     def run(frame: Frame) -> bool:
         try:
@@ -125,54 +125,54 @@ def _equality(node: Call, steps: list[Step]) -> Step:
             raise
         kind = type(one)
         if kind is type(other) and (kind is str or kind is int):
-            frame[0] -= 1 if kind is int else traversal(min(len(one), len(other)))
+            frame[0] -= 1 if kind is int else traversal_cost(min(len(one), len(other)))
             return (one == other) is expected
-        frame[0] -= traversal(min(size(one), size(other)))
-        seen = Seen()
+        frame[0] -= traversal_cost(min(size(one), size(other)))
+        seen = VisitedPairs()
         result = equal(one, other, seen) is expected
-        work(frame, 50 * seen.elements)
+        charge_work(frame, 50 * seen.elements)
         return result
 
     return Step(run, sum(step.cost for step in steps))
 
 
-def _sum(node: Call, steps: list[Step]) -> Step | None:
+def _plan_addition(node: Call, steps: list[Step]) -> Step | None:
     """Plans `+` for lists and dynamic types. The CEL cost is always 1, so the result's length is charged to
     the work limit.
     """
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None
-    call, _ = dispatcher(node.function, node.overloads, [argument.type for argument in node.arguments])
+    call, _ = build_dispatcher(node.function, node.overloads, [argument.type for argument in node.arguments])
     left, right = (step.run for step in steps)
 
     def run(frame: Frame) -> Any:
         result = call(left(frame), right(frame))
         if type(result) in (str, bytes, list):
-            work(frame, 20 * len(result))
+            charge_work(frame, 20 * len(result))
         return result
 
     return Step(run, sum(step.cost for step in steps) + 1)
 
 
-def _search(node: Call, steps: list[Step]) -> Step | None:
+def _plan_regex_find(node: Call, steps: list[Step]) -> Step | None:
     """Plans `find` or `findAll`. A literal pattern is compiled now, and the step keeps a reference so that it
     stays cached.
     """
     if type(steps[1].constant) is not str:
         return None
-    held = compiled(steps[1].constant)
-    step = _plain(node, [*([] if node.target is None else [node.target]), *node.arguments], steps)
+    held = compile_pattern(steps[1].constant)
+    step = _plan_generic_call(node, [*([] if node.target is None else [node.target]), *node.arguments], steps)
     return Step(lambda frame, _=held: step.run(frame), step.cost)  # type: ignore[misc]
 
 
 _SPECIAL: Final[dict[str, Callable[[Call, list[Step]], Step | None]]] = {
-    "_==_": _equality,
-    "_!=_": _equality,
-    "_+_": _sum,
-    "@in": _membership,
-    "find": _search,
-    "findAll": _search,
-    "matches": _matches,
+    "_==_": _plan_equality,
+    "_!=_": _plan_equality,
+    "_+_": _plan_addition,
+    "@in": _plan_membership,
+    "find": _plan_regex_find,
+    "findAll": _plan_regex_find,
+    "matches": _plan_matches,
 }
 _CONVERSIONS: Final = frozenset(
     ("bool", "bytes", "double", "duration", "dyn", "int", "string", "timestamp", "type", "uint")

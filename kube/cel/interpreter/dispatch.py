@@ -27,7 +27,7 @@ the error names the operator.
 """
 
 
-def dispatcher(
+def build_dispatcher(
     name: str, overloads: Sequence[Overload], given: Sequence[Type]
 ) -> tuple[Callable[..., Any], Callable[..., int] | int]:
     """Returns the function that implements a call, and the call's cost.
@@ -37,7 +37,7 @@ def dispatcher(
     only = overloads[0]
     costs = {overload.cost for overload in overloads}
     cost = only.cost if len(costs) == 1 else 1
-    if len(overloads) == 1 and all(map(_certain, given, only.arguments)):
+    if len(overloads) == 1 and all(map(_matches_statically, given, only.arguments)):
         return only.implementation, cost
     chosen: dict[tuple[type, ...], Callable[..., Any]] = {}
 
@@ -45,20 +45,20 @@ def dispatcher(
         key = tuple(map(type, values))
         implementation = chosen.get(key)
         if implementation is None:
-            implementation = chosen[key] = _choose(name, overloads, values)
+            implementation = chosen[key] = _choose_overload(name, overloads, values)
         return implementation(*values)
 
     return call, cost
 
 
-def _certain(given: Type, wanted: Type) -> bool:
+def _matches_statically(given: Type, wanted: Type) -> bool:
     return wanted.kind in _ANY or given.kind is wanted.kind
 
 
-def _choose(name: str, overloads: Sequence[Overload], values: Sequence[Any]) -> Callable[..., Any]:
+def _choose_overload(name: str, overloads: Sequence[Overload], values: Sequence[Any]) -> Callable[..., Any]:
     types = [type_of(value) for value in values]
     for overload in overloads:
-        if all(map(_accepts, overload.arguments, types)):
+        if all(map(_accepts_type, overload.arguments, types)):
             return overload.implementation
     if name in _BARE or (name in _OPERANDS and types[0].kind in (*_OPERANDS[name], *_TEXTS)):
         raise EvaluationError("no such overload")
@@ -66,7 +66,7 @@ def _choose(name: str, overloads: Sequence[Overload], values: Sequence[Any]) -> 
     raise EvaluationError(f"no such overload: {name}{signature}")
 
 
-def _accepts(wanted: Type, found: Type) -> bool:
+def _accepts_type(wanted: Type, found: Type) -> bool:
     return wanted.kind in _ANY or (
         wanted.kind is found.kind and (wanted.kind is not Kind.OPAQUE or wanted.name == found.name)
     )

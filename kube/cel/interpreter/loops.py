@@ -8,8 +8,16 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, Protocol
 
 from kube.cel.errors import CostExceeded, EvaluationError
-from kube.cel.interpreter.access import entries
-from kube.cel.interpreter.steps import FAILURE, Frame, Run, Step, boolean, spend, work
+from kube.cel.interpreter.access import iteration_range
+from kube.cel.interpreter.steps import (
+    IGNORED_ERROR_WORK,
+    Frame,
+    Run,
+    Step,
+    charge_cost,
+    charge_work,
+    require_bool,
+)
 from kube.cel.syntax.tree import Comprehension, Node
 
 _END: Final = object()
@@ -26,14 +34,14 @@ class Planner(Protocol):
 
     def plan(self, node: Node) -> Step: ...
 
-    def allot(self) -> int: ...
+    def allocate_slot(self) -> int: ...
 
 
 def plan_loop(planner: Planner, node: Comprehension) -> Step:
     if node.macro == "bind":
-        return _bind(planner, node)
+        return _plan_bind(planner, node)
     over = planner.plan(node.over)
-    slot = planner.allot()
+    slot = planner.allocate_slot()
     first, second = node.variables
     outer = planner.names
     if second:
@@ -47,36 +55,36 @@ def plan_loop(planner: Planner, node: Comprehension) -> Step:
     test = planner.plan(node.test) if node.test else None
     body = planner.plan(node.body)
     planner.names = outer
-    values = _range(over.run, node)
+    values = _build_range_evaluator(over.run, node)
     if node.macro in _CHECK:
-        return Step(_quantifier(values, slot, node, body), over.cost)
-    cheaper = 10 if node.macro == "list" and body.known else 0
-    rounds = _rounds(values, slot, node, test, _KEEP[node.macro] + body.cost - cheaper)
+        return Step(_build_quantifier(values, slot, node, body), over.cost)
+    cheaper = 10 if node.macro == "list" and body.is_constant else 0
+    rounds = _build_filtered_loop(values, slot, node, test, _KEEP[node.macro] + body.cost - cheaper)
     return Step(_COLLECTORS[node.macro](rounds, slot, body.run), over.cost)
 
 
-def _range(run: Run, node: Comprehension) -> Run:
+def _build_range_evaluator(run: Run, node: Comprehension) -> Run:
     """Builds a closure that returns the elements to iterate over and charges for reading the loop's result."""
     pairs = bool(node.variables[1])
     cost = 2 if node.macro == "exists_one" else 1
 
-    def values(frame: Frame) -> Any:
+    def evaluate_range(frame: Frame) -> Any:
         found = run(frame)
         if pairs or type(found) is not list:
-            found = entries(found, pairs=pairs)
+            found = iteration_range(found, pairs=pairs)
         frame[0] -= cost
-        work(frame, 50 * len(found))
+        charge_work(frame, 50 * len(found))
         return found
 
-    return values
+    return evaluate_range
 
 
-def _quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
+def _build_quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
     """Plans `all` or `exists`. An error for one element is ignored if another element decides the result."""
     decisive = node.macro == "exists"
     check = _CHECK[node.macro]
     cost = check + 1 + body.cost
-    test = boolean(body.run, node.body.type)
+    test = require_bool(body.run, node.body.type)
 
     def run(frame: Frame) -> Any:
         failure: EvaluationError | None = None
@@ -84,7 +92,7 @@ def _quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
         for frame[slot] in rest:
             frame[0] -= cost
             if frame[0] < 0:
-                spend(frame, 0)
+                charge_cost(frame, 0)
             try:
                 if test(frame) is decisive:
                     frame[0] -= 0 if next(rest, _END) is _END else check
@@ -93,7 +101,7 @@ def _quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
                 raise
             except EvaluationError as error:
                 failure = failure or error
-                work(frame, FAILURE)
+                charge_work(frame, IGNORED_ERROR_WORK)
         if failure:
             raise failure
         return not decisive
@@ -101,7 +109,7 @@ def _quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
     return run
 
 
-def _rounds(
+def _build_filtered_loop(
     values: Run, slot: int, node: Comprehension, test: Step | None, cost: int
 ) -> Callable[[Frame], Iterator[bool]]:
     """Builds a closure that binds the loop variable to each element that passes the filter, and charges
@@ -109,24 +117,24 @@ def _rounds(
 
     If the filter raises for several elements, the last error is reported.
     """
-    passes = boolean(test.run, node.test.type) if test and node.test else None
+    passes = require_bool(test.run, node.test.type) if test and node.test else None
     price = test.cost if test else 0
 
     def run(frame: Frame) -> Iterator[bool]:
         over = values(frame)
         failure: EvaluationError | None = None
         for frame[slot] in over:
-            spend(frame, price)
+            charge_cost(frame, price)
             try:
                 kept = passes is None or passes(frame)
             except CostExceeded:
                 raise
             except EvaluationError as error:
                 failure = error
-                work(frame, FAILURE)
+                charge_work(frame, IGNORED_ERROR_WORK)
                 continue
             if kept:
-                spend(frame, cost)
+                charge_cost(frame, cost)
                 yield True
         if failure:
             raise failure
@@ -134,7 +142,7 @@ def _rounds(
     return run
 
 
-def _collect(entries: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
+def _collect_map_entries(entries: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
     built: dict[Any, Any] = {}
     for key, value in entries:
         if key in built:
@@ -146,20 +154,20 @@ def _collect(entries: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
 _Rounds = Callable[[Frame], Iterator[bool]]
 _COLLECTORS: Final[dict[str, Callable[[_Rounds, int, Run], Run]]] = {
     "entries": lambda rounds, _, run: (
-        lambda frame: _collect(entry for _ in rounds(frame) for entry in run(frame).items())
+        lambda frame: _collect_map_entries(entry for _ in rounds(frame) for entry in run(frame).items())
     ),
     "exists_one": lambda rounds, _, __: lambda frame: sum(rounds(frame)) == 1,
     "list": lambda rounds, _, run: lambda frame: [run(frame) for _ in rounds(frame)],
     "map": lambda rounds, slot, run: (
-        lambda frame: _collect((frame[slot][0], run(frame)) for _ in rounds(frame))
+        lambda frame: _collect_map_entries((frame[slot][0], run(frame)) for _ in rounds(frame))
     ),
 }
 
 
-def _bind(planner: Planner, node: Comprehension) -> Step:
+def _plan_bind(planner: Planner, node: Comprehension) -> Step:
     """Plans the zero-iteration comprehension that `optMap` expands to, which only binds a value to a name."""
     value = planner.plan(node.fold.initial)
-    slot = planner.allot()
+    slot = planner.allocate_slot()
     outer = planner.names
     planner.names = outer | {node.fold.accumulator: Step(lambda frame: frame[slot])}
     body = planner.plan(node.body)

@@ -14,7 +14,15 @@ from kube.cel.errors import CostExceeded, EvaluationError
 from kube.cel.interpreter import access
 from kube.cel.interpreter.calls import plan_call
 from kube.cel.interpreter.loops import plan_loop
-from kube.cel.interpreter.steps import FAILURE, Frame, Run, Step, boolean, constant, work
+from kube.cel.interpreter.steps import (
+    IGNORED_ERROR_WORK,
+    Frame,
+    Run,
+    Step,
+    charge_work,
+    constant_step,
+    require_bool,
+)
 from kube.cel.syntax import tree as syntax
 from kube.cel.types import Kind, Type
 from kube.cel.values import NONE, Optional, type_of
@@ -30,66 +38,68 @@ class Planner:
         self.names = {**types, **inputs}
         self.size = len(variables) + 2
 
-    def allot(self) -> int:
+    def allocate_slot(self) -> int:
         """Allocate a slot in the frame for one more variable."""
         self.size += 1
         return self.size - 1
 
     def plan(self, node: syntax.Node) -> Step:
         """Returns the step that evaluates a node to a CEL value."""
-        step = self.reference(node)
+        step = self.plan_reference(node)
         if step is None:
             planned: Step = _PLANS[type(node)](self, node)
             return planned
-        if not (step.known or _is_conditional(node) or (isinstance(node, syntax.Select) and node.test)):
+        if not (step.is_constant or _is_conditional(node) or (isinstance(node, syntax.Select) and node.test)):
             step = step._replace(cost=step.cost + 1)
-        return step.converted(node.type)
+        return step.with_conversion(node.type)
 
-    def operand(self, node: syntax.Node) -> Step:
+    def plan_operand(self, node: syntax.Node) -> Step:
         """Returns the step for the operand of a selection or a branch of `?:`, where a variable costs nothing."""
-        return self.reference(node) or self.plan(node)
+        return self.plan_reference(node) or self.plan(node)
 
-    def reference(self, node: syntax.Node) -> Step | None:
+    def plan_reference(self, node: syntax.Node) -> Step | None:
         """Returns the step for a variable, field access, index or `?:` node, or None for any other node."""
         if isinstance(node, syntax.Identifier):
             return self.names[node.name.removeprefix(".")]
         if isinstance(node, syntax.Select):
-            return self.names.get(syntax.qualified(node)) or self.select(node)
+            return self.names.get(syntax.qualified_name(node)) or self.plan_select(node)
         if isinstance(node, syntax.Call) and node.function in _INDEXING:
-            return self.index(node)
+            return self.plan_index(node)
         if isinstance(node, syntax.Call) and node.function == "_?_:_":
-            return self.conditional(node)
+            return self.plan_conditional(node)
         return None
 
-    def select(self, node: syntax.Select) -> Step:
-        step = self.operand(node.operand)
-        declared = _unwrapped(node.operand.type)
+    def plan_select(self, node: syntax.Select) -> Step:
+        step = self.plan_operand(node.operand)
+        declared = _unwrap_optional_type(node.operand.type)
         key, is_object = field_key(declared, node.field), declared.kind is Kind.OBJECT
         if node.test:
             cost = step.cost + (not _is_conditional(node.operand))
-            return Step(access.presence(step.run, key, is_object=is_object), cost)
+            return Step(access.build_presence_test(step.run, key, is_object=is_object), cost)
         if is_optional(node.operand.type):
-            return Step(access.optional_field(step.run, key, is_object=is_object), step.cost)
-        return Step(access.field(step.run, key, is_object=is_object), step.cost + 1, raw=step.raw)
+            return Step(access.build_optional_field_access(step.run, key, is_object=is_object), step.cost)
+        return Step(
+            access.build_field_access(step.run, key, is_object=is_object), step.cost + 1, raw=step.raw
+        )
 
-    def index(self, node: syntax.Call) -> Step:
+    def plan_index(self, node: syntax.Call) -> Step:
         target, position = node.arguments
-        declared = _unwrapped(target.type)
+        declared = _unwrap_optional_type(target.type)
         if node.function == "_?._" and declared.kind is Kind.OBJECT and isinstance(position, syntax.Literal):
-            step = self.operand(target).converted(target.type)
+            step = self.plan_operand(target).with_conversion(target.type)
             name = field_key(declared, position.value)
-            return Step(access.optional_field(step.run, name, is_object=True), step.cost)
-        step = self.operand(target).converted(target.type)
-        key = self.operand(position).converted(position.type)
+            return Step(access.build_optional_field_access(step.run, name, is_object=True), step.cost)
+        step = self.plan_operand(target).with_conversion(target.type)
+        key = self.plan_operand(position).with_conversion(position.type)
         if node.function != "_[_]" or is_optional(target.type):
-            return Step(access.optional_item(step.run, key.run), step.cost + key.cost)
-        return Step(access.item(step.run, key.run), step.cost + key.cost + 1)
+            return Step(access.build_optional_index_access(step.run, key.run), step.cost + key.cost)
+        return Step(access.build_index_access(step.run, key.run), step.cost + key.cost + 1)
 
-    def conditional(self, node: syntax.Call) -> Step:
+    def plan_conditional(self, node: syntax.Call) -> Step:
         condition, *branches = node.arguments
         decided = self.plan(condition)
-        then, otherwise = (self.operand(branch).converted(branch.type) for branch in branches)
-        test = boolean(decided.run, condition.type)
+        then, otherwise = (self.plan_operand(branch).with_conversion(branch.type) for branch in branches)
+        test = require_bool(decided.run, condition.type)
 
         def run(frame: Frame) -> Any:
             chosen = then if test(frame) else otherwise
@@ -98,22 +108,22 @@ class Planner:
 
         return Step(run, decided.cost)
 
-    def list_literal(self, node: syntax.ListLiteral) -> Step:
+    def plan_list_literal(self, node: syntax.ListLiteral) -> Step:
         steps = [self.plan(element) for element in node.elements]
         runs = [step.run for step in steps]
         if node.optional:
             rows = [(run, index in node.optional) for index, run in enumerate(runs)]
-            return _literal(lambda frame: _build_list(frame, rows), steps, 10)
-        return _literal(lambda frame: [run(frame) for run in runs], steps, 10)
+            return _build_literal_step(lambda frame: _build_list(frame, rows), steps, 10)
+        return _build_literal_step(lambda frame: [run(frame) for run in runs], steps, 10)
 
-    def map_literal(self, node: syntax.MapLiteral) -> Step:
+    def plan_map_literal(self, node: syntax.MapLiteral) -> Step:
         steps = [self.plan(part) for entry in node.entries for part in (entry.key, entry.value)]
         runs = [step.run for step in steps]
         optional = [entry.optional for entry in node.entries]
         rows = list(zip(runs[::2], runs[1::2], optional, strict=True))
-        return _literal(lambda frame: _build_map(frame, rows), steps, 30)
+        return _build_literal_step(lambda frame: _build_map(frame, rows), steps, 30)
 
-    def object_literal(self, node: syntax.ObjectLiteral) -> Step:
+    def plan_object_literal(self, node: syntax.ObjectLiteral) -> Step:
         steps = [self.plan(entry.value) for entry in node.entries]
         keys = [
             field_key(node.type, entry.key.value)
@@ -121,18 +131,19 @@ class Planner:
             if isinstance(entry.key, syntax.Literal)
         ]
         rows = [
-            (constant(key).run, step.run, entry.optional)
+            (constant_step(key).run, step.run, entry.optional)
             for key, step, entry in zip(keys, steps, node.entries, strict=True)
         ]
         return Step(lambda frame: _build_map(frame, rows), 40 + sum(step.cost for step in steps))
 
-    def logical(self, node: syntax.Call) -> Step:
+    def plan_logical_operator(self, node: syntax.Call) -> Step:
         """Plans `&&` or `||`. An error in one operand is ignored if another operand decides the result."""
         decisive = node.function == "_||_"
         steps = [self.plan(argument) for argument in node.arguments]
         costs = [0, *(step.cost for step in steps[1:])]
         tests = [
-            boolean(step.run, argument.type) for step, argument in zip(steps, node.arguments, strict=True)
+            require_bool(step.run, argument.type)
+            for step, argument in zip(steps, node.arguments, strict=True)
         ]
         terms = tuple(zip(tests, costs, strict=True))
 
@@ -147,23 +158,23 @@ class Planner:
                     raise
                 except EvaluationError as error:
                     failure = failure or error
-                    work(frame, FAILURE)
+                    charge_work(frame, IGNORED_ERROR_WORK)
             if failure:
                 raise failure
             return not decisive
 
         return Step(run, steps[0].cost)
 
-    def call(self, node: syntax.Call) -> Step:
+    def plan_call_node(self, node: syntax.Call) -> Step:
         if node.function in ("_&&_", "_||_"):
-            return self.logical(node)
+            return self.plan_logical_operator(node)
         if node.function in ("or", "orValue"):
-            return self.alternative(node)
+            return self.plan_optional_or(node)
         arguments = node.arguments if node.target is None else [node.target, *node.arguments]
         steps = [self.plan(argument) for argument in arguments]
         return plan_call(node, arguments, steps)
 
-    def alternative(self, node: syntax.Call) -> Step:
+    def plan_optional_or(self, node: syntax.Call) -> Step:
         """Plans `a.or(b)` or `a.orValue(b)`. The call itself costs nothing, and `b` is evaluated only if `a`
         is empty.
         """
@@ -192,7 +203,7 @@ def _is_conditional(node: syntax.Node) -> bool:
             return isinstance(node, syntax.Call) and node.function == "_?_:_"
 
 
-def _unwrapped(declared: Type) -> Type:
+def _unwrap_optional_type(declared: Type) -> Type:
     """Returns the type inside an optional type. Other types are returned as they are."""
     return declared.parameters[0] if is_optional(declared) else declared
 
@@ -203,9 +214,9 @@ def field_key(declared: Type, field: str) -> str:
     return known.key if known else field
 
 
-def _literal(build: Run, steps: list[Step], cost: int) -> Step:
-    if all(step.known for step in steps):
-        return constant(build([]))
+def _build_literal_step(build: Run, steps: list[Step], cost: int) -> Step:
+    if all(step.is_constant for step in steps):
+        return constant_step(build([]))
     return Step(build, cost + sum(step.cost for step in steps))
 
 
@@ -246,10 +257,10 @@ def _build_map(frame: Frame, rows: list[tuple[Run, Run, bool]]) -> dict[Any, Any
 
 
 _PLANS: Final[dict[type[syntax.Node], Callable[..., Step]]] = {
-    syntax.Call: Planner.call,
+    syntax.Call: Planner.plan_call_node,
     syntax.Comprehension: plan_loop,
-    syntax.ListLiteral: Planner.list_literal,
-    syntax.Literal: lambda _, node: constant(node.value),
-    syntax.MapLiteral: Planner.map_literal,
-    syntax.ObjectLiteral: Planner.object_literal,
+    syntax.ListLiteral: Planner.plan_list_literal,
+    syntax.Literal: lambda _, node: constant_step(node.value),
+    syntax.MapLiteral: Planner.plan_map_literal,
+    syntax.ObjectLiteral: Planner.plan_object_literal,
 }

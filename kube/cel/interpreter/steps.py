@@ -30,10 +30,10 @@ class Step(NamedTuple):
     raw: bool = False
 
     @property
-    def known(self) -> bool:
+    def is_constant(self) -> bool:
         return self.constant is not _VARIABLE
 
-    def converted(self, declared: Type) -> "Step":
+    def with_conversion(self, declared: Type) -> "Step":
         """Returns a step that converts this step's raw JSON result to a CEL value."""
         if not self.raw:
             return self
@@ -44,39 +44,39 @@ class Step(NamedTuple):
         return Step(lambda frame: convert(run(frame)), self.cost)
 
 
-def constant(value: Any) -> Step:
+def constant_step(value: Any) -> Step:
     return Step(lambda _: value, 0, value)
 
 
-def spend(frame: Frame, cost: int) -> None:
+def charge_cost(frame: Frame, cost: int) -> None:
     frame[0] -= cost
     if frame[0] < 0:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")
 
 
-MOST_WORK: Final = 100_000_000
+MAX_WORK: Final = 100_000_000
 """The work limit for one evaluation, in units of about 10 ns."""
-FAILURE: Final = 500
+IGNORED_ERROR_WORK: Final = 500
 """The work charged for raising an error that `&&`, `||` or a loop then ignores."""
 WORK_PER_COST: Final = 10
 """The number of work units that take about as long as one unit of CEL cost."""
 
 
-def work(frame: Frame, steps: int) -> None:
+def charge_work(frame: Frame, steps: int) -> None:
     frame[1] -= steps
     if frame[1] < 0:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")
 
 
-def boolean(run: Run, declared: Type) -> Run:
+def require_bool(run: Run, declared: Type) -> Run:
     """Wraps a closure to reject non-bool results at run time, unless its static type is already bool."""
     if declared == BOOL:
         return run
 
-    def test(frame: Frame) -> bool:
+    def run_checked(frame: Frame) -> bool:
         value = run(frame)
         if value is True or value is False:
             return value
         raise EvaluationError("no such overload")
 
-    return test
+    return run_checked

@@ -14,13 +14,13 @@ from kube.apimachinery import names
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
 from kube.cel.library import costs
-from kube.cel.types import BOOL, STRING, Type, opaque
+from kube.cel.types import BOOL, STRING, Type, opaque_type
 
-AUTHORIZER: Final = opaque("kubernetes.authorization.Authorizer")
-PATH_CHECK: Final = opaque("kubernetes.authorization.PathCheck")
-GROUP_CHECK: Final = opaque("kubernetes.authorization.GroupCheck")
-RESOURCE_CHECK: Final = opaque("kubernetes.authorization.ResourceCheck")
-DECISION: Final = opaque("kubernetes.authorization.Decision")
+AUTHORIZER: Final = opaque_type("kubernetes.authorization.Authorizer")
+PATH_CHECK: Final = opaque_type("kubernetes.authorization.PathCheck")
+GROUP_CHECK: Final = opaque_type("kubernetes.authorization.GroupCheck")
+RESOURCE_CHECK: Final = opaque_type("kubernetes.authorization.ResourceCheck")
+DECISION: Final = opaque_type("kubernetes.authorization.Decision")
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Decision:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class AuthorizationQuery:
     """The attributes of an authorization check. The subject is ``service_account`` if set, and otherwise the
     requesting user.
 
@@ -52,13 +52,13 @@ class Question:
     label_selector: str = ""
 
 
-Decide = Callable[[Question], Decision]
+Decide = Callable[[AuthorizationQuery], Decision]
 
 
 @dataclass(frozen=True, slots=True)
 class _Check:
     decide: Decide
-    question: Question = Question()
+    question: AuthorizationQuery = AuthorizationQuery()
 
 
 class Authorizer(_Check):
@@ -81,74 +81,87 @@ class ResourceCheck(_Check):
     cel_type: ClassVar[Type] = RESOURCE_CHECK
 
 
-def _path(authorizer: Authorizer, path: str) -> _PathCheck:
+def _build_path_check(authorizer: Authorizer, path: str) -> _PathCheck:
     if not path.strip():
         raise EvaluationError("path must not be empty")
     return _PathCheck(authorizer.decide, replace(authorizer.question, path=path))
 
 
-def _group(authorizer: Authorizer, group: str) -> _GroupCheck:
+def _build_group_check(authorizer: Authorizer, group: str) -> _GroupCheck:
     return _GroupCheck(authorizer.decide, replace(authorizer.question, group=group))
 
 
-def _service_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer:
+def _for_service_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer:
     if names.name_is_dns_subdomain(name):
         raise EvaluationError("Invalid service account name")
     if names.name_is_dns_label(namespace):
         raise EvaluationError("Invalid service account namespace")
-    return Authorizer(authorizer.decide, Question(service_account=(namespace, name)))
+    return Authorizer(authorizer.decide, AuthorizationQuery(service_account=(namespace, name)))
 
 
-def _resource(check: _GroupCheck, resource: str) -> ResourceCheck:
+def _build_resource_check(check: _GroupCheck, resource: str) -> ResourceCheck:
     if not resource.strip():
         raise EvaluationError("resource must not be empty")
     return ResourceCheck(check.decide, replace(check.question, resource=resource))
 
 
-def _ask(check: _Check, verb: str) -> Decision:
+def _authorize(check: _Check, verb: str) -> Decision:
     return check.decide(replace(check.question, verb=verb))
 
 
-def _narrowed(function: str, overload: str, field: str, rule: costs.Rule | None = None) -> Overload:
+def _build_setter_overload(
+    function: str, overload: str, field: str, rule: costs.Rule | None = None
+) -> Overload:
     """Builds the overload for a method that sets one field of a resource check."""
 
-    def narrow(check: ResourceCheck, value: str) -> ResourceCheck:
+    def set_field(check: ResourceCheck, value: str) -> ResourceCheck:
         change: dict[str, Any] = {field: value}
         return ResourceCheck(check.decide, replace(check.question, **change))
 
     return Overload(
-        function, overload, (RESOURCE_CHECK, STRING), RESOURCE_CHECK, narrow, member=True, **(rule or {})
+        function, overload, (RESOURCE_CHECK, STRING), RESOURCE_CHECK, set_field, member=True, **(rule or {})
     )
 
 
 FUNCTIONS: Final = (
-    Overload("path", "authorizer_path", (AUTHORIZER, STRING), PATH_CHECK, _path, member=True),
-    Overload("group", "authorizer_group", (AUTHORIZER, STRING), GROUP_CHECK, _group, member=True),
+    Overload("path", "authorizer_path", (AUTHORIZER, STRING), PATH_CHECK, _build_path_check, member=True),
+    Overload("group", "authorizer_group", (AUTHORIZER, STRING), GROUP_CHECK, _build_group_check, member=True),
     Overload(
         "serviceAccount",
         "authorizer_serviceaccount",
         (AUTHORIZER, STRING, STRING),
         AUTHORIZER,
-        _service_account,
+        _for_service_account,
         member=True,
     ),
     Overload(
-        "resource", "groupcheck_resource", (GROUP_CHECK, STRING), RESOURCE_CHECK, _resource, member=True
+        "resource",
+        "groupcheck_resource",
+        (GROUP_CHECK, STRING),
+        RESOURCE_CHECK,
+        _build_resource_check,
+        member=True,
     ),
-    _narrowed("subresource", "resourcecheck_subresource", "subresource"),
-    _narrowed("namespace", "resourcecheck_namespace", "namespace"),
-    _narrowed("name", "resourcecheck_name", "name"),
-    _narrowed("fieldSelector", "authorizer_fieldselector", "field_selector", costs.SELECTOR),
-    _narrowed("labelSelector", "authorizer_labelselector", "label_selector", costs.SELECTOR),
+    _build_setter_overload("subresource", "resourcecheck_subresource", "subresource"),
+    _build_setter_overload("namespace", "resourcecheck_namespace", "namespace"),
+    _build_setter_overload("name", "resourcecheck_name", "name"),
+    _build_setter_overload("fieldSelector", "authorizer_fieldselector", "field_selector", costs.SELECTOR),
+    _build_setter_overload("labelSelector", "authorizer_labelselector", "label_selector", costs.SELECTOR),
     Overload(
-        "check", "pathcheck_check", (PATH_CHECK, STRING), DECISION, _ask, member=True, **costs.AUTHORIZATION
+        "check",
+        "pathcheck_check",
+        (PATH_CHECK, STRING),
+        DECISION,
+        _authorize,
+        member=True,
+        **costs.AUTHORIZATION,
     ),
     Overload(
         "check",
         "resourcecheck_check",
         (RESOURCE_CHECK, STRING),
         DECISION,
-        _ask,
+        _authorize,
         member=True,
         **costs.AUTHORIZATION,
     ),

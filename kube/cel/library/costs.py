@@ -10,11 +10,11 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from kube.cel.costs import Sizes
-from kube.cel.patterns import matching as matching_cost
-from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, Range, exactly
-from kube.cel.standard import traversal
-from kube.cel.standard_costs import matching
+from kube.cel.costs import CostEstimator
+from kube.cel.patterns import regex_match_cost as matching_cost
+from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, Range, exact_range
+from kube.cel.standard import traversal_cost
+from kube.cel.standard_costs import estimate_regex_match
 from kube.cel.syntax.tree import Literal, Node
 from kube.cel.types import Kind
 from kube.cel.values import size
@@ -23,41 +23,41 @@ Rule = Mapping[str, Any]
 _NEW_LIST: Final = 10
 
 
-def _rule(cost: Callable[..., int] | int, estimate: Callable[..., Estimate]) -> Rule:
+def _cost_rule(cost: Callable[..., int] | int, estimate: Callable[..., Estimate]) -> Rule:
     return {"cost": cost, "estimate": estimate}
 
 
-def _reading(times: int, keeps_length: bool = False) -> Rule:
+def _traversal_rule(times: int, keeps_length: bool = False) -> Rule:
     """Returns the cost rule for a function that traverses its first argument ``times`` times."""
 
-    def estimate(sizes: Sizes, text: Node, *_: Node) -> Estimate:
-        length = sizes.size(text)
+    def estimate(sizes: CostEstimator, text: Node, *_: Node) -> Estimate:
+        length = sizes.estimate_size(text)
         return length.scaled(times * TRAVERSAL), length if keeps_length else None
 
-    return _rule(lambda text, *_: traversal(times * size(text)), estimate)
+    return _cost_rule(lambda text, *_: traversal_cost(times * size(text)), estimate)
 
 
-READS_TEXT: Final = _reading(1)
-READS_TEXT_TWICE: Final = _reading(2)
-KEEPS_LENGTH: Final = _reading(1, keeps_length=True)
+READS_TEXT: Final = _traversal_rule(1)
+READS_TEXT_TWICE: Final = _traversal_rule(2)
+KEEPS_LENGTH: Final = _traversal_rule(1, keeps_length=True)
 
 
-def _quote_estimate(sizes: Sizes, text: Node) -> Estimate:
-    length = sizes.size(text)
+def _quote_estimate(sizes: CostEstimator, text: Node) -> Estimate:
+    length = sizes.estimate_size(text)
     return length.scaled(TRAVERSAL), Range(length.least + 2, (length.most * 2 + 2) & UNLIMITED)
 
 
-QUOTE: Final = _rule(lambda text, _: traversal(len(text)), _quote_estimate)
+QUOTE: Final = _cost_rule(lambda text, _: traversal_cost(len(text)), _quote_estimate)
 
 
-def _replace_estimate(sizes: Sizes, text: Node, old: Node, new: Node, *_: Node) -> Estimate:
-    length, found, put = sizes.size(text), sizes.size(old), sizes.size(new)
-    fewest, kept_least = _replacements(length.least, found.most, found.most <= put.least)
-    most, kept_most = _replacements(length.most, found.least, put.most <= found.least)
+def _replace_estimate(sizes: CostEstimator, text: Node, old: Node, new: Node, *_: Node) -> Estimate:
+    length, found, put = sizes.estimate_size(text), sizes.estimate_size(old), sizes.estimate_size(new)
+    fewest, kept_least = _count_replacements(length.least, found.most, found.most <= put.least)
+    most, kept_most = _count_replacements(length.most, found.least, put.most <= found.least)
     return length.scaled(2 * TRAVERSAL), Range(fewest, most).times(put).plus(Range(kept_least, kept_most))
 
 
-def _replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
+def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
     """Returns the number of replacements of a ``found``-character substring in ``length`` characters, and the
     length left unreplaced.
     """
@@ -66,37 +66,37 @@ def _replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
     return (0, length) if keeps else (math.ceil(length / found), 0)
 
 
-REPLACE: Final = _rule(lambda text, *_: traversal(2 * size(text)), _replace_estimate)
+REPLACE: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _replace_estimate)
 
 
-def _split_estimate(sizes: Sizes, text: Node, _: Node, limit: Node | None = None) -> Estimate:
-    length = sizes.size(text)
+def _split_estimate(sizes: CostEstimator, text: Node, _: Node, limit: Node | None = None) -> Estimate:
+    length = sizes.estimate_size(text)
     most = length.most
     if isinstance(limit, Literal) and isinstance(limit.value, int):
         most = limit.value & UNLIMITED
     return length.scaled(2 * TRAVERSAL), Range(0, most)
 
 
-SPLIT: Final = _rule(lambda text, *_: traversal(2 * size(text)), _split_estimate)
+SPLIT: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _split_estimate)
 
 
-def _join_estimate(sizes: Sizes, texts: Node, separator: Node | None = None) -> Estimate:
-    count = sizes.size(texts)
+def _join_estimate(sizes: CostEstimator, texts: Node, separator: Node | None = None) -> Estimate:
+    count = sizes.estimate_size(texts)
     length = count.times(sizes.element_size(texts))
     if separator:
         gaps = Range(max(count.least - 1, 0), max(count.most - 1, 0))
-        length = length.plus(sizes.size(separator).times(gaps))
+        length = length.plus(sizes.estimate_size(separator).times(gaps))
     return length.scaled(TRAVERSAL), length
 
 
-JOIN: Final = _rule(lambda *values: traversal(2 * size(values[-1])), _join_estimate)
+JOIN: Final = _cost_rule(lambda *values: traversal_cost(2 * size(values[-1])), _join_estimate)
 
 
-def _search_estimate(sizes: Sizes, text: Node, pattern: Node, *_: Node) -> Estimate:
-    return matching(sizes, text, pattern)[0], Range(0, sizes.size(text).most)
+def _search_estimate(sizes: CostEstimator, text: Node, pattern: Node, *_: Node) -> Estimate:
+    return estimate_regex_match(sizes, text, pattern)[0], Range(0, sizes.estimate_size(text).most)
 
 
-SEARCH: Final = _rule(lambda text, pattern, *_: matching_cost(text, pattern), _search_estimate)
+SEARCH: Final = _cost_rule(lambda text, pattern, *_: matching_cost(text, pattern), _search_estimate)
 
 
 def _content_cost(value: Any) -> int:
@@ -110,63 +110,69 @@ def _content_cost(value: Any) -> int:
     return sum(map(_content_cost, value)) if isinstance(value, list) else 1
 
 
-def _content_estimate(sizes: Sizes, value: Node, *_: Node) -> Estimate:
+def _content_estimate(sizes: CostEstimator, value: Node, *_: Node) -> Estimate:
     if not value.type.parameters:
-        return sizes.size(value).scaled(TRAVERSAL), None
+        return sizes.estimate_size(value).scaled(TRAVERSAL), None
     each = ONE
     if value.type.parameters[0].kind in (Kind.STRING, Kind.BYTES):
         each = each.plus(sizes.element_size(value).scaled(TRAVERSAL))
-    return sizes.size(value).times(each), None
+    return sizes.estimate_size(value).times(each), None
 
 
-READS_CONTENT: Final = _rule(lambda value, *_: _content_cost(value), _content_estimate)
+READS_CONTENT: Final = _cost_rule(lambda value, *_: _content_cost(value), _content_estimate)
 
 
-def set_operation(passes: int) -> Rule:
+def set_operation_rule(passes: int) -> Rule:
     """Returns the cost rule for a function that compares every element of one list with every element of another."""
 
-    def estimate(sizes: Sizes, left: Node, right: Node) -> Estimate:
-        return sizes.size(left).times(sizes.size(right)).scaled(passes).plus(ONE), None
+    def estimate(sizes: CostEstimator, left: Node, right: Node) -> Estimate:
+        return sizes.estimate_size(left).times(sizes.estimate_size(right)).scaled(passes).plus(ONE), None
 
-    return _rule(lambda left, right, _: 1 + len(left) * len(right) * passes, estimate)
+    return _cost_rule(lambda left, right, _: 1 + len(left) * len(right) * passes, estimate)
 
 
 def _list_estimate(size: Range, factor: float = 1) -> Estimate:
-    return size.scaled(factor).plus(ONE).plus(exactly(_NEW_LIST)), size
+    return size.scaled(factor).plus(ONE).plus(exact_range(_NEW_LIST)), size
 
 
-def _integer(node: Node, default: int) -> int:
+def _int_literal_or_default(node: Node, default: int) -> int:
     if isinstance(node, Literal) and type(node.value) is int:
         return max(node.value, 0)
     return default
 
 
-def _slice_estimate(sizes: Sizes, elements: Node, start: Node, end: Node) -> Estimate:
-    length = _integer(end, sizes.size(elements).most) - _integer(start, 0)
-    return _list_estimate(exactly(length & UNLIMITED))
+def _slice_estimate(sizes: CostEstimator, elements: Node, start: Node, end: Node) -> Estimate:
+    length = _int_literal_or_default(end, sizes.estimate_size(elements).most) - _int_literal_or_default(
+        start, 0
+    )
+    return _list_estimate(exact_range(length & UNLIMITED))
 
 
-def _made_list(estimate: Callable[..., Estimate]) -> Rule:
-    return _rule(lambda *values: len(values[-1]) + 1 + _NEW_LIST, estimate)
+def _list_creation_rule(estimate: Callable[..., Estimate]) -> Rule:
+    return _cost_rule(lambda *values: len(values[-1]) + 1 + _NEW_LIST, estimate)
 
 
-SLICE: Final = _made_list(_slice_estimate)
-REVERSE: Final = _made_list(lambda sizes, elements: _list_estimate(sizes.size(elements)))
-COUNT_UP: Final = _made_list(lambda _, count: _list_estimate(exactly(_integer(count, UNLIMITED))))
+SLICE: Final = _list_creation_rule(_slice_estimate)
+REVERSE: Final = _list_creation_rule(lambda sizes, elements: _list_estimate(sizes.estimate_size(elements)))
+COUNT_UP: Final = _list_creation_rule(
+    lambda _, count: _list_estimate(exact_range(_int_literal_or_default(count, UNLIMITED)))
+)
 
 
 def _flatten_cost(elements: Any, *depth: Any) -> int:
     return len(elements) * (depth[0] if len(depth) == 2 else 1) + 1 + _NEW_LIST
 
 
-def _flatten_estimate(sizes: Sizes, elements: Node, depth: Node | None = None) -> Estimate:
-    return _list_estimate(sizes.size(elements), _integer(depth, UNLIMITED) if depth else 1)
+def _flatten_estimate(sizes: CostEstimator, elements: Node, depth: Node | None = None) -> Estimate:
+    return _list_estimate(
+        sizes.estimate_size(elements), _int_literal_or_default(depth, UNLIMITED) if depth else 1
+    )
 
 
-FLATTEN: Final = _rule(_flatten_cost, _flatten_estimate)
+FLATTEN: Final = _cost_rule(_flatten_cost, _flatten_estimate)
 
 
-def _comparing(argument: int, texts: bool = False) -> Rule:
+def _pairwise_comparison_rule(argument: int, texts: bool = False) -> Rule:
     """Returns the cost rule for a function that compares all pairs of elements in a list."""
 
     def cost(*values: Any) -> int:
@@ -174,18 +180,18 @@ def _comparing(argument: int, texts: bool = False) -> Rule:
         factor = 2 + TRAVERSAL if keys and isinstance(keys[0], (str, bytes)) else 2
         return int(len(keys) ** 2 * factor) + 1 + _NEW_LIST
 
-    def estimate(sizes: Sizes, *arguments: Node) -> Estimate:
-        length = sizes.size(arguments[argument])
+    def estimate(sizes: CostEstimator, *arguments: Node) -> Estimate:
+        length = sizes.estimate_size(arguments[argument])
         return _list_estimate(length.times(length), 2 + TRAVERSAL if texts else 2)
 
-    return _rule(cost, estimate)
+    return _cost_rule(cost, estimate)
 
 
-DISTINCT: Final = _comparing(0)
+DISTINCT: Final = _pairwise_comparison_rule(0)
 
 
-def sorting(kind: Kind, by_keys: bool = False) -> Rule:
-    return _comparing(1 if by_keys else 0, texts=kind in (Kind.STRING, Kind.BYTES))
+def sort_rule(kind: Kind, by_keys: bool = False) -> Rule:
+    return _pairwise_comparison_rule(1 if by_keys else 0, texts=kind in (Kind.STRING, Kind.BYTES))
 
 
 def _address_rule(passes: int, base: int) -> Rule:
@@ -195,19 +201,19 @@ def _address_rule(passes: int, base: int) -> Rule:
 
     def cost(cidr: Any, other: Any, _: Any) -> int:
         octets = -(-cidr.prefix.bits // 8)
-        reads = traversal(2 * octets) + (traversal(octets) if passes == 3 else 0)
-        return reads + base + (traversal(len(other)) if type(other) is str else 0)
+        reads = traversal_cost(2 * octets) + (traversal_cost(octets) if passes == 3 else 0)
+        return reads + base + (traversal_cost(len(other)) if type(other) is str else 0)
 
-    def estimate(sizes: Sizes, _: Node, other: Node) -> Estimate:
+    def estimate(sizes: CostEstimator, _: Node, other: Node) -> Estimate:
         octets = Range(4, 16)
         total = octets.plus(octets).scaled(TRAVERSAL)
         if passes == 3:
             total = total.plus(octets.scaled(TRAVERSAL))
         if other.type.kind is Kind.STRING:
-            total = total.plus(sizes.size(other).scaled(TRAVERSAL))
-        return total.plus(exactly(base)), None
+            total = total.plus(sizes.estimate_size(other).scaled(TRAVERSAL))
+        return total.plus(exact_range(base)), None
 
-    return _rule(cost, estimate)
+    return _cost_rule(cost, estimate)
 
 
 CONTAINS_IP: Final = _address_rule(2, 0)
@@ -216,12 +222,13 @@ CONTAINS_CIDR: Final = _address_rule(3, 1)
 _LONGEST_PATTERN: Final = 128
 
 
-def _validate_estimate(sizes: Sizes, _: Node, text: Node) -> Estimate:
-    return sizes.size(text).scaled(TRAVERSAL).scaled(_LONGEST_PATTERN * PATTERN), None
+def _validate_estimate(sizes: CostEstimator, _: Node, text: Node) -> Estimate:
+    return sizes.estimate_size(text).scaled(TRAVERSAL).scaled(_LONGEST_PATTERN * PATTERN), None
 
 
-VALIDATE: Final = _rule(
-    lambda subject, text, _: traversal(len(text) + 1) * -(-subject.pattern_length // 4), _validate_estimate
+VALIDATE: Final = _cost_rule(
+    lambda subject, text, _: traversal_cost(len(text) + 1) * -(-subject.pattern_length // 4),
+    _validate_estimate,
 )
 
 
@@ -230,12 +237,12 @@ def _selector_cost(length: Range) -> Range:
     characters.
     """
     requirements = length.scaled(0.5).scaled(50)
-    return exactly(_NEW_LIST).plus(length.scaled(TRAVERSAL)).plus(requirements)
+    return exact_range(_NEW_LIST).plus(length.scaled(TRAVERSAL)).plus(requirements)
 
 
-SELECTOR: Final = _rule(
-    lambda _, selector, __: _selector_cost(exactly(len(selector))).most,
-    lambda sizes, _, selector: (_selector_cost(sizes.size(selector)), None),
+SELECTOR: Final = _cost_rule(
+    lambda _, selector, __: _selector_cost(exact_range(len(selector))).most,
+    lambda sizes, _, selector: (_selector_cost(sizes.estimate_size(selector)), None),
 )
-AUTHORIZATION: Final = _rule(350_000, lambda *_: (exactly(350_000), None))
+AUTHORIZATION: Final = _cost_rule(350_000, lambda *_: (exact_range(350_000), None))
 """This cost limits an expression to two authorization checks."""

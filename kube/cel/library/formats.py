@@ -13,10 +13,10 @@ from kube.apimachinery.formats import FORMATS
 from kube.apimachinery.url import UrlError, parse_request_uri
 from kube.cel.functions import Overload
 from kube.cel.library import costs
-from kube.cel.types import STRING, Type, list_of, opaque, optional_of
+from kube.cel.types import STRING, Type, list_of, opaque_type, optional_of
 from kube.cel.values import NONE, Optional
 
-FORMAT: Final = opaque("kubernetes.NamedFormat")
+FORMAT: Final = opaque_type("kubernetes.NamedFormat")
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -34,7 +34,7 @@ class Format:
         return hash(self.name)
 
 
-def _known(format_name: str, complaint: str) -> Callable[[str], Sequence[str]]:
+def _build_format_validator(format_name: str, complaint: str) -> Callable[[str], Sequence[str]]:
     accepts = FORMATS[format_name]
     return lambda text: () if accepts(text) else (complaint,)
 
@@ -50,8 +50,8 @@ def _check_uri(text: str) -> Sequence[str]:
 _NAMED: Final[Mapping[str, Format]] = {
     "dns1123Label": Format("DNS1123Label", names.name_is_dns_label, 30),
     "dns1123Subdomain": Format("DNS1123Subdomain", names.name_is_dns_subdomain, 60),
-    "dns1035Label": Format("DNS1035Label", names.dns1035_label, 30),
-    "qualifiedName": Format("QualifiedName", names.label_key, 60),
+    "dns1035Label": Format("DNS1035Label", names.check_dns1035_label, 30),
+    "qualifiedName": Format("QualifiedName", names.check_label_key, 60),
     "dns1123LabelPrefix": Format("DNS1123LabelPrefix", lambda text: names.name_is_dns_label(text, True), 30),
     "dns1123SubdomainPrefix": Format(
         "DNS1123SubdomainPrefix", lambda text: names.name_is_dns_subdomain(text, True), 60
@@ -59,12 +59,12 @@ _NAMED: Final[Mapping[str, Format]] = {
     "dns1035LabelPrefix": Format(
         "DNS1035LabelPrefix", lambda text: names.name_is_dns1035_label(text, True), 30
     ),
-    "labelValue": Format("LabelValue", names.label_value, 40),
+    "labelValue": Format("LabelValue", names.check_label_value, 40),
     "uri": Format("URI", _check_uri, 1103),
-    "uuid": Format("uuid", _known("uuid", "does not match the UUID format"), 70),
-    "byte": Format("byte", _known("byte", "invalid base64"), 84),
-    "date": Format("date", _known("date", "invalid date"), 71),
-    "datetime": Format("datetime", _known("datetime", "invalid datetime"), 71),
+    "uuid": Format("uuid", _build_format_validator("uuid", "does not match the UUID format"), 70),
+    "byte": Format("byte", _build_format_validator("byte", "invalid base64"), 84),
+    "date": Format("date", _build_format_validator("date", "invalid date"), 71),
+    "datetime": Format("datetime", _build_format_validator("datetime", "invalid datetime"), 71),
 }
 
 
@@ -73,12 +73,12 @@ def _validate(subject: Format, text: str) -> Optional:
     return Optional([*complaints]) if complaints else NONE
 
 
-def _find(name: str) -> Optional:
+def _find_format(name: str) -> Optional:
     found = _NAMED.get(name)
     return Optional(found) if found else NONE
 
 
-def _constant(name: str, value: Any) -> Overload:
+def _build_constant_overload(name: str, value: Any) -> Overload:
     return Overload(f"format.{name}", f"format.{name}", (), FORMAT, lambda: value)
 
 
@@ -92,6 +92,6 @@ FUNCTIONS: Final = (
         member=True,
         **costs.VALIDATE,
     ),
-    Overload("format.named", "format-named", (STRING,), optional_of(FORMAT), _find),
-    *(_constant(name, value) for name, value in _NAMED.items()),
+    Overload("format.named", "format-named", (STRING,), optional_of(FORMAT), _find_format),
+    *(_build_constant_overload(name, value) for name, value in _NAMED.items()),
 )

@@ -12,7 +12,7 @@ from typing import Any, Final
 from kube.apimachinery.gofmt import quote
 from kube.cel import arithmetic, times
 from kube.cel.errors import EvaluationError
-from kube.cel.growth import extent, limit
+from kube.cel.growth import check_step_limit, count_nested_elements
 from kube.cel.types import Kind, Type
 from kube.cel.values import Duration, Timestamp, Uint, type_of
 
@@ -55,7 +55,7 @@ ACCEPTED: Final[dict[str, tuple[tuple[Kind, ...], str]]] = {
 """Maps each format verb to the types that it accepts and the error message for other types."""
 
 
-def refusal(verb: str, found: Type) -> EvaluationError:
+def unsupported_type_error(verb: str, found: Type) -> EvaluationError:
     return EvaluationError(f"error during formatting: {ACCEPTED[verb.lower()][1]}, was given {found.name}")
 
 
@@ -74,31 +74,33 @@ def interpolate(text: str, count: int, render: Callable[[int, str, int | None], 
             raise EvaluationError(f"index {index} out of range")
         if not part:
             raise EvaluationError("unexpected end of string")
-        verb, precision, rest = _clause(part)
+        verb, precision, rest = _parse_clause(part)
         built += [render(index, verb, precision), rest]
         index, position = index + 1, position + 1
     return "".join(built)
 
 
-def _clause(text: str) -> tuple[str, int | None, str]:
+def _parse_clause(text: str) -> tuple[str, int | None, str]:
     precision = None
     if text[0] == ".":
         digits = _DIGITS.match(text, 1)
         written = digits[0] if digits else ""
         text = text[1 + len(written) :]
         if not text:
-            raise _unparsable("error while parsing precision: could not find end of precision specifier")
+            raise _clause_parse_error(
+                "error while parsing precision: could not find end of precision specifier"
+            )
         if not written or len(written) > 18:
             reason = "value out of range" if written else "invalid syntax"
             fault = f"error while converting precision to integer: strconv.Atoi: parsing {quote(written)}: {reason}"
-            raise _unparsable(f"error while parsing precision: {fault}")
+            raise _clause_parse_error(f"error while parsing precision: {fault}")
         precision = int(written)
     if text[0].lower() not in ACCEPTED or text[0] not in "sdfebxXo":
-        raise _unparsable(f'unrecognized formatting clause "{chr(text[0].encode()[0])}"')
+        raise _clause_parse_error(f'unrecognized formatting clause "{chr(text[0].encode()[0])}"')
     return text[0], precision, text[1:]
 
 
-def _unparsable(reason: str) -> EvaluationError:
+def _clause_parse_error(reason: str) -> EvaluationError:
     return EvaluationError(f"could not parse formatting clause: {reason}")
 
 
@@ -109,83 +111,83 @@ def format_text(text: str, values: Sequence[Any]) -> str:
         if found.kind not in ACCEPTED[verb.lower()][0] or (
             verb in "fe" and found.kind is Kind.STRING and value not in _NOT_FINITE
         ):
-            raise refusal(verb, found)
+            raise unsupported_type_error(verb, found)
         return _RENDER[verb](value, precision)
 
     return interpolate(text, len(values), render)
 
 
-def _fixed(value: Any, precision: int | None) -> str:
-    number = _number(value)
+def _format_fixed_point(value: Any, precision: int | None) -> str:
+    number = _to_float(value)
     if not math.isfinite(number):
-        return _symbol(number)
+        return _format_non_finite(number)
     digits = _DEFAULT_PRECISION if precision is None else precision
     if digits > _LARGEST_PRECISION:
         return f"%!(BADPREC){number:,.{_DEFAULT_PRECISION}f}"
     return f"{number:,.{digits}f}"
 
 
-def _scientific(value: Any, precision: int | None) -> str:
+def _format_scientific(value: Any, precision: int | None) -> str:
     width = _DEFAULT_PRECISION if precision is None else precision
     if width > _LARGEST_PRECISION:
-        return f"%!(BADWIDTH){_scientific(value, None)}"
-    number = _number(value)
+        return f"%!(BADWIDTH){_format_scientific(value, None)}"
+    number = _to_float(value)
     if not math.isfinite(number):
-        return _symbol(number).rjust(width)
+        return _format_non_finite(number).rjust(width)
     mantissa, exponent = f"{number:.{_DEFAULT_PRECISION}e}".split("e")
     return f"{mantissa}\u00d710{exponent.lstrip('+').translate(_SUPERSCRIPT)}".rjust(width)
 
 
-def _number(value: Any) -> float:
+def _to_float(value: Any) -> float:
     return _NOT_FINITE[value] if isinstance(value, str) else float(value)
 
 
-def _symbol(number: float) -> str:
+def _format_non_finite(number: float) -> str:
     return "NaN" if math.isnan(number) else "\u221e" if number > 0 else "-\u221e"
 
 
-def _hexadecimal(value: Any, _: Any) -> str:
+def _format_hex(value: Any, _: Any) -> str:
     if isinstance(value, str):
         return value.encode().hex()
     return value.hex() if isinstance(value, bytes) else f"{value:x}"
 
 
-def _plain(value: Any, _: Any = None) -> str:
+def _format_as_string(value: Any, _: Any = None) -> str:
     kind = type(value)
     if kind in _TEXTS:
         return _TEXTS[kind](value)
-    limit(10 * extent(value))
+    check_step_limit(10 * count_nested_elements(value))
     if isinstance(value, Mapping):
-        entries = sorted((_nested_key(key), _nested(found)) for key, found in value.items())
+        entries = sorted((_format_map_key(key), _format_element(found)) for key, found in value.items())
         return f"{{{', '.join(f'{key}:{found}' for key, found in entries)}}}"
-    return f"[{', '.join(map(_nested, value))}]"
+    return f"[{', '.join(map(_format_element, value))}]"
 
 
-def _nested_key(key: Any) -> str:
+def _format_map_key(key: Any) -> str:
     if isinstance(key, str | int):
-        return _nested(key)
+        return _format_element(key)
     raise EvaluationError(
         f"error during formatting: no formatting function for map key of type {type_of(key).name}"
     )
 
 
-def _nested(value: Any) -> str:
+def _format_element(value: Any) -> str:
     """Formats an element of a list or map as a CEL literal."""
     kind = type(value)
     if kind is str:
         return quote(value)
     if kind is bytes:
-        return f"b{quote(_plain(value))}"
+        return f"b{quote(_format_as_string(value))}"
     if kind is Timestamp or kind is Duration:
-        return f'{"timestamp" if kind is Timestamp else "duration"}("{_plain(value)}")'
+        return f'{"timestamp" if kind is Timestamp else "duration"}("{_format_as_string(value)}")'
     if kind is float:
         return f"{value:.6f}" if math.isfinite(value) else f'"{arithmetic.format_double(value)}"'
     if type_of(value).kind is Kind.OPAQUE:
         raise EvaluationError(f"error during formatting: no formatting function for {type_of(value).name}")
-    return _plain(value)
+    return _format_as_string(value)
 
 
-def _decoded(value: bytes) -> str:
+def _decode_utf8(value: bytes) -> str:
     try:
         return value.decode()
     except UnicodeDecodeError:
@@ -196,7 +198,7 @@ def _decoded(value: bytes) -> str:
 
 _TEXTS: Final[dict[type, Callable[[Any], str]]] = {
     bool: lambda value: "true" if value else "false",
-    bytes: _decoded,
+    bytes: _decode_utf8,
     Duration: lambda value: f"{arithmetic.format_fixed(value / 1e9)}s",
     float: arithmetic.format_double,
     int: str,
@@ -207,12 +209,12 @@ _TEXTS: Final[dict[type, Callable[[Any], str]]] = {
     Uint: lambda value: str(int(value)),
 }
 _RENDER: Final[dict[str, Callable[[Any, int | None], str]]] = {
-    "s": _plain,
+    "s": _format_as_string,
     "d": lambda value, _: str(int(value)),
-    "f": _fixed,
-    "e": _scientific,
+    "f": _format_fixed_point,
+    "e": _format_scientific,
     "b": lambda value, _: f"{int(value):b}",
-    "x": _hexadecimal,
-    "X": lambda value, _: _hexadecimal(value, _).upper(),
+    "x": _format_hex,
+    "X": lambda value, _: _format_hex(value, _).upper(),
     "o": lambda value, _: f"{value:o}",
 }

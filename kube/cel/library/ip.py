@@ -12,10 +12,10 @@ from kube.apimachinery.gofmt import quote
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
 from kube.cel.library import costs
-from kube.cel.types import BOOL, INT, STRING, Type, opaque
+from kube.cel.types import BOOL, INT, STRING, Type, opaque_type
 
-IP: Final = opaque("net.IP")
-CIDR: Final = opaque("net.CIDR")
+IP: Final = opaque_type("net.IP")
+CIDR: Final = opaque_type("net.CIDR")
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,11 +38,11 @@ def _parse_ip(text: str) -> Ip:
         raise EvaluationError(message) from None
     if "%" in text:
         raise EvaluationError(f"IP address {quote(text)} with zone value is not allowed")
-    _refuse_mapped(address, text)
+    _reject_ipv4_mapped(address, text)
     return Ip(address)
 
 
-def _refuse_mapped(address: netip.Address, text: str) -> None:
+def _reject_ipv4_mapped(address: netip.Address, text: str) -> None:
     if isinstance(address, IPv6Address) and address.ipv4_mapped:
         raise EvaluationError(f"IPv4-mapped IPv6 address {quote(text)} is not allowed")
 
@@ -51,7 +51,7 @@ def _parse_cidr(text: str) -> Cidr:
     prefix = "network address parse error during conversion from string: "
     try:
         parsed = netip.parse_prefix(text)
-        _refuse_mapped(parsed.address, text)
+        _reject_ipv4_mapped(parsed.address, text)
     except netip.AddressError as error:
         raise EvaluationError(f"{prefix}{prefix}{error}") from None
     except EvaluationError as error:
@@ -94,7 +94,7 @@ def _contains_ip(cidr: Cidr, ip: Ip) -> bool:
     return cidr.prefix.contains(ip.address)
 
 
-def _contains_ip_text(cidr: Cidr, text: str) -> bool:
+def _contains_ip_string(cidr: Cidr, text: str) -> bool:
     try:
         return _contains_ip(cidr, _parse_ip(text))
     except EvaluationError:
@@ -105,7 +105,7 @@ def _contains_cidr(cidr: Cidr, other: Cidr) -> bool:
     return cidr.prefix.contains_prefix(other.prefix)
 
 
-def _test(name: str, check: Any) -> Overload:
+def _build_predicate_overload(name: str, check: Any) -> Overload:
     words = "".join(f"_{char.lower()}" if char.isupper() else char for char in name)
     return Overload(name, f"ip_{words}", (IP,), BOOL, check, member=True)
 
@@ -125,11 +125,11 @@ FUNCTIONS: Final = (
     ),
     Overload("string", "ip_to_string", (IP,), STRING, lambda ip: str(ip.address)),
     Overload("family", "ip_family", (IP,), INT, lambda ip: ip.address.version, member=True),
-    _test("isUnspecified", lambda ip: ip.address.is_unspecified),
-    _test("isLoopback", lambda ip: ip.address.is_loopback),
-    _test("isLinkLocalMulticast", _is_link_local_multicast),
-    _test("isLinkLocalUnicast", lambda ip: ip.address.is_link_local),
-    _test("isGlobalUnicast", _is_global_unicast),
+    _build_predicate_overload("isUnspecified", lambda ip: ip.address.is_unspecified),
+    _build_predicate_overload("isLoopback", lambda ip: ip.address.is_loopback),
+    _build_predicate_overload("isLinkLocalMulticast", _is_link_local_multicast),
+    _build_predicate_overload("isLinkLocalUnicast", lambda ip: ip.address.is_link_local),
+    _build_predicate_overload("isGlobalUnicast", _is_global_unicast),
     Overload("cidr", "string_to_cidr", _FROM_TEXT, CIDR, _parse_cidr, **costs.READS_TEXT),
     Overload("isCIDR", "is_cidr", _FROM_TEXT, BOOL, _is_cidr, **costs.READS_TEXT),
     Overload("string", "cidr_to_string", (CIDR,), STRING, lambda cidr: str(cidr.prefix)),
@@ -141,7 +141,7 @@ FUNCTIONS: Final = (
         "cidr_contains_ip_string",
         (CIDR, STRING),
         BOOL,
-        _contains_ip_text,
+        _contains_ip_string,
         member=True,
         **costs.CONTAINS_IP,
     ),

@@ -11,7 +11,7 @@ from typing import Any, Final
 from kube.cel import arithmetic, times
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
-from kube.cel.growth import extent, limit
+from kube.cel.growth import check_step_limit, count_nested_elements
 from kube.cel.library import costs
 from kube.cel.types import (
     BOOL,
@@ -24,9 +24,9 @@ from kube.cel.types import (
     TIMESTAMP,
     UINT,
     list_of,
-    parameter,
+    type_parameter,
 )
-from kube.cel.values import Duration, Uint, equal, less, type_of
+from kube.cel.values import Duration, Uint, equal, is_less_than, type_of
 
 _COMPARABLE: Final = {
     "int": INT,
@@ -40,31 +40,31 @@ _COMPARABLE: Final = {
 }
 _SUMS: Final[dict[str, tuple[Any, Callable[[Any, Any], Any]]]] = {
     "int": (0, arithmetic.add),
-    "uint": (Uint(0), lambda left, right: arithmetic.unsigned(int(left) + int(right))),
+    "uint": (Uint(0), lambda left, right: arithmetic.check_uint64(int(left) + int(right))),
     "double": (0.0, lambda left, right: left + right),
-    "duration": (Duration(0), lambda left, right: times.duration(left + right)),
+    "duration": (Duration(0), lambda left, right: times.checked_duration(left + right)),
 }
 """Maps each summable type to its zero value and its addition function."""
 
 
 def _is_sorted(elements: Sequence[Any]) -> bool:
-    return not any(less(after, before) for before, after in pairwise(elements))
+    return not any(is_less_than(after, before) for before, after in pairwise(elements))
 
 
-def _sum(kind: str) -> Callable[[Iterable[Any]], Any]:
+def _build_sum_function(kind: str) -> Callable[[Iterable[Any]], Any]:
     zero, add = _SUMS[kind]
 
-    def total(elements: Iterable[Any]) -> Any:
+    def sum_elements(elements: Iterable[Any]) -> Any:
         result = zero
         for element in elements:
             result = add(result, element)
         return result
 
-    return total
+    return sum_elements
 
 
-def _extreme(name: str, better: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any]], Any]:
-    def find(elements: Sequence[Any]) -> Any:
+def _build_min_max_function(name: str, better: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any]], Any]:
+    def find_extreme(elements: Sequence[Any]) -> Any:
         if not elements:
             raise EvaluationError(f"{name} called on empty list")
         best = elements[0]
@@ -73,14 +73,14 @@ def _extreme(name: str, better: Callable[[Any, Any], bool]) -> Callable[[Sequenc
                 best = element
         return best
 
-    return find
+    return find_extreme
 
 
-_MIN: Final = _extreme("min", less)
-_MAX: Final = _extreme("max", lambda element, best: less(best, element))
+_MIN: Final = _build_min_max_function("min", is_less_than)
+_MAX: Final = _build_min_max_function("max", lambda element, best: is_less_than(best, element))
 
 
-def _are_simple(*lists: Sequence[Any]) -> bool:
+def _all_strings_or_all_ints(*lists: Sequence[Any]) -> bool:
     """Returns whether the elements are all strings or all ints, in which case Python's fast comparison
     matches CEL's.
     """
@@ -88,7 +88,7 @@ def _are_simple(*lists: Sequence[Any]) -> bool:
 
 
 def _index_of(elements: Sequence[Any], wanted: Any) -> int:
-    if _are_simple(elements, (wanted,)):
+    if _all_strings_or_all_ints(elements, (wanted,)):
         return elements.index(wanted) if wanted in elements else -1
     return next((index for index, element in enumerate(elements) if equal(element, wanted)), -1)
 
@@ -114,15 +114,15 @@ def _slice(elements: Sequence[Any], start: int, end: int) -> list[Any]:
 def _flatten(elements: Sequence[Any], depth: int = 1) -> list[Any]:
     if depth < 0:
         raise EvaluationError("level must be non-negative")
-    limit(10 * extent(elements))
-    return _flattened(elements, depth)
+    check_step_limit(10 * count_nested_elements(elements))
+    return _flatten_recursively(elements, depth)
 
 
-def _flattened(elements: Iterable[Any], depth: int) -> list[Any]:
+def _flatten_recursively(elements: Iterable[Any], depth: int) -> list[Any]:
     flat = []
     for element in elements:
         if depth and isinstance(element, Sequence) and not isinstance(element, (str, bytes)):
-            flat += _flattened(element, depth - 1)
+            flat += _flatten_recursively(element, depth - 1)
         else:
             flat.append(element)
     return flat
@@ -143,9 +143,9 @@ def _sort_by(elements: Sequence[Any], keys: Sequence[Any]) -> list[Any]:
 
 
 def _distinct(elements: Sequence[Any]) -> list[Any]:
-    if _are_simple(elements):
+    if _all_strings_or_all_ints(elements):
         return list(dict.fromkeys(elements))
-    limit(10 * len(elements) ** 2)
+    check_step_limit(10 * len(elements) ** 2)
     found: list[Any] = []
     for element in elements:
         if _index_of(found, element) < 0:
@@ -153,36 +153,36 @@ def _distinct(elements: Sequence[Any]) -> list[Any]:
     return found
 
 
-def _contains(elements: Sequence[Any], wanted: Sequence[Any]) -> bool:
-    if _are_simple(elements, wanted):
+def _contains_all(elements: Sequence[Any], wanted: Sequence[Any]) -> bool:
+    if _all_strings_or_all_ints(elements, wanted):
         return set(wanted) <= set(elements)
-    limit(10 * len(elements) * len(wanted))
+    check_step_limit(10 * len(elements) * len(wanted))
     return all(_index_of(elements, element) >= 0 for element in wanted)
 
 
 def _equivalent(left: Sequence[Any], right: Sequence[Any]) -> bool:
-    return _contains(left, right) and _contains(right, left)
+    return _contains_all(left, right) and _contains_all(right, left)
 
 
 def _intersects(left: Sequence[Any], right: Sequence[Any]) -> bool:
-    if _are_simple(left, right):
+    if _all_strings_or_all_ints(left, right):
         return not set(left).isdisjoint(right)
-    limit(10 * len(left) * len(right))
+    check_step_limit(10 * len(left) * len(right))
     return any(_index_of(right, element) >= 0 for element in left)
 
 
-def _count_up(count: int) -> list[int]:
-    limit(10 * count)
+def _build_range(count: int) -> list[int]:
+    check_step_limit(10 * count)
     return [*range(count)]
 
 
-_A: Final = parameter("A")
-_T: Final = parameter("T")
+_A: Final = type_parameter("A")
+_T: Final = type_parameter("T")
 _LIST: Final = list_of(_T)
 _TWO: Final = (_LIST, _LIST)
 
 
-def _for_each_type() -> list[Overload]:
+def _per_type_overloads() -> list[Overload]:
     """Returns the overloads of the functions that are declared once per element type."""
     rows = []
     for name, kind in _COMPARABLE.items():
@@ -210,7 +210,7 @@ def _for_each_type() -> list[Overload]:
                 elements,
                 _sort,
                 member=True,
-                **costs.sorting(kind.kind),
+                **costs.sort_rule(kind.kind),
             ),
             Overload(
                 "@sortByAssociatedKeys",
@@ -219,7 +219,7 @@ def _for_each_type() -> list[Overload]:
                 _LIST,
                 _sort_by,
                 member=True,
-                **costs.sorting(kind.kind, by_keys=True),
+                **costs.sort_rule(kind.kind, by_keys=True),
             ),
         ]
         if name in _SUMS:
@@ -229,7 +229,7 @@ def _for_each_type() -> list[Overload]:
                     f"list_{name}_sum_{name}",
                     (elements,),
                     kind,
-                    _sum(name),
+                    _build_sum_function(name),
                     member=True,
                     **costs.READS_CONTENT,
                 )
@@ -238,7 +238,7 @@ def _for_each_type() -> list[Overload]:
 
 
 FUNCTIONS: Final = (
-    *_for_each_type(),
+    *_per_type_overloads(),
     Overload(
         "indexOf",
         "list_a_index_of_int",
@@ -278,12 +278,14 @@ FUNCTIONS: Final = (
         **costs.REVERSE,
     ),
     Overload("distinct", "list_distinct", (_LIST,), _LIST, _distinct, member=True, **costs.DISTINCT),
-    Overload("lists.range", "lists_range", (INT,), list_of(INT), _count_up, **costs.COUNT_UP),
-    Overload("sets.contains", "list_sets_contains_list", _TWO, BOOL, _contains, **costs.set_operation(1)),
+    Overload("lists.range", "lists_range", (INT,), list_of(INT), _build_range, **costs.COUNT_UP),
     Overload(
-        "sets.equivalent", "list_sets_equivalent_list", _TWO, BOOL, _equivalent, **costs.set_operation(2)
+        "sets.contains", "list_sets_contains_list", _TWO, BOOL, _contains_all, **costs.set_operation_rule(1)
     ),
     Overload(
-        "sets.intersects", "list_sets_intersects_list", _TWO, BOOL, _intersects, **costs.set_operation(1)
+        "sets.equivalent", "list_sets_equivalent_list", _TWO, BOOL, _equivalent, **costs.set_operation_rule(2)
+    ),
+    Overload(
+        "sets.intersects", "list_sets_intersects_list", _TWO, BOOL, _intersects, **costs.set_operation_rule(1)
     ),
 )

@@ -6,13 +6,13 @@ The behavior follows k8s.io/apiserver/pkg/cel/library/quantity.go.
 from dataclasses import dataclass
 from typing import ClassVar, Final
 
-from kube.apimachinery.quantity import NANO, QuantityError, parse_quantity, small_amount
+from kube.apimachinery.quantity import NANO, QuantityError, as_scaled_int64, parse_quantity
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
 from kube.cel.library import costs
-from kube.cel.types import BOOL, DOUBLE, INT, STRING, Type, opaque
+from kube.cel.types import BOOL, DOUBLE, INT, STRING, Type, opaque_type
 
-QUANTITY: Final = opaque("kubernetes.Quantity")
+QUANTITY: Final = opaque_type("kubernetes.Quantity")
 _INT64: Final = range(-(1 << 63), 1 << 63)
 
 
@@ -28,7 +28,7 @@ class Quantity:
 
     @property
     def nano(self) -> int:
-        return self.number * _power(self.scale + 9)
+        return self.number * _power_of_ten(self.scale + 9)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Quantity) and self.nano == other.nano
@@ -37,7 +37,7 @@ class Quantity:
         return hash(self.nano)
 
 
-def _power(exponent: int) -> int:
+def _power_of_ten(exponent: int) -> int:
     return int(10**exponent)
 
 
@@ -46,7 +46,7 @@ def parse(text: str) -> Quantity:
         nano = parse_quantity(text)
     except QuantityError as error:
         raise EvaluationError(str(error)) from None
-    small = small_amount(text)
+    small = as_scaled_int64(text)
     return Quantity(*small, small=True) if small else Quantity(nano, -9, small=False)
 
 
@@ -64,7 +64,9 @@ def _add(left: Quantity, right: Quantity) -> Quantity:
     if not left.number:
         return right
     scale = min(left.scale, right.scale)
-    number = left.number * _power(left.scale - scale) + right.number * _power(right.scale - scale)
+    number = left.number * _power_of_ten(left.scale - scale) + right.number * _power_of_ten(
+        right.scale - scale
+    )
     return Quantity(number, scale, small=left.small and right.small and number in _INT64)
 
 
@@ -72,7 +74,7 @@ def _sub(left: Quantity, right: Quantity) -> Quantity:
     return _add(left, Quantity(-right.number, right.scale, right.small))
 
 
-def _of(number: int) -> Quantity:
+def _from_int(number: int) -> Quantity:
     return Quantity(number, 0, small=True)
 
 
@@ -117,7 +119,7 @@ FUNCTIONS: Final = (
     Overload("asInteger", "quantity_get_int", (QUANTITY,), INT, _as_integer, member=True),
     Overload("isInteger", "quantity_is_integer", (QUANTITY,), BOOL, _is_integer, member=True),
     Overload("add", "quantity_add", _PAIR, QUANTITY, _add, member=True),
-    Overload("add", "quantity_add_int", _WITH_INT, QUANTITY, lambda a, b: _add(a, _of(b)), member=True),
+    Overload("add", "quantity_add_int", _WITH_INT, QUANTITY, lambda a, b: _add(a, _from_int(b)), member=True),
     Overload("sub", "quantity_sub", _PAIR, QUANTITY, _sub, member=True),
-    Overload("sub", "quantity_sub_int", _WITH_INT, QUANTITY, lambda a, b: _sub(a, _of(b)), member=True),
+    Overload("sub", "quantity_sub_int", _WITH_INT, QUANTITY, lambda a, b: _sub(a, _from_int(b)), member=True),
 )

@@ -10,23 +10,23 @@ from typing import Final
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
 from kube.cel.library import costs
-from kube.cel.patterns import compiled
+from kube.cel.patterns import compile_pattern
 from kube.cel.types import INT, STRING, list_of
 
 
-def _matches(text: str, pattern: str) -> Iterator[str]:
+def _iter_matches(text: str, pattern: str) -> Iterator[str]:
     try:
-        return compiled(pattern).find_all(text)
+        return compile_pattern(pattern).find_all(text)
     except EvaluationError as error:
         raise EvaluationError(f"Illegal regex: {error}") from None
 
 
 def _find(text: str, pattern: str) -> str:
-    return next(_matches(text, pattern), "")
+    return next(_iter_matches(text, pattern), "")
 
 
 def _find_all(text: str, pattern: str, limit: int = -1) -> list[str]:
-    return [*islice(_matches(text, pattern), limit if limit >= 0 else None)]
+    return [*islice(_iter_matches(text, pattern), limit if limit >= 0 else None)]
 
 
 _TWO: Final = (STRING, STRING)

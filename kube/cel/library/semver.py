@@ -11,9 +11,9 @@ from kube.apimachinery.gofmt import quote
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
 from kube.cel.library import costs
-from kube.cel.types import BOOL, INT, STRING, Type, opaque
+from kube.cel.types import BOOL, INT, STRING, Type, opaque_type
 
-SEMVER: Final = opaque("kubernetes.Semver")
+SEMVER: Final = opaque_type("kubernetes.Semver")
 _WORD: Final = re.compile("[0-9A-Za-z-]*")
 _MOST: Final = (1 << 64) - 1
 _PARTS: Final = ("major", "minor", "patch")
@@ -30,65 +30,65 @@ class Semver:
 
 def parse(text: str, normalize: bool = False) -> Semver:
     if normalize:
-        text = _normalized(text)
+        text = _normalize_version(text)
     if not text:
         raise EvaluationError("Version string empty")
     parts = text.split(".", 2)
     if len(parts) != 3:
         raise EvaluationError("No Major.Minor.Patch elements found")
-    major, minor = _number(parts[0], "major"), _number(parts[1], "minor")
+    major, minor = _parse_version_number(parts[0], "major"), _parse_version_number(parts[1], "minor")
     rest, plus, build = parts[2].partition("+")
     patch_text, dash, prerelease = rest.partition("-")
-    patch = _number(patch_text, "patch")
-    identifiers = [_identifier(part) for part in prerelease.split(".")] if dash else []
+    patch = _parse_version_number(patch_text, "patch")
+    identifiers = [_prerelease_sort_key(part) for part in prerelease.split(".")] if dash else []
     for part in build.split(".") if plus else []:
         if not part:
             raise EvaluationError("Build meta data is empty")
-        _check_word(part, "build meta data")
+        _validate_identifier(part, "build meta data")
     # A release sorts after all of its prereleases.
     return Semver((major, minor, patch), (major, minor, patch, not identifiers, tuple(identifiers)))
 
 
-def _number(text: str, part: str) -> int:
+def _parse_version_number(text: str, part: str) -> int:
     if not text.isdecimal() or not text.isascii():
         raise EvaluationError(f"Invalid character(s) found in {part} number {quote(text)}")
     if text != "0" and text[0] == "0":
         raise EvaluationError(f"{part.capitalize()} number must not contain leading zeroes {quote(text)}")
-    return _limited(text)
+    return _parse_uint64(text)
 
 
-def _limited(text: str) -> int:
+def _parse_uint64(text: str) -> int:
     if len(text) > 20 or int(text) > _MOST:
         raise EvaluationError(f"strconv.ParseUint: parsing {quote(text)}: value out of range")
     return int(text)
 
 
-def _identifier(text: str) -> tuple[bool, int, str]:
+def _prerelease_sort_key(text: str) -> tuple[bool, int, str]:
     """Returns the sort key of a prerelease identifier. Numeric identifiers sort before alphanumeric ones."""
     if not text:
         raise EvaluationError("Prerelease is empty")
     if text.isdecimal() and text.isascii():
         if text != "0" and text[0] == "0":
             raise EvaluationError(f"Numeric PreRelease version must not contain leading zeroes {quote(text)}")
-        return False, _limited(text), ""
-    _check_word(text, "prerelease")
+        return False, _parse_uint64(text), ""
+    _validate_identifier(text, "prerelease")
     return True, 0, text
 
 
-def _check_word(text: str, part: str) -> None:
+def _validate_identifier(text: str, part: str) -> None:
     if not _WORD.fullmatch(text):
         raise EvaluationError(f"Invalid character(s) found in {part} {quote(text)}")
 
 
-def _normalized(text: str) -> str:
+def _normalize_version(text: str) -> str:
     """Removes a leading `v` and leading zeros, and adds missing numbers."""
-    parts = [_without_zeros(part) for part in text.removeprefix("v").split(".", 2)]
+    parts = [_strip_leading_zeros(part) for part in text.removeprefix("v").split(".", 2)]
     if len(parts) < 3 and re.search("[+-]", parts[-1]):
         raise EvaluationError("short version cannot contain PreRelease/Build meta data")
     return ".".join([*parts, "0", "0"][:3])
 
 
-def _without_zeros(part: str) -> str:
+def _strip_leading_zeros(part: str) -> str:
     if len(part) < 2:
         return part
     rest = part.lstrip("0")
@@ -107,7 +107,7 @@ def _compare(left: Semver, right: Semver) -> int:
     return (left.order > right.order) - (left.order < right.order)
 
 
-def _part(index: int) -> Overload:
+def _build_getter_overload(index: int) -> Overload:
     name = _PARTS[index]
     return Overload(
         name, f"semver_{name}", (SEMVER,), INT, lambda version: version.numbers[index], member=True
@@ -126,5 +126,5 @@ FUNCTIONS: Final = (
     ),
     Overload("isLessThan", "semver_is_less_than", _PAIR, BOOL, lambda a, b: a.order < b.order, member=True),
     Overload("compareTo", "semver_compare_to", _PAIR, INT, _compare, member=True),
-    *map(_part, range(3)),
+    *map(_build_getter_overload, range(3)),
 )

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
-from kube.cel.growth import limit
+from kube.cel.growth import check_step_limit
 from kube.cel.library import costs
 from kube.cel.library.formatting import format_text
 from kube.cel.types import DYN, INT, STRING, list_of
@@ -32,20 +32,20 @@ _ESCAPES: Final = str.maketrans(
 _POINTER_ESCAPES: Final = str.maketrans({"/": "~1", "~": "~0"})
 
 
-def _check(index: int, length: int | None = None) -> None:
+def _check_index(index: int, length: int | None = None) -> None:
     if index < 0 or (length is not None and index > length):
         raise EvaluationError(f"index out of range: {index}")
 
 
 def _char_at(text: str, index: int) -> str:
-    _check(index, len(text))
+    _check_index(index, len(text))
     return text[index : index + 1]
 
 
 def _index_of(text: str, wanted: str, start: int = 0) -> int:
     if not wanted:
         return start
-    _check(start)
+    _check_index(start)
     return text.find(wanted, start)
 
 
@@ -54,7 +54,7 @@ def _last_index_of(text: str, wanted: str, start: int | None = None) -> int:
         return len(text) if start is None else start
     if start is None:
         return text.rfind(wanted)
-    _check(start)
+    _check_index(start)
     return text.rfind(wanted, 0, start + len(wanted)) if start < len(text) else -1
 
 
@@ -70,12 +70,12 @@ def _split(text: str, separator: str, limit: int = -1) -> list[str]:
 
 def _substring(text: str, start: int, end: int | None = None) -> str:
     if end is None:
-        _check(start, len(text))
+        _check_index(start, len(text))
     elif start > end:
         raise EvaluationError(f"invalid substring range. start: {start}, end: {end}")
     else:
-        _check(start, len(text))
-        _check(end, len(text))
+        _check_index(start, len(text))
+        _check_index(end, len(text))
     return text[start:end]
 
 
@@ -83,13 +83,13 @@ def _join(texts: Any, separator: str = "") -> str:
     for text in texts:
         if type(text) is not str:
             raise EvaluationError(f"join: invalid input: {format_text('%s', [text])}")
-    limit(sum(map(len, texts)) + len(separator) * len(texts))
+    check_step_limit(sum(map(len, texts)) + len(separator) * len(texts))
     return separator.join(texts)
 
 
 def _replace(text: str, old: str, new: str, most: int = -1) -> str:
     count = text.count(old)
-    limit(len(text) + len(new) * (count if most < 0 else min(count, most)))
+    check_step_limit(len(text) + len(new) * (count if most < 0 else min(count, most)))
     return text.replace(old, new, most)
 
 

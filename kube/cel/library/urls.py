@@ -11,9 +11,9 @@ from kube.apimachinery import url
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
 from kube.cel.library import costs
-from kube.cel.types import BOOL, STRING, Type, list_of, map_of, opaque
+from kube.cel.types import BOOL, STRING, Type, list_of, map_of, opaque_type
 
-URL: Final = opaque("kubernetes.URL")
+URL: Final = opaque_type("kubernetes.URL")
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -46,7 +46,7 @@ def _is_url(text: str) -> bool:
     return True
 
 
-def _part(name: str, part: str) -> Overload:
+def _build_getter_overload(name: str, part: str) -> Overload:
     get = attrgetter(f"parsed.{part}")
     return Overload(f"get{name}", f"url_get_{part}", (URL,), STRING, get, member=True)
 
@@ -54,11 +54,11 @@ def _part(name: str, part: str) -> Overload:
 FUNCTIONS: Final = (
     Overload("url", "string_to_url", (STRING,), URL, _parse, **costs.KEEPS_LENGTH),
     Overload("isURL", "is_url_string", (STRING,), BOOL, _is_url),
-    _part("Scheme", "scheme"),
-    _part("Host", "host"),
-    _part("Hostname", "hostname"),
-    _part("Port", "port"),
-    _part("EscapedPath", "escaped_path"),
+    _build_getter_overload("Scheme", "scheme"),
+    _build_getter_overload("Host", "host"),
+    _build_getter_overload("Hostname", "hostname"),
+    _build_getter_overload("Port", "port"),
+    _build_getter_overload("EscapedPath", "escaped_path"),
     Overload(
         "getQuery",
         "url_get_query",

@@ -73,19 +73,19 @@ def declared_type(schema: Schema, name: str, *, is_resource: bool = False) -> Ty
     `metadata` fields.
     """
     if schema.x_kubernetes_int_or_string:
-        length = _LONGEST_TEXT if schema.max_length is None else _octets(schema.max_length)
+        length = _LONGEST_TEXT if schema.max_length is None else _max_utf8_bytes(schema.max_length)
         return Type(Kind.DYN, "dyn", min_size=1, max_elements=length)
     match schema.type:
         case "object":
             return (
-                _map(schema, name)
+                _map_type(schema, name)
                 if _is_schema(schema.additional_properties)
-                else _object(schema, name, is_resource)
+                else _object_type(schema, name, is_resource)
             )
         case "array":
-            return _list(schema, name) if _is_schema(schema.items) else None
+            return _list_type(schema, name) if _is_schema(schema.items) else None
         case "string":
-            return _string(schema)
+            return _string_type(schema)
         case kind:
             return _SCALARS.get(kind)
 
@@ -97,15 +97,15 @@ def _is_schema(value: Any) -> bool:
     return value is not None and not isinstance(value, bool | tuple)
 
 
-def _inner(schema: Schema, name: str) -> Type | None:
+def _nested_type(schema: Schema, name: str) -> Type | None:
     return declared_type(schema, name, is_resource=schema.x_kubernetes_embedded_resource)
 
 
-def _octets(characters: int) -> int:
+def _max_utf8_bytes(characters: int) -> int:
     return max(characters, 0) * 4
 
 
-def _string(schema: Schema) -> Type:
+def _string_type(schema: Schema) -> Type:
     known = _FORMATS.get(schema.format)
     if known is not None:
         return known
@@ -113,7 +113,7 @@ def _string(schema: Schema) -> Type:
         length = _LONGEST_TEXT if schema.max_length is None else max(schema.max_length, 0)
         return Type(Kind.BYTES, "bytes", convert=values.to_bytes, min_size=2, max_elements=length)
     if schema.max_length is not None:
-        return Type(Kind.STRING, "string", min_size=2, max_elements=_octets(schema.max_length))
+        return Type(Kind.STRING, "string", min_size=2, max_elements=_max_utf8_bytes(schema.max_length))
     if schema.enum:
         choices = map(msgspec.json.decode, schema.enum)
         length = max(len(choice.encode()) if isinstance(choice, str) else 0 for choice in choices)
@@ -142,25 +142,27 @@ _FORMATS: Final = {
 }
 
 
-def _list(schema: Schema, name: str) -> Type | None:
-    element = _inner(schema.items, f"{name}.@idx")
+def _list_type(schema: Schema, name: str) -> Type | None:
+    element = _nested_type(schema.items, f"{name}.@idx")
     if element is None:
         return None
     most = (
         (MAX_REQUEST - 2) // (element.min_size + 1) if schema.max_items is None else max(schema.max_items, 0)
     )
-    convert = _element_conversion(schema.items, element)
-    whole = values.list_of(convert) if convert else None
+    convert = _element_converter(schema.items, element)
+    whole = values.list_converter(convert) if convert else None
     if schema.x_kubernetes_list_type in ("map", "set"):
         keys = schema.x_kubernetes_list_map_keys
-        special = values.keyed_list(keys) if schema.x_kubernetes_list_type == "map" else values.SetList
+        special = (
+            values.build_map_list_class(keys) if schema.x_kubernetes_list_type == "map" else values.SetList
+        )
         inner = whole
         whole = special if inner is None else lambda value: special(inner(value))
     return Type(Kind.LIST, "list", (element,), convert=whole, min_size=2, max_elements=most)
 
 
-def _map(schema: Schema, name: str) -> Type | None:
-    value = _inner(schema.additional_properties, f"{name}.@elem")
+def _map_type(schema: Schema, name: str) -> Type | None:
+    value = _nested_type(schema.additional_properties, f"{name}.@elem")
     if value is None:
         return None
     most = (
@@ -168,21 +170,26 @@ def _map(schema: Schema, name: str) -> Type | None:
         if schema.max_properties is None
         else max(schema.max_properties, 0)
     )
-    convert = _element_conversion(schema.additional_properties, value)
-    whole = values.map_of(convert) if convert else None
+    convert = _element_converter(schema.additional_properties, value)
+    whole = values.map_converter(convert) if convert else None
     return Type(Kind.MAP, "map", (_KEY, value), convert=whole, min_size=2, max_elements=most)
 
 
-def _element_conversion(schema: Schema, declared: Type) -> values.Convert | None:
-    return values.nullable(declared.convert) if declared.convert and schema.nullable else declared.convert
+def _element_converter(schema: Schema, declared: Type) -> values.Convert | None:
+    return (
+        values.nullable_converter(declared.convert)
+        if declared.convert and schema.nullable
+        else declared.convert
+    )
 
 
-def _object(schema: Schema, name: str, is_resource: bool) -> Type:
+def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
     parts = {
-        key: (_inner(part, f"{name}.{escape(key)}"), part.default) for key, part in schema.properties.items()
+        key: (_nested_type(part, f"{name}.{escape(key)}"), part.default)
+        for key, part in schema.properties.items()
     }
     if is_resource and not _has_metadata(schema):
-        metadata = Type(Kind.OBJECT, f"{name}.metadata", fields=_names(schema), min_size=2)
+        metadata = Type(Kind.OBJECT, f"{name}.metadata", fields=_metadata_name_fields(schema), min_size=2)
         parts |= {"kind": (_TEXT, NO_RAW), "apiVersion": (_TEXT, NO_RAW), "metadata": (metadata, NO_RAW)}
     fields: dict[str, Field] = {}
     conversions: dict[str, values.Convert] = {}
@@ -195,14 +202,14 @@ def _object(schema: Schema, name: str, is_resource: bool) -> Type:
             if key in WORDS:
                 fields[key] = fields[escaped]  # After a dot, a reserved word needs no escaping.
         if declared.convert:
-            conversions[key] = values.nullable(declared.convert)
+            conversions[key] = values.nullable_converter(declared.convert)
         if key in schema.required and default == NO_RAW:
             size += len(key.encode()) + declared.min_size + 4
-    convert = values.object_with(conversions) if conversions else None
+    convert = values.object_converter(conversions) if conversions else None
     return Type(Kind.OBJECT, name, fields=fields, convert=convert, min_size=size)
 
 
-def _names(schema: Schema) -> dict[str, Field]:
+def _metadata_name_fields(schema: Schema) -> dict[str, Field]:
     """Returns the `name` and `generateName` fields of a resource's metadata. The schema may lower their
     length limits.
     """
@@ -210,7 +217,7 @@ def _names(schema: Schema) -> dict[str, Field]:
     fields = {}
     for key, longest in _LONGEST_NAMES.items():
         limit = declared[key].max_length if key in declared else None
-        length = _octets(longest if limit is None else min(limit, longest))
+        length = _max_utf8_bytes(longest if limit is None else min(limit, longest))
         fields[key] = Field(Type(Kind.STRING, "string", min_size=2, max_elements=length), key)
     return fields
 

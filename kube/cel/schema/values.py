@@ -54,11 +54,11 @@ def to_bytes(text: str) -> bytes:
     )
 
 
-def nullable(convert: Convert) -> Convert:
+def nullable_converter(convert: Convert) -> Convert:
     return lambda value: None if value is None else convert(value)
 
 
-def object_with(fields: Mapping[str, Convert]) -> Convert:
+def object_converter(fields: Mapping[str, Convert]) -> Convert:
 
     def convert_object(value: dict[str, Any]) -> dict[str, Any]:
         return value | {key: convert(value[key]) for key, convert in fields.items() if key in value}
@@ -66,11 +66,11 @@ def object_with(fields: Mapping[str, Convert]) -> Convert:
     return convert_object
 
 
-def map_of(convert: Convert) -> Convert:
+def map_converter(convert: Convert) -> Convert:
     return lambda value: {key: convert(found) for key, found in value.items()}
 
 
-def list_of(convert: Convert) -> Convert:
+def list_converter(convert: Convert) -> Convert:
     return lambda value: [convert(element) for element in value]
 
 
@@ -80,29 +80,29 @@ class SetList(list[Any]):
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, list) or len(self) != len(other):
             return False
-        return set(map(_scalar, self)) == set(map(_scalar, other))
+        return set(map(_scalar_set_key, self)) == set(map(_scalar_set_key, other))
 
     __hash__ = None
 
     def __add__(self, other: Iterable[Any]) -> Self:
-        known = set(map(_scalar, self))
-        added = {key: element for element in other if (key := _scalar(element)) not in known}
+        known = set(map(_scalar_set_key, self))
+        added = {key: element for element in other if (key := _scalar_set_key(element)) not in known}
         return type(self)([*self, *added.values()])
 
 
-def _scalar(value: Any) -> tuple[type, Any]:
+def _scalar_set_key(value: Any) -> tuple[type, Any]:
     """Returns a set key that includes the type, because `True == 1` in Python but not in CEL."""
     if isinstance(value, list | Mapping):
         raise EvaluationError("listSet operations are only supported on lists of scalar values")
     return type(value), value
 
 
-def keyed_list(keys: tuple[str, ...]) -> type[list[Any]]:
+def build_map_list_class(keys: tuple[str, ...]) -> type[list[Any]]:
     """Returns the class for a list with `x-kubernetes-list-type: map`. Elements are identified by ``keys``,
     and `+` replaces those with equal keys.
     """
 
-    def key_of(element: Any) -> tuple[Any, ...]:
+    def element_key(element: Any) -> tuple[Any, ...]:
         found = map(element.get, keys) if isinstance(element, Mapping) else ()
         return tuple((type(value), repr(value)) for value in found)
 
@@ -110,17 +110,17 @@ def keyed_list(keys: tuple[str, ...]) -> type[list[Any]]:
         def __eq__(self, other: object) -> bool:
             if not isinstance(other, list) or len(self) != len(other):
                 return False
-            own = {key_of(element): element for element in self}
-            return own.keys() == set(map(key_of, other)) and all(
-                equal(own[key_of(element)], element) for element in other
+            own = {element_key(element): element for element in self}
+            return own.keys() == set(map(element_key, other)) and all(
+                equal(own[element_key(element)], element) for element in other
             )
 
         __hash__ = None
 
         def __add__(self, other: Iterable[Any]) -> "KeyedList":
-            places, joined = {key_of(element): i for i, element in enumerate(self)}, KeyedList(self)
+            places, joined = {element_key(element): i for i, element in enumerate(self)}, KeyedList(self)
             for element in other:
-                if (place := places.get(key_of(element))) is None:
+                if (place := places.get(element_key(element))) is None:
                     joined.append(element)
                 else:
                     joined[place] = element

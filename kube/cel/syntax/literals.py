@@ -8,33 +8,33 @@ _ESCAPE = re.compile(r"\\(?:([xX])(..)|u(.{4})|U(.{8})|([0-3]..)|(.))", re.DOTAL
 _CHARACTERS = {"a": 7, "b": 8, "f": 12, "n": 10, "r": 13, "t": 9, "v": 11}
 
 
-def number(text: str) -> int:
+def parse_number(text: str) -> int:
     return int(text, 16 if text.startswith(("0x", "-0x")) else 10)
 
 
-def integer(text: str) -> int | None:
+def parse_int(text: str) -> int | None:
     """Returns None if the number doesn't fit into 64 bits."""
-    value = number(text) if len(text) < 25 else 1 << 64
+    value = parse_number(text) if len(text) < 25 else 1 << 64
     return value if -(1 << 63) <= value < 1 << 63 else None
 
 
-def unsigned(text: str) -> Uint | None:
-    value = number(text[:-1]) if len(text) < 25 else 1 << 64
+def parse_uint(text: str) -> Uint | None:
+    value = parse_number(text[:-1]) if len(text) < 25 else 1 << 64
     return Uint(value) if value < 1 << 64 else None
 
 
-def string(text: str) -> str | None:
+def parse_string(text: str) -> str | None:
     """Parses a string literal. Returns None if an escape sequence is not a valid code point."""
     body, raw = _unquote(text)
     if raw or "\\" not in body:
         return body
-    codes = [_code(match) for match in _ESCAPE.finditer(body)]
+    codes = [_escape_code_point(match) for match in _ESCAPE.finditer(body)]
     if any(0xD800 <= code < 0xE000 or code > 0x10FFFF for code in codes):
         return None
-    return _ESCAPE.sub(lambda match: chr(_code(match)), body)
+    return _ESCAPE.sub(lambda match: chr(_escape_code_point(match)), body)
 
 
-def octets(text: str) -> bytes | None:
+def parse_bytes(text: str) -> bytes | None:
     """Parses a bytes literal. Returns None if it contains a Unicode escape, which is not allowed in bytes."""
     body, raw = _unquote(text[1:])
     if raw or "\\" not in body:
@@ -44,7 +44,7 @@ def octets(text: str) -> bytes | None:
     for match in _ESCAPE.finditer(body):
         if match[3] or match[4]:
             return None
-        parts += [body[end : match.start()].encode(), bytes([_code(match) & 0xFF])]
+        parts += [body[end : match.start()].encode(), bytes([_escape_code_point(match) & 0xFF])]
         end = match.end()
     return b"".join([*parts, body[end:].encode()])
 
@@ -56,7 +56,7 @@ def _unquote(text: str) -> tuple[str, bool]:
     return text[width:-width], raw
 
 
-def _code(match: re.Match[str]) -> int:
+def _escape_code_point(match: re.Match[str]) -> int:
     if octal := match[5]:
         return int(octal, 8)
     if character := match[6]:

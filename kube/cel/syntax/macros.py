@@ -27,13 +27,13 @@ def expand(
     """Returns the expansion of a macro call, or None if the call is not a macro."""
     key = function, len(arguments)
     if target is None:
-        return _has(position, arguments[0]) if key == ("has", 1) else None
+        return _expand_has(position, arguments[0]) if key == ("has", 1) else None
     if key in _OPTIONALS:
-        return _optional(position, function, target, arguments)
+        return _expand_optional_map(position, function, target, arguments)
     if key == ("sortBy", 2):
-        return _sort(position, target, arguments)
+        return _expand_sort_by(position, target, arguments)
     loop = _LOOPS.get(key)
-    return _comprehension(position, loop, target, arguments) if loop else None
+    return _expand_comprehension(position, loop, target, arguments) if loop else None
 
 
 def expand_binding(
@@ -49,33 +49,33 @@ def expand_binding(
     variable, value, body = arguments
     if not isinstance(variable, syntax.Identifier):
         raise MacroError(variable.position, "cel.bind() variable names must be simple identifiers")
-    return _bind(_Maker(position), variable.name, value, body)
+    return _build_binding(_NodeFactory(position), variable.name, value, body)
 
 
-def _comprehension(
-    position: int, loop: "_Loop", target: syntax.Node, arguments: list[syntax.Node]
+def _expand_comprehension(
+    position: int, loop: "_ComprehensionMacro", target: syntax.Node, arguments: list[syntax.Node]
 ) -> syntax.Node:
-    variables = _variables(arguments[: loop.variables], loop.complaint)
+    variables = _iteration_variable_names(arguments[: loop.variables], loop.complaint)
     *tests, body = arguments[loop.variables :]
     if loop.filters:
         tests, body = [body], arguments[0]
-    make = _Maker(position)
+    make = _NodeFactory(position)
     parts = _FOLDS[loop.macro](make, tests, body, arguments[0])
     node = syntax.Comprehension(position, loop.macro, target, variables, syntax.Fold(ACCUMULATOR, *parts))
     if loop.macro == "exists_one":
-        tests, body = [body], make.literal(True)
+        tests, body = [body], make.build_literal(True)
     node.test = tests[0] if tests else None
     node.body = body
     return node
 
 
-def _has(position: int, argument: syntax.Node) -> syntax.Node:
+def _expand_has(position: int, argument: syntax.Node) -> syntax.Node:
     if not isinstance(argument, syntax.Select):
         raise MacroError(argument.position, "invalid argument to has() macro")
     return syntax.Select(position, argument.operand, argument.field, test=True)
 
 
-def _variables(arguments: list[syntax.Node], complaint: str) -> tuple[str, str]:
+def _iteration_variable_names(arguments: list[syntax.Node], complaint: str) -> tuple[str, str]:
     names = []
     for argument in arguments:
         if not isinstance(argument, syntax.Identifier):
@@ -89,70 +89,112 @@ def _variables(arguments: list[syntax.Node], complaint: str) -> tuple[str, str]:
     return names[0], names[1] if len(names) == 2 else ""
 
 
-class _Maker:
+class _NodeFactory:
     """Builds the nodes of a macro expansion. All of them get the macro's source position."""
 
     def __init__(self, position: int) -> None:
         self.position = position
 
-    def result(self) -> syntax.Node:
+    def build_accumulator(self) -> syntax.Node:
         return syntax.Identifier(self.position, ACCUMULATOR)
 
-    def literal(self, value: object) -> syntax.Node:
+    def build_literal(self, value: object) -> syntax.Node:
         return syntax.Literal(self.position, value)
 
-    def call(self, function: str, *arguments: syntax.Node) -> syntax.Node:
+    def build_call(self, function: str, *arguments: syntax.Node) -> syntax.Node:
         return syntax.Call(self.position, function, list(arguments))
 
-    def only_if(self, tests: list[syntax.Node], step: syntax.Node) -> syntax.Node:
-        return self.call("_?_:_", tests[0], step, self.result()) if tests else step
+    def build_filtered_step(self, tests: list[syntax.Node], step: syntax.Node) -> syntax.Node:
+        return self.build_call("_?_:_", tests[0], step, self.build_accumulator()) if tests else step
 
 
 _Parts = tuple[syntax.Node, syntax.Node, syntax.Node, syntax.Node]
 """Initial value, condition, step and result of a loop."""
 
 
-def _all(make: _Maker, _: list[syntax.Node], body: syntax.Node, __: syntax.Node) -> _Parts:
-    condition = make.call("@not_strictly_false", make.result())
-    return make.literal(True), condition, make.call("_&&_", make.result(), body), make.result()
+def _build_all_fold(make: _NodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node) -> _Parts:
+    condition = make.build_call("@not_strictly_false", make.build_accumulator())
+    return (
+        make.build_literal(True),
+        condition,
+        make.build_call("_&&_", make.build_accumulator(), body),
+        make.build_accumulator(),
+    )
 
 
-def _exists(make: _Maker, _: list[syntax.Node], body: syntax.Node, __: syntax.Node) -> _Parts:
-    condition = make.call("@not_strictly_false", make.call("!_", make.result()))
-    return make.literal(False), condition, make.call("_||_", make.result(), body), make.result()
+def _build_exists_fold(
+    make: _NodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
+) -> _Parts:
+    condition = make.build_call("@not_strictly_false", make.build_call("!_", make.build_accumulator()))
+    return (
+        make.build_literal(False),
+        condition,
+        make.build_call("_||_", make.build_accumulator(), body),
+        make.build_accumulator(),
+    )
 
 
-def _exists_one(make: _Maker, _: list[syntax.Node], body: syntax.Node, __: syntax.Node) -> _Parts:
-    step = make.only_if([body], make.call("_+_", make.result(), make.literal(1)))
-    return make.literal(0), make.literal(True), step, make.call("_==_", make.result(), make.literal(1))
+def _build_exists_one_fold(
+    make: _NodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
+) -> _Parts:
+    step = make.build_filtered_step(
+        [body], make.build_call("_+_", make.build_accumulator(), make.build_literal(1))
+    )
+    return (
+        make.build_literal(0),
+        make.build_literal(True),
+        step,
+        make.build_call("_==_", make.build_accumulator(), make.build_literal(1)),
+    )
 
 
-def _to_list(make: _Maker, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node) -> _Parts:
-    step = make.call("_+_", make.result(), syntax.ListLiteral(make.position, [body]))
-    return syntax.ListLiteral(make.position, []), make.literal(True), make.only_if(tests, step), make.result()
+def _build_list_fold(
+    make: _NodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
+) -> _Parts:
+    step = make.build_call("_+_", make.build_accumulator(), syntax.ListLiteral(make.position, [body]))
+    return (
+        syntax.ListLiteral(make.position, []),
+        make.build_literal(True),
+        make.build_filtered_step(tests, step),
+        make.build_accumulator(),
+    )
 
 
-def _to_map(make: _Maker, tests: list[syntax.Node], body: syntax.Node, key: syntax.Node) -> _Parts:
-    step = make.call("cel.@mapInsert", make.result(), copy.copy(key), body)
-    return syntax.MapLiteral(make.position, []), make.literal(True), make.only_if(tests, step), make.result()
+def _build_map_fold(
+    make: _NodeFactory, tests: list[syntax.Node], body: syntax.Node, key: syntax.Node
+) -> _Parts:
+    step = make.build_call("cel.@mapInsert", make.build_accumulator(), copy.copy(key), body)
+    return (
+        syntax.MapLiteral(make.position, []),
+        make.build_literal(True),
+        make.build_filtered_step(tests, step),
+        make.build_accumulator(),
+    )
 
 
-def _to_entries(make: _Maker, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node) -> _Parts:
-    step = make.call("cel.@mapInsert", make.result(), body)
-    return syntax.MapLiteral(make.position, []), make.literal(True), make.only_if(tests, step), make.result()
+def _build_entries_fold(
+    make: _NodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
+) -> _Parts:
+    step = make.build_call("cel.@mapInsert", make.build_accumulator(), body)
+    return (
+        syntax.MapLiteral(make.position, []),
+        make.build_literal(True),
+        make.build_filtered_step(tests, step),
+        make.build_accumulator(),
+    )
 
 
-_FOLDS: Final[dict[str, Callable[[_Maker, list[syntax.Node], syntax.Node, syntax.Node], _Parts]]] = {
-    "all": _all,
-    "exists": _exists,
-    "exists_one": _exists_one,
-    "list": _to_list,
-    "map": _to_map,
-    "entries": _to_entries,
+_FOLDS: Final[dict[str, Callable[[_NodeFactory, list[syntax.Node], syntax.Node, syntax.Node], _Parts]]] = {
+    "all": _build_all_fold,
+    "exists": _build_exists_fold,
+    "exists_one": _build_exists_one_fold,
+    "list": _build_list_fold,
+    "map": _build_map_fold,
+    "entries": _build_entries_fold,
 }
 
 
-class _Loop(NamedTuple):
+class _ComprehensionMacro(NamedTuple):
     variables: int
     macro: str
     complaint: str = "argument must be a simple name"
@@ -161,56 +203,58 @@ class _Loop(NamedTuple):
 
 _NO_NAME: Final = "argument is not an identifier"
 _LOOPS: Final = {
-    ("all", 2): _Loop(1, "all"),
-    ("all", 3): _Loop(2, "all"),
-    ("exists", 2): _Loop(1, "exists"),
-    ("exists", 3): _Loop(2, "exists"),
-    ("exists_one", 2): _Loop(1, "exists_one"),
-    ("exists_one", 3): _Loop(2, "exists_one"),
-    ("existsOne", 2): _Loop(1, "exists_one"),
-    ("existsOne", 3): _Loop(2, "exists_one"),
-    ("filter", 2): _Loop(1, "list", _NO_NAME, filters=True),
-    ("map", 2): _Loop(1, "list", _NO_NAME),
-    ("map", 3): _Loop(1, "list", _NO_NAME),
-    ("transformList", 3): _Loop(2, "list"),
-    ("transformList", 4): _Loop(2, "list"),
-    ("transformMap", 3): _Loop(2, "map"),
-    ("transformMap", 4): _Loop(2, "map"),
-    ("transformMapEntry", 3): _Loop(2, "entries"),
-    ("transformMapEntry", 4): _Loop(2, "entries"),
+    ("all", 2): _ComprehensionMacro(1, "all"),
+    ("all", 3): _ComprehensionMacro(2, "all"),
+    ("exists", 2): _ComprehensionMacro(1, "exists"),
+    ("exists", 3): _ComprehensionMacro(2, "exists"),
+    ("exists_one", 2): _ComprehensionMacro(1, "exists_one"),
+    ("exists_one", 3): _ComprehensionMacro(2, "exists_one"),
+    ("existsOne", 2): _ComprehensionMacro(1, "exists_one"),
+    ("existsOne", 3): _ComprehensionMacro(2, "exists_one"),
+    ("filter", 2): _ComprehensionMacro(1, "list", _NO_NAME, filters=True),
+    ("map", 2): _ComprehensionMacro(1, "list", _NO_NAME),
+    ("map", 3): _ComprehensionMacro(1, "list", _NO_NAME),
+    ("transformList", 3): _ComprehensionMacro(2, "list"),
+    ("transformList", 4): _ComprehensionMacro(2, "list"),
+    ("transformMap", 3): _ComprehensionMacro(2, "map"),
+    ("transformMap", 4): _ComprehensionMacro(2, "map"),
+    ("transformMapEntry", 3): _ComprehensionMacro(2, "entries"),
+    ("transformMapEntry", 4): _ComprehensionMacro(2, "entries"),
 }
 _OPTIONALS: Final = {("optMap", 2), ("optFlatMap", 2)}
 
 
-def _optional(position: int, function: str, target: syntax.Node, arguments: list[syntax.Node]) -> syntax.Node:
+def _expand_optional_map(
+    position: int, function: str, target: syntax.Node, arguments: list[syntax.Node]
+) -> syntax.Node:
     """Expands `optMap` or `optFlatMap` to a `hasValue()` conditional around a binding of the value."""
     variable, body = arguments
     if not isinstance(variable, syntax.Identifier):
         message = f"{function}() variable name must be a simple identifier"
         raise MacroError(variable.position, message)
-    make = _Maker(position)
+    make = _NodeFactory(position)
     value = syntax.Call(position, "value", [], copy.deepcopy(target))
-    bound = _bind(make, variable.name, value, body)
+    bound = _build_binding(make, variable.name, value, body)
     if function == "optMap":
-        bound = make.call("optional.of", bound)
-    return make.call(
-        "_?_:_", syntax.Call(position, "hasValue", [], target), bound, make.call("optional.none")
+        bound = make.build_call("optional.of", bound)
+    return make.build_call(
+        "_?_:_", syntax.Call(position, "hasValue", [], target), bound, make.build_call("optional.none")
     )
 
 
-def _sort(position: int, target: syntax.Node, arguments: list[syntax.Node]) -> syntax.Node:
+def _expand_sort_by(position: int, target: syntax.Node, arguments: list[syntax.Node]) -> syntax.Node:
     """Expands `sortBy`: binds the list to a name, computes the keys with `map`, and sorts by them."""
     if isinstance(target, (syntax.Literal, syntax.MapLiteral, syntax.ObjectLiteral)):
         only = "a list, identifier, comprehension, call or select expression"
         raise MacroError(target.position, f"sortBy can only be applied to {only}")
     name = "@__sortBy_input__"
-    keys = _comprehension(position, _LOOPS["map", 2], syntax.Identifier(position, name), arguments)
+    keys = _expand_comprehension(position, _LOOPS["map", 2], syntax.Identifier(position, name), arguments)
     body = syntax.Call(position, "@sortByAssociatedKeys", [keys], syntax.Identifier(position, name))
-    return _bind(_Maker(position), name, target, body)
+    return _build_binding(_NodeFactory(position), name, target, body)
 
 
-def _bind(make: _Maker, name: str, value: syntax.Node, body: syntax.Node) -> syntax.Node:
+def _build_binding(make: _NodeFactory, name: str, value: syntax.Node, body: syntax.Node) -> syntax.Node:
     """Builds a comprehension with no iterations, which only binds a value to a name."""
     nothing = syntax.ListLiteral(make.position, [])
-    fold = syntax.Fold(name, value, make.literal(False), syntax.Identifier(make.position, name), body)
+    fold = syntax.Fold(name, value, make.build_literal(False), syntax.Identifier(make.position, name), body)
     return syntax.Comprehension(make.position, "bind", nothing, ("#unused", ""), fold)

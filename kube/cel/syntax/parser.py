@@ -6,16 +6,16 @@ Binary operators are kept on an explicit stack, so that only brackets, arguments
 from collections.abc import Callable
 from typing import Any, Final
 
-from kube.cel.errors import Issue, report
+from kube.cel.errors import Issue, build_compile_error
 from kube.cel.syntax import literals
 from kube.cel.syntax import tree as syntax
 from kube.cel.syntax.lexer import tokenize
 from kube.cel.syntax.macros import MacroError, expand, expand_binding
-from kube.cel.syntax.stream import Abort, TokenStream, expecting
+from kube.cel.syntax.stream import ParseAborted, TokenStream, format_expected_tokens
 from kube.cel.syntax.words import RESERVED
 
-_MOST_CHARACTERS: Final = 100_000
-_DEEPEST: Final = 250
+_MAX_SOURCE_LENGTH: Final = 100_000
+_MAX_DEPTH: Final = 250
 _BINARY: Final = {
     "||": (1, "_||_"),
     "&&": (2, "_&&_"),
@@ -35,22 +35,22 @@ _CONSTANTS: Final = {"true": True, "false": False, "null": None}
 
 def parse(source: str, *, binds: bool = False) -> syntax.Node:
     """Parses an expression. Raises CompileError for a syntax error. `binds` enables the `cel.bind` macro."""
-    if len(source) > _MOST_CHARACTERS:
-        message = f"expression code point size exceeds limit: size: {len(source)}, limit {_MOST_CHARACTERS}"
-        raise report(source, [Issue(-1, message)])
+    if len(source) > _MAX_SOURCE_LENGTH:
+        message = f"expression code point size exceeds limit: size: {len(source)}, limit {_MAX_SOURCE_LENGTH}"
+        raise build_compile_error(source, [Issue(-1, message)])
     tokens, issues = tokenize(source)
     parser = _Parser(tokens, issues)
     parser.binds = binds
     try:
-        tree = parser.expression()
+        tree = parser.parse_expression()
         if parser.token.kind != "EOF":
-            parser.unexpected("<EOF>", ("EOF",))
-    except Abort:
+            parser.skip_unexpected_token("<EOF>", ("EOF",))
+    except ParseAborted:
         pass
     except RecursionError:
-        issues.append(Issue(-1, f"expression recursion limit exceeded: {_DEEPEST}"))
+        issues.append(Issue(-1, f"expression recursion limit exceeded: {_MAX_DEPTH}"))
     if issues:
-        raise report(source, issues)
+        raise build_compile_error(source, issues)
     return tree
 
 
@@ -58,59 +58,61 @@ class _Parser(TokenStream):
     depth = 0
     binds = False
 
-    def expression(self, *more: str) -> syntax.Node:
+    def parse_expression(self, *more: str) -> syntax.Node:
         self.depth += 1
-        if self.depth > _DEEPEST:
+        if self.depth > _MAX_DEPTH:
             raise RecursionError
-        condition = self.binary(*more)
+        condition = self.parse_binary(*more)
         position = self.token.position
         if self.accept("?"):
-            then = self.binary()
-            self.colon()
-            branches = [condition, then, self.expression()]
-            condition = self.above(branches, syntax.Call(position, "_?_:_", branches))
+            then = self.parse_binary()
+            self.expect_colon()
+            branches = [condition, then, self.parse_expression()]
+            condition = self.set_node_height(branches, syntax.Call(position, "_?_:_", branches))
         self.depth -= 1
         return condition
 
-    def binary(self, *more: str) -> syntax.Node:
-        operands = [self.operand(*more)]
+    def parse_binary(self, *more: str) -> syntax.Node:
+        operands = [self.parse_unary(*more)]
         operators: list[tuple[int, str, int]] = []
         while self.token.kind in _BINARY:
             strength, function = _BINARY[self.token.kind]
             while operators and operators[-1][0] >= strength:
-                self.reduce(operands, operators)
+                self.reduce_operator(operands, operators)
             operators.append((strength, function, self.advance().position))
-            operands.append(self.operand())
+            operands.append(self.parse_unary())
         while operators:
-            self.reduce(operands, operators)
+            self.reduce_operator(operands, operators)
         return operands[0]
 
-    def reduce(self, operands: list[syntax.Node], operators: list[tuple[int, str, int]]) -> None:
+    def reduce_operator(self, operands: list[syntax.Node], operators: list[tuple[int, str, int]]) -> None:
         """Apply the last operator to the last two operands. Chains of `&&` and of `||` become one call."""
         _, function, position = operators.pop()
         right = operands.pop()
         left = operands[-1]
         if function not in ("_&&_", "_||_"):
-            operands[-1] = self.above([left, right], syntax.Call(position, function, [left, right]))
+            operands[-1] = self.set_node_height([left, right], syntax.Call(position, function, [left, right]))
         elif isinstance(left, syntax.Call) and left.function == function:
             left.arguments.append(right)
             left.height = max(left.height, right.height)
         else:
-            operands[-1] = self.above([left, right], syntax.Call(position, function, [left, right]), 0)
+            operands[-1] = self.set_node_height(
+                [left, right], syntax.Call(position, function, [left, right]), 0
+            )
 
-    def above(self, below: list[syntax.Node], node: syntax.Node, levels: int = 1) -> syntax.Node:
+    def set_node_height(self, below: list[syntax.Node], node: syntax.Node, levels: int = 1) -> syntax.Node:
         """Sets the node's height from that of its children, and returns the node."""
         node.height = max([part.height for part in below], default=0) + levels
-        if node.height > _DEEPEST:
+        if node.height > _MAX_DEPTH:
             self.issues.append(Issue(-1, "max recursion depth exceeded"))
-            raise Abort
+            raise ParseAborted
         return node
 
-    def operand(self, *more: str) -> syntax.Node:
+    def parse_unary(self, *more: str) -> syntax.Node:
         """Parses a member expression with optional unary operators, such as `!a.b[c].d(e)`."""
         sign = self.token
         if sign.kind not in ("!", "-"):
-            return self.member(*more)
+            return self.parse_member(*more)
         count = 0
         while self.token.kind == sign.kind:
             self.advance()
@@ -122,58 +124,60 @@ class _Parser(TokenStream):
             )
             self.tokens[self.index] = self.token = number
         elif self.token.kind == "!":
-            raise self.fail(f"no viable alternative at input '{'-' * count}!'")
+            raise self.report_fatal_error(f"no viable alternative at input '{'-' * count}!'")
         elif self.token.kind == "-":
             self.advance()
-            raise self.fail(f"no viable alternative at input '-{self.token.text}'")
-        node = self.member()
+            raise self.report_fatal_error(f"no viable alternative at input '-{self.token.text}'")
+        node = self.parse_member()
         return (
-            self.above([node], syntax.Call(sign.position, f"{sign.kind}_", [node]), 0) if count % 2 else node
+            self.set_node_height([node], syntax.Call(sign.position, f"{sign.kind}_", [node]), 0)
+            if count % 2
+            else node
         )
 
-    def member(self, *more: str) -> syntax.Node:
-        node = self.primary(*more)
+    def parse_member(self, *more: str) -> syntax.Node:
+        node = self.parse_primary(*more)
         while True:
             position = self.token.position
             if self.accept("."):
-                node = self.selected(position, node)
+                node = self.parse_selection(position, node)
             elif self.accept("["):
                 function = "_[?_]" if self.accept("?") else "_[_]"
-                index = self.expression("?" if function == "_[_]" else "")
-                self.close("]")
-                node = self.above([node, index], syntax.Call(position, function, [node, index]))
-            elif self.token.kind == "{" and (name := syntax.qualified(node)):
+                index = self.parse_expression("?" if function == "_[_]" else "")
+                self.expect_closing_bracket("]")
+                node = self.set_node_height([node, index], syntax.Call(position, function, [node, index]))
+            elif self.token.kind == "{" and (name := syntax.qualified_name(node)):
                 self.advance()
-                node = syntax.ObjectLiteral(position, name, self.entries(fields=True))
+                node = syntax.ObjectLiteral(position, name, self.parse_entries(fields=True))
             else:
                 return node
 
-    def selected(self, position: int, operand: syntax.Node) -> syntax.Node:
+    def parse_selection(self, position: int, operand: syntax.Node) -> syntax.Node:
         optional = self.accept("?")
         name = self.token
         if name.kind not in ("NAME", "QUOTED"):
             following = "" if name.kind == "EOF" else name.text
-            raise self.fail(f"no viable alternative at input '.{following}'")
+            raise self.report_fatal_error(f"no viable alternative at input '.{following}'")
         self.advance()
         field = name.text
         if name.kind == "QUOTED":
             self.issues.append(Issue(name.position, "unsupported syntax: '`'"))
         if optional:
-            return self.above(
+            return self.set_node_height(
                 [operand], syntax.Call(position, "_?._", [operand, syntax.Literal(name.position, field)])
             )
         opening = self.token.position
         if name.kind == "NAME" and self.accept("("):
-            return self.call(opening, name.text, operand)
-        return self.above([operand], syntax.Select(position, operand, field))
+            return self.parse_call(opening, name.text, operand)
+        return self.set_node_height([operand], syntax.Select(position, operand, field))
 
-    def call(self, position: int, function: str, target: syntax.Node | None = None) -> syntax.Node:
+    def parse_call(self, position: int, function: str, target: syntax.Node | None = None) -> syntax.Node:
         arguments: list[syntax.Node] = []
         if not self.accept(")"):
-            arguments.append(self.expression(")"))
+            arguments.append(self.parse_expression(")"))
             while self.accept(","):
-                arguments.append(self.expression())
-            self.close(")")
+                arguments.append(self.parse_expression())
+            self.expect_closing_bracket(")")
         try:
             expanded = expand(position, function, target, arguments)
             if expanded is None and self.binds:
@@ -182,34 +186,34 @@ class _Parser(TokenStream):
             self.issues.append(error.issue)
             return syntax.Literal(position, None)
         below = arguments if target is None else [target, *arguments]
-        return self.above(
+        return self.set_node_height(
             below, expanded or syntax.Call(position, function, arguments, target), len(below) - len(arguments)
         )
 
-    def primary(self, *more: str) -> syntax.Node:
+    def parse_primary(self, *more: str) -> syntax.Node:
         token = self.token
         if token.kind == "NAME" or (token.kind == "." and self.tokens[self.index + 1].kind == "NAME"):
-            return self.named()
+            return self.parse_identifier_or_call()
         if token.kind in _CONSTANTS:
             return syntax.Literal(self.advance().position, _CONSTANTS[token.kind])
         if token.kind in _LITERALS:
-            return self.literal()
+            return self.parse_literal()
         if token.kind not in ("(", "[", "{"):
-            self.unexpected(expecting(*more), _OPENING)
-            return self.member(*more)
+            self.skip_unexpected_token(format_expected_tokens(*more), _OPENING)
+            return self.parse_member(*more)
         self.advance()
         if token.kind == "[":
-            return self.list_literal(token.position)
+            return self.parse_list_literal(token.position)
         if token.kind == "{":
-            entries = self.entries(fields=False)
-            return self.above(
+            entries = self.parse_entries(fields=False)
+            return self.set_node_height(
                 [entry.value for entry in entries], syntax.MapLiteral(token.position, entries), 0
             )
-        node = self.expression()
-        self.close(")")
+        node = self.parse_expression()
+        self.expect_closing_bracket(")")
         return node
 
-    def named(self) -> syntax.Node:
+    def parse_identifier_or_call(self) -> syntax.Node:
         start = self.token.position
         dot = "." if self.accept(".") else ""
         name = self.advance()
@@ -217,10 +221,10 @@ class _Parser(TokenStream):
             self.issues.append(Issue(start, f"reserved identifier: {name.text}"))
         opening = self.token.position
         if self.accept("("):
-            return self.call(opening, dot + name.text)
+            return self.parse_call(opening, dot + name.text)
         return syntax.Identifier(name.position, dot + name.text)
 
-    def literal(self) -> syntax.Node:
+    def parse_literal(self) -> syntax.Node:
         token = self.advance()
         value, complaint = _LITERALS[token.kind]
         decoded = value(token.text)
@@ -228,7 +232,7 @@ class _Parser(TokenStream):
             self.issues.append(Issue(token.position, complaint))
         return syntax.Literal(token.position, decoded)
 
-    def list_literal(self, position: int) -> syntax.Node:
+    def parse_list_literal(self, position: int) -> syntax.Node:
         elements: list[syntax.Node] = []
         optional = set()
         more: tuple[str, ...] = ("]", ",", "?")
@@ -236,33 +240,33 @@ class _Parser(TokenStream):
             if self.accept("?"):
                 optional.add(len(elements))
                 more = ()
-            elements.append(self.expression(*more))
+            elements.append(self.parse_expression(*more))
             more = ()
-            if not self.another("]"):
+            if not self.accept_separator("]"):
                 break
-        self.finish("]")
-        return self.above(elements, syntax.ListLiteral(position, elements, frozenset(optional)), 0)
+        self.expect_list_end("]")
+        return self.set_node_height(elements, syntax.ListLiteral(position, elements, frozenset(optional)), 0)
 
-    def entries(self, *, fields: bool) -> list[syntax.Entry]:
+    def parse_entries(self, *, fields: bool) -> list[syntax.Entry]:
         entries = []
         more: tuple[str, ...] = ("}", ",", "?")
         while self.token.kind not in ("}", ","):
             optional = self.accept("?")
             more = () if optional else more
-            key = self.field_name(*more) if fields else self.expression(*more)
+            key = self.parse_field_name(*more) if fields else self.parse_expression(*more)
             more = ()
-            colon = self.colon()
-            entries.append(syntax.Entry(colon, key, self.expression(), optional=optional))
-            if not self.another("}"):
+            colon = self.expect_colon()
+            entries.append(syntax.Entry(colon, key, self.parse_expression(), optional=optional))
+            if not self.accept_separator("}"):
                 break
-        self.finish("}")
+        self.expect_list_end("}")
         return entries
 
-    def field_name(self, *more: str) -> syntax.Node:
+    def parse_field_name(self, *more: str) -> syntax.Node:
         name = self.token
         if name.kind not in ("NAME", "QUOTED"):
-            names = expecting(*more, start=("IDENTIFIER", "ESC_IDENTIFIER"))
-            raise self.fail(f"mismatched input '{name.text}' expecting {names}")
+            names = format_expected_tokens(*more, start=("IDENTIFIER", "ESC_IDENTIFIER"))
+            raise self.report_fatal_error(f"mismatched input '{name.text}' expecting {names}")
         self.advance()
         if name.kind == "QUOTED":
             self.issues.append(Issue(name.position, "unsupported syntax: '`'"))
@@ -270,9 +274,9 @@ class _Parser(TokenStream):
 
 
 _LITERALS: Final[dict[str, tuple[Callable[[str], Any], str]]] = {
-    "BYTES": (literals.octets, "unable to unescape string"),
+    "BYTES": (literals.parse_bytes, "unable to unescape string"),
     "FLOAT": (float, "invalid double literal"),
-    "INT": (literals.integer, "invalid int literal"),
-    "STRING": (literals.string, "invalid unicode code point"),
-    "UINT": (literals.unsigned, "invalid uint literal"),
+    "INT": (literals.parse_int, "invalid int literal"),
+    "STRING": (literals.parse_string, "invalid unicode code point"),
+    "UINT": (literals.parse_uint, "invalid uint literal"),
 }

@@ -31,7 +31,7 @@ _FOLLOWING: Final = frozenset(
 """The tokens that can follow a closing bracket. Seeing one of them instead means that the bracket is missing."""
 
 
-def expecting(*more: str, start: Collection[str] = _START) -> str:
+def format_expected_tokens(*more: str, start: Collection[str] = _START) -> str:
     """Formats the expected tokens for an error message: the tokens that can start an expression, plus `more`."""
     shown = [
         token if token.isupper() else f"'{token}'" for token in _TOKENS if token in start or token in more
@@ -39,7 +39,7 @@ def expecting(*more: str, start: Collection[str] = _START) -> str:
     return f"{{{', '.join(shown)}}}"
 
 
-class Abort(Exception):  # noqa: N818 - the issue has already been reported
+class ParseAborted(Exception):  # noqa: N818 - the issue has already been reported
     """The parser can't recover from this error."""
 
 
@@ -57,7 +57,7 @@ class TokenStream:
             self.token = self.tokens[self.index]
         return token
 
-    def following(self) -> str:
+    def peek_next_kind(self) -> str:
         """Returns the kind of the token after the current one."""
         return "EOF" if self.token.kind == "EOF" else self.tokens[self.index + 1].kind
 
@@ -67,50 +67,50 @@ class TokenStream:
         self.advance()
         return True
 
-    def complain(self, message: str) -> None:
+    def report_error(self, message: str) -> None:
         self.issues.append(Issue(self.token.position, f"Syntax error: {message}"))
 
-    def fail(self, message: str) -> Abort:
-        self.complain(message)
-        return Abort()
+    def report_fatal_error(self, message: str) -> ParseAborted:
+        self.report_error(message)
+        return ParseAborted()
 
-    def unexpected(self, expected: str, kinds: Collection[str]) -> None:
+    def skip_unexpected_token(self, expected: str, kinds: Collection[str]) -> None:
         """Reports the current token as unexpected. Skips it if the next token is one of ``kinds``, and
         otherwise raises Abort.
         """
-        if self.token.kind == "EOF" or self.following() not in kinds:
-            raise self.fail(f"mismatched input '{self.token.text}' expecting {expected}")
-        self.complain(f"extraneous input '{self.token.text}' expecting {expected}")
+        if self.token.kind == "EOF" or self.peek_next_kind() not in kinds:
+            raise self.report_fatal_error(f"mismatched input '{self.token.text}' expecting {expected}")
+        self.report_error(f"extraneous input '{self.token.text}' expecting {expected}")
         self.advance()
 
-    def colon(self) -> int:
+    def expect_colon(self) -> int:
         """Consumes a colon and returns its position."""
         position = self.token.position
         if not self.accept(":"):
-            raise self.fail(f"mismatched input '{self.token.text}' expecting ':'")
+            raise self.report_fatal_error(f"mismatched input '{self.token.text}' expecting ':'")
         return position
 
-    def close(self, kind: str) -> None:
+    def expect_closing_bracket(self, kind: str) -> None:
         """Consumes the closing bracket, or reports that it is missing and continues."""
         if self.accept(kind):
             return
-        if self.token.kind in _FOLLOWING and self.following() != kind:
-            self.complain(f"missing '{kind}' at '{self.token.text}'")
+        if self.token.kind in _FOLLOWING and self.peek_next_kind() != kind:
+            self.report_error(f"missing '{kind}' at '{self.token.text}'")
         else:
-            self.unexpected(f"'{kind}'", (kind,))
+            self.skip_unexpected_token(f"'{kind}'", (kind,))
             self.advance()
 
-    def another(self, kind: str) -> bool:
+    def accept_separator(self, kind: str) -> bool:
         """Consumes a comma and returns True if another element follows. A trailing comma is not consumed."""
-        if self.token.kind != "," or self.following() in (kind, "EOF"):
+        if self.token.kind != "," or self.peek_next_kind() in (kind, "EOF"):
             return False
         self.advance()
         return True
 
-    def finish(self, kind: str) -> None:
+    def expect_list_end(self, kind: str) -> None:
         """Consumes an optional trailing comma and the closing bracket of a list of elements."""
         if self.accept(","):
-            self.close(kind)
+            self.expect_closing_bracket(kind)
         elif not self.accept(kind):
-            self.unexpected(f"{{'{kind}', ','}}", (kind,))
+            self.skip_unexpected_token(f"{{'{kind}', ','}}", (kind,))
             self.advance()

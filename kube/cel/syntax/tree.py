@@ -147,16 +147,16 @@ class Comprehension(Node):
         self.body: Node = fold.result
 
 
-def qualified(node: Node) -> str:
+def qualified_name(node: Node) -> str:
     """Returns the dotted name, such as `a.b.c`, if the expression is one, and "" otherwise."""
     if isinstance(node, Identifier):
         return node.name
-    if isinstance(node, Select) and not node.test and (prefix := qualified(node.operand)):
+    if isinstance(node, Select) and not node.test and (prefix := qualified_name(node.operand)):
         return f"{prefix}.{node.field}"
     return ""
 
 
-def parts(node: Node) -> list[Node]:
+def child_nodes(node: Node) -> list[Node]:
     """Returns the direct children of a node."""
     match node:
         case Call():
@@ -174,8 +174,8 @@ def parts(node: Node) -> list[Node]:
             return []
 
 
-def names(node: Node, name: str) -> bool:
+def references_variable(node: Node, name: str) -> bool:
     """Whether the variable occurs in the expression."""
     return (isinstance(node, Identifier) and node.name == name) or any(
-        names(part, name) for part in parts(node)
+        references_variable(part, name) for part in child_nodes(node)
     )

@@ -13,14 +13,14 @@ import click
 from kube.actors.runtime.system import ActorSystem
 from kube.apimachinery.errors import ApiError
 from kube.base import logging
-from kube.base.cause import Causes
-from kube.base.chance import Chance
+from kube.base.cause import CauseFactory
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
 from kube.base.metrics import Metrics
-from kube.cli.errors import CommandError, in_file
+from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import SERVER, log_level_option
-from kube.cli.flags.tracing import tracing, tracing_options
-from kube.cli.runner import at_signals, end_at_ctrl_c, run, until
+from kube.cli.flags.tracing import load_tracing_options, tracing_options
+from kube.cli.runner import exit_on_ctrl_c, install_stop_handlers, run, run_until_stopped
 from kube.client import errors
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import in_cluster
@@ -45,8 +45,8 @@ def component_options(function: Callable[..., None]) -> Callable[..., None]:
 
     @wraps(function)
     def command(**arguments: Any) -> None:
-        end_at_ctrl_c()
-        traces = tracing(arguments.pop("tracing_config_file"), arguments.pop("tracing_endpoint"))
+        exit_on_ctrl_c()
+        traces = load_tracing_options(arguments.pop("tracing_config_file"), arguments.pop("tracing_endpoint"))
         click.get_current_context().obj = traces
         function(**arguments)
 
@@ -62,31 +62,31 @@ def run_component(what: str, path: Path | None, log_level: str, start: Start) ->
     """Run a component until the process is asked to stop. Raises CommandError, click.UsageError."""
     logging.configure(level=log_level.upper())
     context = click.get_current_context()
-    run(_serve(what, connection_of(path), start, context.obj, context.meta.get(SERVER)))
+    run(_serve_component(what, load_connection(path), start, context.obj, context.meta.get(SERVER)))
 
 
-async def _serve(
+async def _serve_component(
     what: str, connection: Connection, start: Start, traces: TracingOptions | None, serve: Any
 ) -> None:
-    def say(does: str) -> None:
+    def print_status(does: str) -> None:
         click.echo(f"The {what} {does} {connection.server}")
 
     stopped = asyncio.Event()
-    at_signals(stopped.set)
+    install_stop_handlers(stopped.set)
     clock, metrics = SystemClock(), Metrics()
     async with AsyncExitStack() as stack:
-        own = causes(traces, clock, stack)
+        own = create_cause_factory(traces, clock, stack)
         transport = HTTPTransport(connection, clock=clock, tracer=own.tracer, metrics=metrics)
         stack.push_async_callback(transport.aclose)
-        await _reach(transport, connection)
+        await _check_api_reachable(transport, connection)
         async with ActorSystem(clock=clock, metrics=metrics, causes=own) as system:
             if serve is not None:
                 await serve(system, transport, connection, stack)
-            await start(system, transport, stack, say)
-            await until(stopped, system.wait())
+            await start(system, transport, stack, print_status)
+            await run_until_stopped(stopped, system.wait())
 
 
-async def _reach(transport: HTTPTransport, connection: Connection) -> None:
+async def _check_api_reachable(transport: HTTPTransport, connection: Connection) -> None:
     """Raises CommandError with a one-line message if the API server does not respond."""
     try:
         async with asyncio.timeout(CONNECT_SECONDS):
@@ -96,25 +96,25 @@ async def _reach(transport: HTTPTransport, connection: Connection) -> None:
         raise CommandError(f"cannot reach the API server at {connection.server}: {why}") from None
 
 
-def connection_of(path: Path | None) -> Connection:
+def load_connection(path: Path | None) -> Connection:
     """Raises CommandError, click.UsageError."""
-    if path is None and in_cluster.entries(os.environ) is None:
+    if path is None and in_cluster.build_entries(os.environ) is None:
         # kubectl's current context may be any cluster, and most clusters already run these components.
         raise click.UsageError("Missing option '--kubeconfig'.")
     try:
         return files.load(path).checked_connection()
     except errors.KubeconfigError as error:
-        raise in_file(path, error) from None
+        raise error_with_path(path, error) from None
 
 
-def causes(options: TracingOptions | None, clock: Clock, stack: AsyncExitStack) -> Causes:
+def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: AsyncExitStack) -> CauseFactory:
     """Returns the cause factory for a standalone component. If tracing is on, spans are exported until the
     stack is closed.
     """
     if options is None:
-        return Causes()
+        return CauseFactory()
     from kube.tracing.tracing import Tracing  # noqa: PLC0415  # tracing is rarely enabled
 
-    traces = Tracing(options, clock, Chance.system(), Metrics())
+    traces = Tracing(options, clock, SeededRandom.system(), Metrics())
     stack.push_async_callback(traces.aclose)
     return traces.causes

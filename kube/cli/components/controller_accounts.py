@@ -33,7 +33,7 @@ async def is_controller_manager(client: TypedClient) -> bool:
     return review.status.user_info.username == CONTROLLER_MANAGER
 
 
-async def without_role(client: TypedClient, controllers: Sequence[str]) -> dict[str, str]:
+async def find_unbound_controllers(client: TypedClient, controllers: Sequence[str]) -> dict[str, str]:
     """Returns {controller: service account} for the controllers whose account has no role binding. Raises ApiError."""
     bindings: list[ClusterRoleBinding | RoleBinding] = [
         *await client.list(ClusterRoleBinding),
@@ -116,6 +116,6 @@ class _AccountToken:
                 self._renew_at = self._clock.now() + TOKEN_SECONDS / 2
             return self._current
 
-    def forget(self, refused: Credential) -> None:
+    def invalidate(self, refused: Credential) -> None:
         if refused is self._current:
             self._current = None

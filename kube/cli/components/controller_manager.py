@@ -9,33 +9,33 @@ from typing import Any
 import click
 
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import part
+from kube.actors.elected import controller_subset_name
 from kube.actors.node.external_nodes import ExternalNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.jwt import SigningKey
-from kube.apiserver.authentication.legacy_tokens import legacy_token
+from kube.apiserver.authentication.legacy_tokens import sign_legacy_token
 from kube.apiserver.pki import CertificateAuthority, KeyPair
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.wire import pem
-from kube.cli.components.component import Say, component_options, connection_of, run_component
+from kube.cli.components.component import Say, component_options, load_connection, run_component
 from kube.cli.components.controller_accounts import (
     NAMESPACE,
     AccountTransport,
+    find_unbound_controllers,
     is_controller_manager,
-    without_role,
 )
-from kube.cli.components.election import elected
+from kube.cli.components.election import with_leader_election
 from kube.cli.errors import CommandError, warn
-from kube.cli.flags.leader_election import election, election_options, lease_options
+from kube.cli.flags.leader_election import build_election_config, election_options, lease_options
 from kube.cli.flags.options import controllers_option
 from kube.cli.flags.serving import serving_options
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
-from kube.controllers.initializers import Settings, initializers
-from kube.controllers.names import enabled
+from kube.controllers.initializers import ControllerSettings, controller_factories
+from kube.controllers.names import select_enabled_controllers
 
 
 @click.command()
@@ -80,44 +80,46 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
     **leader_election: Any,
 ) -> None:
     """Run a standalone controller manager against an API server."""
-    root_ca = _root_ca(kubeconfig, root_ca_file)
+    root_ca = _load_root_ca(kubeconfig, root_ca_file)
     machines = ExternalNodes()
-    settings = Settings(
+    settings = ControllerSettings(
         root_ca=root_ca,
-        sign_token=_token_signer(token_key),
-        sign_certificate=_certificate_signer(ca_file, ca_key),
+        sign_token=_load_token_signer(token_key),
+        sign_certificate=_load_certificate_signer(ca_file, ca_key),
         machines=machines,
     )
-    table = initializers(settings)
+    table = controller_factories(settings)
 
-    names = enabled(table, controllers)
-    election(**leader_election)  # validate the flags before connecting
+    names = select_enabled_controllers(table, controllers)
+    build_election_config(**leader_election)  # validate the flags before connecting
 
     async def start(system: ActorSystem, transport: HTTPTransport, stack: AsyncExitStack, say: Say) -> None:
         stack.push_async_callback(machines.aclose)
-        chosen, own_part = names, part(names, table)
-        if (permitted := await _permitted(TypedClient(transport), names)) is not None:
+        chosen, own_part = names, controller_subset_name(names, table)
+        if (permitted := await _find_permitted_controllers(TypedClient(transport), names)) is not None:
             chosen, own_part = permitted, ""  # this user may update only the Lease kube-controller-manager
             transport = AccountTransport(transport, system.clock, system.metrics)
             stack.push_async_callback(transport.aclose)
 
-        def make(own: Transport, resources: ResourceTable) -> ControllerManager:
+        def create_manager(own: Transport, resources: ResourceTable) -> ControllerManager:
             return ControllerManager(own, table, controllers=chosen, resources=resources)
 
-        run = elected("controller-manager", make, lease_name, lease_namespace, own_part, **leader_election)
+        run = with_leader_election(
+            "controller-manager", create_manager, lease_name, lease_namespace, own_part, **leader_election
+        )
         await run(system, transport, stack, say)
 
     run_component("controller manager", kubeconfig, log_level, start)
 
 
-async def _permitted(client: TypedClient, names: Sequence[str]) -> tuple[str, ...] | None:
+async def _find_permitted_controllers(client: TypedClient, names: Sequence[str]) -> tuple[str, ...] | None:
     """Return the controllers that can run as their service accounts, or None if all act as the kubeconfig's user. Raises
     CommandError.
     """
     try:
         if not await is_controller_manager(client):
             return None
-        unbound = await without_role(client, names)
+        unbound = await find_unbound_controllers(client, names)
     except ApiError as error:
         raise CommandError(f"cannot determine the controllers' permissions: {error.message}") from None
     if unbound:
@@ -130,27 +132,29 @@ async def _permitted(client: TypedClient, names: Sequence[str]) -> tuple[str, ..
     return tuple(name for name in names if name not in unbound)
 
 
-def _root_ca(kubeconfig: Path | None, file: Path | None) -> str:
+def _load_root_ca(kubeconfig: Path | None, file: Path | None) -> str:
     """Returns the root CA as PEM, or "" if neither the file nor the kubeconfig provides one. Raises CommandError."""
     try:
-        data = connection_of(kubeconfig).ca if file is None else file.read_bytes()
-        return pem.certificates(data).decode() if data else ""
+        data = load_connection(kubeconfig).ca if file is None else file.read_bytes()
+        return pem.normalize_certificates(data).decode() if data else ""
     except (OSError, pem.PEMError) as error:
         raise CommandError(f"--root-ca-file {file or kubeconfig}: {error}") from None
 
 
-def _token_signer(file: Path | None) -> Any:
-    """The function for ``Settings.sign_token``, or None. Raises CommandError."""
+def _load_token_signer(file: Path | None) -> Any:
+    """The function for ``ControllerSettings.sign_token``, or None. Raises CommandError."""
     if file is None:
         return None
     try:
-        return partial(legacy_token, SigningKey(pem.private_key(file.read_bytes())))
+        return partial(sign_legacy_token, SigningKey(pem.normalize_private_key(file.read_bytes())))
     except (OSError, ValueError) as error:
         raise CommandError(f"--service-account-private-key-file {file}: {error}") from None
 
 
-def _certificate_signer(certificate: Path | None, key: Path | None) -> Any:
-    """The function for ``Settings.sign_certificate``, or None. Raises CommandError, click.UsageError."""
+def _load_certificate_signer(certificate: Path | None, key: Path | None) -> Any:
+    """The function for ``ControllerSettings.sign_certificate``, or None. Raises CommandError,
+    click.UsageError.
+    """
     if certificate is None and key is None:
         return None
     if certificate is None or key is None:
@@ -158,11 +162,11 @@ def _certificate_signer(certificate: Path | None, key: Path | None) -> Any:
             "--cluster-signing-cert-file and --cluster-signing-key-file must be given together"
         )
     try:
-        private = pem.private_key(key.read_bytes())
+        private = pem.normalize_private_key(key.read_bytes())
     except (OSError, ValueError) as error:
         raise CommandError(f"--cluster-signing-key-file {key}: {error}") from None
     try:
-        pair = KeyPair(pem.certificates(certificate.read_bytes()), private)
-        return CertificateAuthority(pair, Chance.system()).sign
+        pair = KeyPair(pem.normalize_certificates(certificate.read_bytes()), private)
+        return CertificateAuthority(pair, SeededRandom.system()).sign
     except (OSError, ValueError) as error:
         raise CommandError(f"--cluster-signing-cert-file {certificate}: {error}") from None

@@ -5,14 +5,14 @@ from pathlib import Path
 
 import click
 
-from kube.actors.network.dns import ClusterDns, Ready, Settings, upstreams
+from kube.actors.network.dns import ClusterDns, Settings, WaitReady, upstream_addresses
 from kube.actors.runtime.errors import AskTimeoutError
 from kube.actors.runtime.system import ActorSystem
 from kube.cli.components.component import CONNECT_SECONDS, RUNS, Say, component_options, run_component
 from kube.cli.errors import CommandError
 from kube.cli.flags.text import HOST
 from kube.client.http.transport import HTTPTransport
-from kube.dns.server import listen_at
+from kube.dns.server import make_listener
 
 
 @click.command()
@@ -51,15 +51,15 @@ def dns(  # noqa: PLR0917  # click passes them by name
     """Run a standalone DNS server for Service and pod names against an API server."""
     settings = Settings(
         domain=cluster_domain.strip(".").lower(),
-        upstreams=upstreams(servers or None),
+        upstreams=upstream_addresses(servers or None),
         verify_pods=verify_pods,
     )
 
     async def start(system: ActorSystem, transport: HTTPTransport, _stack: AsyncExitStack, say: Say) -> None:
-        listen = listen_at(host, port)
+        listen = make_listener(host, port)
         try:
             actor = await system.start(lambda: ClusterDns(transport, listen, settings), name="cluster-dns")
-            address, chosen = await actor.ask(Ready(), timeout=CONNECT_SECONDS)
+            address, chosen = await actor.ask(WaitReady(), timeout=CONNECT_SECONDS)
         except AskTimeoutError:
             raise CommandError(
                 "the API server does not list Services, EndpointSlices and namespaces"

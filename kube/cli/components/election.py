@@ -10,12 +10,12 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.resources import OPTIONAL_VERSIONS, ResourceTable, builtin_table
 from kube.apimachinery.errors import ApiError
 from kube.cli.components.component import RUNS, STANDS_BY, Say, Start
-from kube.cli.flags.leader_election import election
+from kube.cli.flags.leader_election import build_election_config
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Transport
 
 
-def elected(
+def with_leader_election(
     component: str,
     make: Callable[[Transport, ResourceTable], Actor[Any]],
     lease_name: str | None,
@@ -26,18 +26,18 @@ def elected(
     """Returns a function that starts the component, after winning the leader election if that is enabled.
     ``make`` receives the transport and the table of served resources. Raises click.UsageError.
     """
-    config = election(**times)
+    config = build_election_config(**times)
 
     async def start(system: ActorSystem, transport: HTTPTransport, _stack: AsyncExitStack, say: Say) -> None:
         resources = await served_resources(transport)
 
-        def begin(own: Transport) -> Actor[Any]:
+        def create_component(own: Transport) -> Actor[Any]:
             made = make(own, resources)
             say(RUNS)
             return made
 
         if not config:
-            await system.start(lambda: begin(transport), name=component)
+            await system.start(lambda: create_component(transport), name=component)
             return
         candidacy = Candidacy(
             identity=new_identity(system.chance.fork("identity")),
@@ -47,7 +47,7 @@ def elected(
             namespace=lease_namespace,
         )
         await system.start(
-            lambda: Elected(component, begin, transport, candidacy), name=f"{component}-election"
+            lambda: Elected(component, create_component, transport, candidacy), name=f"{component}-election"
         )
         if system.lookup(f"/{component}") is None:
             say(STANDS_BY)

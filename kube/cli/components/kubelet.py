@@ -9,7 +9,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.cli.components.component import RUNS, Say, component_options, run_component
 from kube.cli.components.node import start_node
 from kube.cli.flags.options import port_option, registry_options, runtime_option
-from kube.cli.flags.programs import image_rules, program_options
+from kube.cli.flags.programs import load_image_rules, program_options
 from kube.client.http.transport import HTTPTransport
 from kube.cri.registries import RegistrySettings
 from kube.kubelet.config import KubeletConfig
@@ -42,8 +42,8 @@ def kubelet(  # noqa: PLR0917  # click passes them by name
     pod_manifest_path: str,
 ) -> None:
     """Run a standalone node against an API server."""
-    rules = image_rules(programs, programs_file)
-    registries = RegistrySettings.of(plain_http, registry_mirrors)
+    rules = load_image_rules(programs, programs_file)
+    registries = RegistrySettings.from_options(plain_http, registry_mirrors)
 
     async def start(system: ActorSystem, transport: HTTPTransport, stack: AsyncExitStack, say: Say) -> None:
         config = KubeletConfig(

@@ -56,11 +56,11 @@ async def start_node(
         stack.push_async_callback(programs.aclose)
     shared = SimulatedNodes(client, broadcaster, chance.fork("nodes"), programs)
     if config.runtime in ("", SIMULATED):
-        node: KubeletNode = shared.node(config)
+        node: KubeletNode = shared.create_node(config)
     else:
-        from kube.cli.components.real_node import real_node  # noqa: PLC0415  # not needed for simulated nodes
+        from kube.cli.components.real_node import create_real_node  # noqa: PLC0415  # not needed for simulated nodes
 
-        node = await real_node(
+        node = await create_real_node(
             system,
             transport,
             stack,

@@ -8,19 +8,19 @@ from pathlib import Path
 
 import click
 
-from kube.actors.network.kube_proxy import KubeProxy, Settled
+from kube.actors.network.kube_proxy import KubeProxy, WaitUntilSynced
 from kube.actors.runtime.system import ActorSystem
 from kube.cli.components.component import RUNS, Say, component_options, run_component
 from kube.cli.errors import CommandError
 from kube.cli.runner import run
 from kube.client.http.transport import HTTPTransport
 from kube.proxy import modes
-from kube.proxy.network import OwnNetwork
+from kube.proxy.network import ProcessNetwork
 from kube.proxy.proxier import ProxierError
-from kube.proxy.proxy_health import ProxyHealth
+from kube.proxy.proxy_health import ProxyHealthServer
 
 
-def _ranges(_: object, __: object, text: str) -> tuple[str, ...]:
+def _parse_nodeport_addresses(_: object, __: object, text: str) -> tuple[str, ...]:
     """Raises click.BadParameter."""
     parts = tuple(part.strip() for part in text.split(",") if part.strip())
     if parts == ("primary",):
@@ -31,7 +31,7 @@ def _ranges(_: object, __: object, text: str) -> tuple[str, ...]:
         raise click.BadParameter(f"{error}; write primary or ranges such as 10.0.0.0/8") from None
 
 
-def _address(_: object, __: object, text: str) -> str:
+def _validate_bind_address(_: object, __: object, text: str) -> str:
     """Raises click.BadParameter."""
     ip, _, port = text.rpartition(":")
     try:
@@ -58,7 +58,7 @@ def _address(_: object, __: object, text: str) -> str:
     default="primary",
     show_default=True,
     metavar="CIDR[,CIDR]",
-    callback=_ranges,
+    callback=_parse_nodeport_addresses,
     help="Open node ports only at the node's addresses in these ranges; primary stands for the addresses in the Node.",
 )
 @click.option(
@@ -66,7 +66,7 @@ def _address(_: object, __: object, text: str) -> str:
     "healthz",
     default="0.0.0.0:10256",
     show_default=True,
-    callback=_address,
+    callback=_validate_bind_address,
     help="The address of /healthz and /livez. An empty one turns them off.",
 )
 @click.option(
@@ -74,7 +74,7 @@ def _address(_: object, __: object, text: str) -> str:
     "status",
     default="127.0.0.1:10249",
     show_default=True,
-    callback=_address,
+    callback=_validate_bind_address,
     help="The address of /metrics and /proxyMode. An empty one turns them off.",
 )
 @click.option(
@@ -98,22 +98,24 @@ def proxy(  # noqa: PLR0917  # click passes them by name
     name = node_name or socket.gethostname().lower()
     if cleanup:
         try:
-            run(modes.clean_up(OwnNetwork()))
+            run(modes.remove_proxy_rules(ProcessNetwork()))
         except ProxierError as error:
             raise CommandError(f"cannot remove the rules: {error}") from None
         return
 
     async def start(system: ActorSystem, transport: HTTPTransport, _stack: AsyncExitStack, say: Say) -> None:
-        network, clock = OwnNetwork(), system.clock
+        network, clock = ProcessNetwork(), system.clock
         try:
-            mode, make = await modes.proxiers(network, clock, system.chance.fork("proxy"), proxy_mode)
+            mode, make = await modes.select_proxier_factory(
+                network, clock, system.chance.fork("proxy"), proxy_mode
+            )
         except ProxierError as error:
             raise CommandError(f"--proxy-mode {proxy_mode}: {error}") from None
-        health = ProxyHealth(mode, clock, network, healthz, status)
+        health = ProxyHealthServer(mode, clock, network, healthz, status)
         actor = await system.start(
             lambda: KubeProxy(transport, name, make, health, nodeport_addresses), name="kube-proxy"
         )
-        await actor.ask(Settled(), timeout=math.inf)
+        await actor.ask(WaitUntilSynced(), timeout=math.inf)
         say(RUNS)
 
     run_component(f"proxy of node {name}", kubeconfig, log_level, start)

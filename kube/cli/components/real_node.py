@@ -23,22 +23,22 @@ from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.errors import ApiError, ForbiddenError, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.http.address import Entrance
+from kube.apiserver.http.address import NetworkListener
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import image_directory
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
-from kube.client.wait import until_seen
-from kube.controllers.nodeipam import LARGE, SMALL
+from kube.client.wait import wait_until_observed
+from kube.controllers.nodeipam import LARGE_DEFAULT_CIDR, SMALL_DEFAULT_CIDR
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.registries import RegistrySettings
-from kube.cri.relay import Passage, Streams
+from kube.cri.relay import Streams, TCPProxy
 from kube.kubelet.config import KubeletConfig
 
 RANGE_SECONDS: Final = 15.0
 
 
-async def real_node(
+async def create_real_node(
     system: ActorSystem,
     transport: HTTPTransport,
     stack: AsyncExitStack,
@@ -59,16 +59,16 @@ async def real_node(
     async def dial(_: socket) -> Streams:
         return await asyncio.open_connection(server.hostname, server.port or 443)
 
-    api = Passage("API server", dial)
+    api = TCPProxy("API server", dial)
     stack.push_async_callback(api.aclose)
 
-    async def enter(entrance: Entrance) -> None:
+    async def serve_api_sockets(entrance: NetworkListener) -> None:
         for each in entrance.sockets:
             await api.serve(each.dup())
 
     client = TypedClient(transport)
-    for_network = transport if await _may_run_network(client) else None
-    cidrs = await _pod_cidrs(client, config.node_name)
+    for_network = transport if await _has_network_permissions(client) else None
+    cidrs = await _wait_for_pod_cidrs(client, config.node_name)
     others = await client.list(Node) if for_network else ()
     known = [cidr for node in others for cidr in node.spec.pod_cidrs]
     own = tuple(str(ip_network(cidr)[1]) for cidr in cidrs)
@@ -76,12 +76,12 @@ async def real_node(
     network = ClusterNetwork(
         system,
         for_network,
-        enter,
+        serve_api_sockets,
         host=config.node_ip if for_network else "",
         node_ips=own,
         number=number,
         lasting=lasting,
-        cluster_cidr=",".join(range_around(cidr, known) for cidr in cidrs),
+        cluster_cidr=",".join(guess_cluster_cidr(cidr, known) for cidr in cidrs),
     )
     nodes = ContainerNodes(
         system,
@@ -96,17 +96,19 @@ async def real_node(
     )
     stack.push_async_callback(nodes.aclose)
     try:
-        return await nodes.node(replace(config, external_ip=config.node_ip), shared, config.runtime, system)
+        return await nodes.create_node(
+            replace(config, external_ip=config.node_ip), shared, config.runtime, system
+        )
     except (RuntimeServiceError, RuntimeUnavailableError, OSError) as error:
         raise CommandError(str(error)) from None
 
 
-def range_around(cidr: str, others: Iterable[str]) -> str:
+def guess_cluster_cidr(cidr: str, others: Iterable[str]) -> str:
     """Guesses the cluster CIDR, which the API does not report: a default range, or else the smallest range
     that covers all pod CIDRs.
     """
     own = ip_network(cidr)
-    for usual in (SMALL, LARGE):
+    for usual in (SMALL_DEFAULT_CIDR, LARGE_DEFAULT_CIDR):
         if own[0] in ip_network(usual):
             return usual
     ranges = [other for other in map(ip_network, others) if other.version == own.version]
@@ -115,7 +117,7 @@ def range_around(cidr: str, others: Iterable[str]) -> str:
     return str(own)
 
 
-async def _may_run_network(client: TypedClient) -> bool:
+async def _has_network_permissions(client: TypedClient) -> bool:
     """Returns whether the node has the permissions to also run kube-proxy, DNS and a network plugin. kubeadm
     does not grant them to nodes. Raises CommandError.
     """
@@ -132,7 +134,7 @@ async def _may_run_network(client: TypedClient) -> bool:
     return True
 
 
-async def _pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
+async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
     """Returns the node's pod CIDRs. It registers the Node early to get them, because the node's own address
     is in that range. Raises CommandError.
     """
@@ -143,7 +145,7 @@ async def _pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
             raise CommandError(f"the cluster rejected the new node: {error.message}") from None
     try:
         async with asyncio.timeout(RANGE_SECONDS):
-            await until_seen(client, Node, [("", name)], lambda node: bool(node.spec.pod_cidr))
+            await wait_until_observed(client, Node, [("", name)], lambda node: bool(node.spec.pod_cidr))
         node = await client.get(Node, name)
     except TimeoutError:
         raise CommandError(

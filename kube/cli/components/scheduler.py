@@ -8,9 +8,9 @@ import click
 from kube.actors.scheduler.actor import SchedulerActor
 from kube.api.resources import ResourceTable
 from kube.cli.components.component import component_options, run_component
-from kube.cli.components.election import elected
+from kube.cli.components.election import with_leader_election
 from kube.cli.flags.leader_election import election_options, lease_options
-from kube.cli.flags.options import is_given
+from kube.cli.flags.options import is_flag_set
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.serving import serving_options
 from kube.client.interface import Transport
@@ -33,7 +33,7 @@ def scheduler(config: Path | None, kubeconfig: Path | None, log_level: str, **le
     options: dict[str, Any] = {}
     if config is not None:
         found = read_scheduler_config(config)
-        options = found.options()
+        options = found.to_actor_kwargs()
         if kubeconfig is None and found.kubeconfig:
             kubeconfig = Path(found.kubeconfig)
         lease_name, lease_namespace = found.lease
@@ -44,9 +44,14 @@ def scheduler(config: Path | None, kubeconfig: Path | None, log_level: str, **le
         }
         if found.leader_election is not None:
             written |= {name: getattr(found.leader_election, name) for name in _TIMES}
-        leader_election |= {name: value for name, value in written.items() if not is_given(name)}
+        leader_election |= {name: value for name, value in written.items() if not is_flag_set(name)}
 
-    def make(transport: Transport, resources: ResourceTable) -> SchedulerActor:
+    def create_scheduler(transport: Transport, resources: ResourceTable) -> SchedulerActor:
         return SchedulerActor(transport, resources=resources, **options)
 
-    run_component("scheduler", kubeconfig, log_level, elected("scheduler", make, **leader_election))
+    run_component(
+        "scheduler",
+        kubeconfig,
+        log_level,
+        with_leader_election("scheduler", create_scheduler, **leader_election),
+    )

@@ -12,7 +12,7 @@ from kube.cli.envtest import other_flags, pflag
 from kube.cli.flags.access_options import access_options
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.leader_election import DURATION
-from kube.cli.flags.text import HOST, listed
+from kube.cli.flags.text import HOST, split_comma_list
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 _FLAGS: Final[dict[str, dict[str, Any]]] = {
@@ -54,14 +54,14 @@ _LISTS: Final = (
 """The name suffixes of flags whose values accumulate. envtest repeats such a flag for each value."""
 
 
-class _Command(click.Command):
+class _PflagCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Rewrites pflag syntax to click syntax, and validates the flags that have no effect here."""
         own = {each.opts[-1][2:]: each for each in self.get_params(ctx) if isinstance(each, click.Option)}
-        switches = {name: other_flags.is_switch(name) for name in other_flags.FLAGS}
+        switches = {name: other_flags.is_boolean_flag(name) for name in other_flags.FLAGS}
         switches |= {name: each.type.name == "boolean" for name, each in own.items()}
         given = dict[str, list[str]]()
-        for name, value in pflag.split(args, switches):
+        for name, value in pflag.split_flags(args, switches):
             given.setdefault(name, []).append(value)
         if "help" in given:
             return super().parse_args(ctx, ["--help"])
@@ -72,39 +72,41 @@ class _Command(click.Command):
             elif name == "service-account-issuer":
                 rewritten += [f"--{name}={values[0]}", *(f"--other-issuer={each}" for each in values[1:])]
             else:
-                rewritten += [f"--{name}={each}" for each in _values(name, own[name], values)]
+                rewritten += [f"--{name}={each}" for each in _normalize_flag_values(name, own[name], values)]
         return super().parse_args(ctx, rewritten)
 
 
-def _values(name: str, option: click.Option, values: list[str]) -> list[str]:
+def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -> list[str]:
     if option.multiple:
         return values
     if name.endswith(_LISTS):
-        items = [item for each in values for item in pflag.convert(name, each, pflag.strings)]
+        items = [
+            item for each in values for item in pflag.convert_flag_value(name, each, pflag.parse_string_list)
+        ]
         if name in ("feature-gates", "emulated-version"):  # items may have a component prefix
             items = [item.strip().removeprefix("kube:").removeprefix("kube=") for item in items]
         # For a repeated feature gate the last value wins, whereas a repeated authorizer keeps its first
         # position.
         values = [",".join(items if name in ("feature-gates", "runtime-config") else dict.fromkeys(items))]
     if option.type.name == "boolean":
-        return [str(pflag.convert(name, values[-1], pflag.boolean))]
+        return [str(pflag.convert_flag_value(name, values[-1], pflag.parse_bool))]
     if option.type.name.startswith("integer"):
-        return [str(pflag.convert(name, values[-1], pflag.integer))]
+        return [str(pflag.convert_flag_value(name, values[-1], pflag.parse_int))]
     return values[-1:] if values[-1] or option.type is DURATION else []  # in Go, an empty string means unset
 
 
-def _options(function: Any) -> Any:
+def _add_upstream_options(function: Any) -> Any:
     for name, settings in reversed(_FLAGS.items()):
         function = click.option(f"--{name}", **settings)(function)
     return function
 
 
-@click.command(cls=_Command)
+@click.command(cls=_PflagCommand)
 @click.option("--nodes", default=0, hidden=True)
 @click.option("--controllers", default="", hidden=True)
 @click.option("--other-issuer", "other_issuers", multiple=True, hidden=True)
 @kubernetes_version_option
-@_options
+@_add_upstream_options
 @click.option("-v", "--v", default=0, help="The log has warnings at 0, information from 1, and all from 4.")
 @click.option("--version", type=bool, help="Print the version of Kubernetes and exit.")
 @access_options
@@ -113,8 +115,8 @@ def apiserver(**flags: Any) -> None:
 
     Other upstream flags are either ignored with a warning or rejected.
     """
-    for each in listed(flags["emulated_version"]):
-        flags["kubernetes_version"] = pflag.convert("emulated-version", each, minor_version)
+    for each in split_comma_list(flags["emulated_version"]):
+        flags["kubernetes_version"] = pflag.convert_flag_value("emulated-version", each, minor_version)
     if flags["version"]:
         click.echo(f"Kubernetes v{flags['kubernetes_version'] or KUBERNETES_VERSIONS[-1]}.0")
         return
@@ -126,7 +128,11 @@ def apiserver(**flags: Any) -> None:
     from kube.cli.runner import run  # noqa: PLC0415  # keeps --help fast
 
     logging.configure(level="DEBUG" if flags["v"] >= 4 else "INFO" if flags["v"] >= 1 else "WARNING")
-    run(process.serve_with_etcd(settings.of_flags(flags), flags["etcd_servers"], flags["etcd_prefix"]))
+    run(
+        process.serve_with_etcd(
+            settings.settings_from_flags(flags), flags["etcd_servers"], flags["etcd_prefix"]
+        )
+    )
 
 
 if __name__ == "__main__":

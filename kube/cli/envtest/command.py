@@ -11,8 +11,8 @@ import click
 
 from kube.base.version import KUBERNETES_VERSIONS, minor_version
 from kube.cli.errors import CommandError, warn
-from kube.cli.flags.options import controller_names
-from kube.cli.stand_ins import PYTHON, is_foreign, write_programs
+from kube.cli.flags.options import parse_controller_names
+from kube.cli.stand_ins import PYTHON, is_unmanaged_file, write_wrapper_scripts
 
 _LAYOUTS: Final = {
     "plain": "",
@@ -28,7 +28,7 @@ _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest a
 @click.command()
 @click.option(
     "--controllers",
-    callback=lambda _, __, text: controller_names(text) if text else (),
+    callback=lambda _, __, text: parse_controller_names(text) if text else (),
     help="The controllers to run, separated by commas: garbagecollector,namespace, or * for all.  [default: none]",
 )
 @click.option(
@@ -66,7 +66,7 @@ def envtest(
     Use it as: export KUBEBUILDER_ASSETS=$(kube envtest)
     """
     chosen = [f"--nodes={nodes}", f"--controllers={','.join(controllers)}"]
-    release = _release(version or KUBERNETES_VERSIONS[-1])
+    release = _full_version(version or KUBERNETES_VERSIONS[-1])
     if version:
         chosen.append(f"--kubernetes-version={minor_version(version)}")
     programs: dict[str, tuple[str, ...]] = {
@@ -78,18 +78,18 @@ def envtest(
     machine = platform.machine()
     name = f"{release}-{sys.platform}-{_GO_ARCHITECTURES.get(machine, machine)}"
     folder = None if root is None else root.expanduser().absolute() / _LAYOUTS[layout].format(name)
-    if kubectl := _kubectl(folder, layout):
+    if kubectl := _kubectl_command(folder, layout):
         programs["kubectl"] = kubectl
-    folder = write_programs("envtest", programs, folder)
+    folder = write_wrapper_scripts("envtest", programs, folder)
     if layout != "plain":
-        others = sorted(each for each in folder.parent.glob("*/kube-apiserver") if is_foreign(each))
+        others = sorted(each for each in folder.parent.glob("*/kube-apiserver") if is_unmanaged_file(each))
         warn(
             f"{each.parent} has the real programs, and may be chosen instead: move it away" for each in others
         )
     click.echo(folder)
 
 
-def _release(version: str) -> str:
+def _full_version(version: str) -> str:
     """Returns the version with a patch number, as used in directory names."""
     try:
         minor = minor_version(version)
@@ -99,12 +99,12 @@ def _release(version: str) -> str:
     return f"{minor}.{patch[1] if patch else 0}"
 
 
-def _kubectl(folder: Path | None, layout: str) -> tuple[str, ...]:
+def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
     """Returns the command for the ``kubectl`` wrapper script, or () if no script should be written."""
     found = shutil.which("kubectl")
     if folder is not None:
         own = folder / "kubectl"
-        if is_foreign(own) or (
+        if is_unmanaged_file(own) or (
             found and Path(found).resolve() == own.resolve()
         ):  # a script must not run itself
             return ()

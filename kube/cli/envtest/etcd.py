@@ -36,10 +36,10 @@ _HEALTHY: Final = (
 )
 
 
-class _Etcd:
+class _EtcdProxy:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self._turn = threading.Lock()
+        self._handover_lock = threading.Lock()
         """Held while the store is handed over between processes."""
         self._release: Callable[[], None] | None = None
         """The function that releases the store, or None if this process does not own the store."""
@@ -55,17 +55,17 @@ class _Etcd:
             if head.startswith((_HEALTH + b" ", _HEALTH + b"?")):
                 client.sendall(_HEALTHY)
             elif head == REQUEST:
-                self._hand_over(client)
+                self._hand_over_store(client)
             else:
-                with self._connect() as holder:
+                with self._connect_to_store() as holder:
                     holder.sendall(head)
                     responses = threading.Thread(target=_relay, args=(holder, client), daemon=True)
                     responses.start()
                     _relay(client, holder)
                     responses.join()
 
-    def _hand_over(self, client: socket.socket) -> None:
-        with self._turn:
+    def _hand_over_store(self, client: socket.socket) -> None:
+        with self._handover_lock:
             if self._release is not None:
                 self._release()
                 self._release = None
@@ -73,14 +73,14 @@ class _Etcd:
             client.sendall(GRANTED + os.fsencode(self._folder).hex().encode() + b"\r\n")
             client.recv(1)  # the API server closes the connection once it owns the store
 
-    def _connect(self) -> socket.socket:
-        with self._turn:
+    def _connect_to_store(self) -> socket.socket:
+        with self._handover_lock:
             with suppress(FileNotFoundError, ConnectionRefusedError):
                 return _dial(self._folder)
-            self._hold()
+            self._acquire_store()
             return _dial(self._folder)
 
-    def _hold(self) -> None:
+    def _acquire_store(self) -> None:
         import asyncio  # noqa: PLC0415  # keeps startup fast
 
         from kube.base import logging  # noqa: PLC0415  # keeps startup fast
@@ -93,7 +93,7 @@ class _Etcd:
         except CommandError as error:
             error.show()
             return
-        thread = threading.Thread(target=asyncio.run, args=(store.hold(released),), daemon=True)
+        thread = threading.Thread(target=asyncio.run, args=(store.run_until_released(released),), daemon=True)
         thread.start()
 
         def release() -> None:
@@ -164,7 +164,7 @@ def main() -> None:
         _fail(f"--data-dir: {error}")
     if others := [f"--{name}" for name in flags if name not in _IMPLIED]:
         sys.stderr.write(f"Warning: these flags of etcd have no effect: {' '.join(others)}\n")
-    etcd = _Etcd(folder)
+    etcd = _EtcdProxy(folder)
     while True:
         with suppress(ConnectionError):
             client = listener.accept()[0]

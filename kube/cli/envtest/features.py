@@ -7,13 +7,13 @@ from typing import Any, Final
 
 import click
 
-from kube.api.releases.features import features_of
+from kube.api.releases.features import resolve_features
 from kube.api.resources import OPTIONAL_VERSIONS
-from kube.api.resources.table import serving, switchable_names
+from kube.api.resources.table import make_served_predicate, runtime_config_keys
 from kube.apiserver.admission.plugins import names
 from kube.cli.errors import warn
-from kube.cli.flags.switches import chosen_gates, switches
-from kube.cli.flags.text import listed
+from kube.cli.flags.switches import parse_bool_pairs, parse_feature_gates
+from kube.cli.flags.text import split_comma_list
 
 _MISSING_PLUGINS: Final = (
     *("AlwaysAdmit", "AlwaysDeny", "AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit"),
@@ -24,15 +24,15 @@ _MISSING_PLUGINS: Final = (
 """Upstream admission plugins that are not implemented here. Disabling them is accepted and has no effect."""
 
 
-def settings(
+def build_feature_settings(
     runtime_config: str, feature_gates: str, enable: str, disable: str, version: str | None = None
 ) -> dict[str, Any]:
     """Returns the ``Cluster`` arguments for the runtime config, feature gate and admission plugin flags."""
-    versions = optional_versions(runtime_config, "--runtime-config", version)
-    enabled, disabled = _plugins(listed(enable), listed(disable))
-    gates = chosen_gates(feature_gates, "--feature-gates")
+    versions = parse_runtime_config(runtime_config, "--runtime-config", version)
+    enabled, disabled = _resolve_admission_plugins(split_comma_list(enable), split_comma_list(disable))
+    gates = parse_feature_gates(feature_gates, "--feature-gates")
     try:
-        features_of(version, gates, versions)
+        resolve_features(version, gates, versions)
     except ValueError as error:
         raise click.UsageError(f"--feature-gates: {error}") from None
     return {
@@ -44,27 +44,27 @@ def settings(
     }
 
 
-def _plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], set[str]]:
+def _resolve_admission_plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], set[str]]:
     """Returns the enabled and disabled plugins. NodeRestriction defaults to off, as in a plain kube-apiserver
     (but not in kubeadm or our other clusters).
     """
     disable = [name for name in disable if name not in _MISSING_PLUGINS]
     try:
-        names.check(enable, disable)
+        names.validate_plugin_names(enable, disable)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     return set(enable), {"NodeRestriction", *disable}.difference(enable)
 
 
-def optional_versions(text: str, flag: str, version: str | None = None) -> dict[str, bool]:
+def parse_runtime_config(text: str, flag: str, version: str | None = None) -> dict[str, bool]:
     """Parses ``--runtime-config`` into enabled and disabled versions and resources. ``flag`` is the flag's
     name in messages.
     """
     chosen = dict[str, bool]()
-    for given, is_on in switches(flag, text):
+    for given, is_on in parse_bool_pairs(flag, text):
         name = f"api/{given}" if given.partition("/")[0] == "v1" else given
-        is_served = serving(features_of(version), {})
-        if name in switchable_names() and is_served(name):
+        is_served = make_served_predicate(resolve_features(version), {})
+        if name in runtime_config_keys() and is_served(name):
             chosen[name] = is_on
         elif is_on:  # only warn, since a test that needs the version fails with a clear error
             warn([f"{flag}: {name} does not exist here, so requests for it get 404"])

@@ -29,7 +29,7 @@ LOCK_SECONDS: Final = 5.0
 _LENGTH_BYTES: Final = 8
 
 
-class State(msgspec.Struct, array_like=True):
+class JournalRecord(msgspec.Struct, array_like=True):
     """A journal record: a full snapshot, or changes in which a deleted key has version 0. ``time`` includes
     any clock jumps.
     """
@@ -44,25 +44,25 @@ class Journal:
     def __init__(self, path: Path) -> None:
         """Lock the journal, and load it into ``state`` if it exists. Raises CommandError, OSError."""
         self._path = path
-        self._lock = _locked(path.with_suffix(".lock"))
+        self._lock = _acquire_file_lock(path.with_suffix(".lock"))
         self._file = -1
         self._room = 0
         try:
-            self.state = _read(path) if path.exists() else None
+            self.state = _read_journal(path) if path.exists() else None
         except BaseException:
             self.close()
             raise
 
-    async def follow(self, store: LocalStore, clock: Clock) -> None:
+    async def start_recording(self, store: LocalStore, clock: Clock) -> None:
         """Starts recording the store's contents and all later changes."""
-        machine = (await store.front.reader()).machine
+        machine = (await store.front.wait_for_read_member()).machine
         earliest = 0.0 if self.state is None else self.state.time
 
         def encode(revision: int, kvs: Iterable[KeyValue]) -> bytes:
             keys = tuple(replace(kv, content=kv.value) for kv in kvs)
             held = {kv.lease for kv in keys if kv.lease in machine.lessor}
             leases = tuple(LeaseSnapshot(each, machine.lessor.get(each).ttl) for each in held)
-            data = msgspec.msgpack.encode(State(max(earliest, clock.now()), revision, keys, leases))
+            data = msgspec.msgpack.encode(JournalRecord(max(earliest, clock.now()), revision, keys, leases))
             return len(data).to_bytes(_LENGTH_BYTES) + data
 
         def record(batch: WatchBatch) -> None:
@@ -103,7 +103,7 @@ class Journal:
         os.close(self._lock)
 
 
-def _locked(path: Path) -> int:
+def _acquire_file_lock(path: Path) -> int:
     file = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     for _ in range(round(LOCK_SECONDS / 0.01) + 1):
         try:
@@ -119,13 +119,13 @@ def _locked(path: Path) -> int:
     )
 
 
-def _read(path: Path) -> State:
+def _read_journal(path: Path) -> JournalRecord:
     data, last = memoryview(path.read_bytes()), None
     keys, leases = dict[bytes, KeyValue](), dict[int, LeaseSnapshot]()
     # The last record is incomplete if its writer was killed. That write was not acknowledged.
     while (end := _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES])) <= len(data):
         try:
-            last, data = msgspec.msgpack.decode(data[_LENGTH_BYTES:end], type=State), data[end:]
+            last, data = msgspec.msgpack.decode(data[_LENGTH_BYTES:end], type=JournalRecord), data[end:]
         except msgspec.DecodeError:
             last = None
             break
@@ -135,4 +135,4 @@ def _read(path: Path) -> State:
         raise CommandError(f"{path} is damaged, or could not be written: give etcd an empty --data-dir")
     alive = tuple(kv for _, kv in sorted(keys.items()) if kv.version and (not kv.lease or kv.lease in leases))
     held = sorted({kv.lease for kv in alive} - {0})
-    return State(last.time, last.revision, alive, tuple(leases[each] for each in held))
+    return JournalRecord(last.time, last.revision, alive, tuple(leases[each] for each in held))

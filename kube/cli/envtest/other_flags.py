@@ -75,15 +75,15 @@ FLAGS: Final = {
 """Maps each flag to its fixed value and the reason why other values are harmless ("" if they are not)."""
 
 
-def is_switch(name: str) -> bool:
+def is_boolean_flag(name: str) -> bool:
     return FLAGS[name][0] in ("true", "false")
 
 
 def check(name: str, text: str) -> None:
     """Warns or raises UsageError unless the value matches this server's behavior."""
     value, why = FLAGS[name]
-    kind = _type_of(value)
-    if pflag.convert(name, text, kind) == kind(value):
+    kind = _infer_value_parser(value)
+    if pflag.convert_flag_value(name, text, kind) == kind(value):
         return
     if why:
         warn([f"--{name} has no effect: {why}"])
@@ -94,14 +94,14 @@ def check(name: str, text: str) -> None:
     )
 
 
-def _type_of(value: str) -> Callable[[str], Any]:
+def _infer_value_parser(value: str) -> Callable[[str], Any]:
     if re.fullmatch(r"\d+[sm]", value):
         from kube.apimachinery.time import duration_seconds  # noqa: PLC0415  # keeps --help fast
 
         return cast("Callable[[str], Any]", duration_seconds)
     types: dict[str, Callable[[str], Any]] = {
-        "true|false": pflag.boolean,
-        r"\d+": pflag.integer,
+        "true|false": pflag.parse_bool,
+        r"\d+": pflag.parse_int,
         r"\d+\.\d+": float,
     }
     return next((kind for pattern, kind in types.items() if re.fullmatch(pattern, value)), str)

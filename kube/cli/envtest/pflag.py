@@ -11,18 +11,18 @@ _TRUE: Final = ("1", "t", "T", "true", "TRUE", "True")
 _FALSE: Final = ("0", "f", "F", "false", "FALSE", "False")
 
 
-def boolean(text: str) -> bool:
+def parse_bool(text: str) -> bool:
     if text not in _TRUE + _FALSE:
         raise ValueError("write true or false")
     return text in _TRUE
 
 
-def integer(text: str) -> int:
+def parse_int(text: str) -> int:
     """Parses an integer like Go, where a leading 0 means octal."""
     return int(text, 8 if re.fullmatch(r"[-+]?0[\d_]+", text) else 0)
 
 
-def strings(text: str) -> list[str]:
+def parse_string_list(text: str) -> list[str]:
     """Parses a string list, which is one line of CSV."""
     try:
         return next(csv.reader([text], strict=True))
@@ -30,7 +30,7 @@ def strings(text: str) -> list[str]:
         raise ValueError(str(error)) from None
 
 
-def split(args: Sequence[str], is_switch: Mapping[str, bool]) -> Iterator[tuple[str, str]]:
+def split_flags(args: Sequence[str], is_switch: Mapping[str, bool]) -> Iterator[tuple[str, str]]:
     """Yields each flag's name and value. ``is_switch`` maps every known flag to whether it is boolean and so
     takes no separate value.
     """
@@ -55,7 +55,7 @@ def split(args: Sequence[str], is_switch: Mapping[str, bool]) -> Iterator[tuple[
         yield name, found
 
 
-def convert(name: str, text: str, kind: Callable[[str], Any]) -> Any:
+def convert_flag_value(name: str, text: str, kind: Callable[[str], Any]) -> Any:
     try:
         return kind(text)
     except ValueError as error:

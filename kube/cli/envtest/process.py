@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, cast
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
-from kube.cli.envtest.shared_store import SharedStore, take_over
+from kube.cli.envtest.shared_store import SharedStore, take_over_store
 from kube.cli.errors import CommandError
 from kube.cli.heap import GC_THRESHOLDS
-from kube.cli.runner import at_signals, until
+from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.store.kv import Store
 
@@ -36,11 +36,11 @@ class _ClusterWithEtcd(Cluster):
         super().__init__(**settings)
         self._shared = shared
 
-    async def _store_opened(self, store: Store) -> None:
-        await self._shared.share(cast("LocalStore", store), self._clock)
+    async def _on_store_opened(self, store: Store) -> None:
+        await self._shared.start_serving(cast("LocalStore", store), self._clock)
 
     async def stop(self) -> None:
-        await self._shared.close_front()
+        await self._shared.stop_serving()
         await super().stop()
 
 
@@ -48,7 +48,7 @@ async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -
     """Runs the cluster with the store of ``--etcd-servers`` (``servers``) and ``--etcd-prefix`` (``prefix``).
     Raises CommandError.
     """
-    shared = take_over(servers, prefix)
+    shared = take_over_store(servers, prefix)
     await serve(settings, make=Cluster if shared is None else partial(_ClusterWithEtcd, shared))
 
 
@@ -61,18 +61,18 @@ async def serve(
     Raises CommandError.
     """
     stopped = asyncio.Event()
-    at_signals(stopped.set)
+    install_stop_handlers(stopped.set)
     try:
         cluster = make(**settings)
     except (ValueError, ConfigurationError) as error:
         raise CommandError(str(error)) from None
     try:
-        if await until(stopped, cluster.start()):
+        if await run_until_stopped(stopped, cluster.start()):
             gc.freeze()
             gc.set_threshold(*GC_THRESHOLDS)
             gc.enable()
             with when_ready(cluster):
-                await until(stopped, cluster.wait())
+                await run_until_stopped(stopped, cluster.wait())
     except (
         ListenError,
         ConfigurationError,

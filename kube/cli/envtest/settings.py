@@ -9,16 +9,16 @@ from msgspec.structs import replace
 
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authentication.request_header import RequestHeader
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority, KeyPair
 from kube.apiserver.tuning import Tuning
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.wire import pem
 from kube.cli.envtest import features
 from kube.cli.errors import CommandError, warn
-from kube.cli.flags.access_options import access, is_access_option
-from kube.cli.flags.text import listed
+from kube.cli.flags.access_options import access_settings_from_flags, is_access_option
+from kube.cli.flags.text import split_comma_list
 
 Flags = dict[str, Any]
 
@@ -26,45 +26,47 @@ _NODE_CONTROLLERS: Final = ("nodeipam", "nodelifecycle")
 """Without these controllers, a node never becomes Ready and keeps its initial taint."""
 
 
-def of_flags(flags: Flags) -> dict[str, Any]:
+def settings_from_flags(flags: Flags) -> dict[str, Any]:
     """Raises UsageError, CommandError."""
     nodes = flags["nodes"]
     # RBAC alone grants kubelets no permissions.
-    if nodes and "Node" not in listed(flags["authorization_mode"]):
+    if nodes and "Node" not in split_comma_list(flags["authorization_mode"]):
         flags = flags | {"authorization_mode": f"Node,{flags['authorization_mode']}"}
-    settings = features.settings(
+    settings = features.build_feature_settings(
         flags["runtime_config"],
         flags["feature_gates"],
         flags["enable_admission_plugins"],
         flags["disable_admission_plugins"],
         flags["kubernetes_version"],
     )
-    settings |= access({name: value for name, value in flags.items() if is_access_option(name)})
+    settings |= access_settings_from_flags(
+        {name: value for name, value in flags.items() if is_access_option(name)}
+    )
     settings["authentication"] = replace(
         settings.get("authentication", AuthenticationOptions()),
         other_issuers=flags["other_issuers"],
-        request_header=_request_header(flags),
-        proxy_client=_given_pair(flags, "proxy-client-cert-file", "proxy-client-key-file"),
+        request_header=_build_request_header_config(flags),
+        proxy_client=_load_key_pair_from_flags(flags, "proxy-client-cert-file", "proxy-client-key-file"),
     )
-    serving = _given_pair(flags, "tls-cert-file", "tls-private-key-file")
+    serving = _load_key_pair_from_flags(flags, "tls-cert-file", "tls-private-key-file")
     return settings | {
         "nodes": nodes,
         "scheduler": nodes > 0,
-        "controllers": (*listed(flags["controllers"]), *(_NODE_CONTROLLERS if nodes else ())),
+        "controllers": (*split_comma_list(flags["controllers"]), *(_NODE_CONTROLLERS if nodes else ())),
         "leader_election": False,
         "namespace_deletion_delay": 0,
         "listen": (flags["bind_address"], flags["secure_port"]),
         "test_bench": True,
         "service_cluster_ip_range": flags["service_cluster_ip_range"],
-        "tuning": _tuning(flags),
+        "tuning": _build_tuning(flags),
         "encryption": flags["encryption_provider_config"] or b"",
         "tracing": flags["tracing_config_file"],
-        "serving_certificate": serving or _pair_in(flags["cert_dir"], flags["bind_address"]),
+        "serving_certificate": serving or _load_or_create_key_pair(flags["cert_dir"], flags["bind_address"]),
         "watches_first": True,
     }
 
 
-def _tuning(flags: Flags) -> Tuning:
+def _build_tuning(flags: Flags) -> Tuning:
     text = flags["service_node_port_range"].strip()
     if (ports := re.fullmatch(r"(\d+)(?:([-+])(\d+))?", text)) is None:
         raise click.UsageError(f"--service-node-port-range: write it like 30000-32767, not {text!r}")
@@ -78,9 +80,9 @@ def _tuning(flags: Flags) -> Tuning:
         raise click.UsageError(str(error)) from None
 
 
-def _request_header(flags: Flags) -> RequestHeader | None:
+def _build_request_header_config(flags: Flags) -> RequestHeader | None:
     names = (name for name in RequestHeader.__struct_fields__ if name != "client_ca")
-    lists = {name: listed(flags[f"requestheader_{name}"]) for name in names}
+    lists = {name: split_comma_list(flags[f"requestheader_{name}"]) for name in names}
     if (path := flags["requestheader_client_ca_file"]) is None:
         unused = (name.replace("_", "-") for name, values in lists.items() if values)
         warn(
@@ -88,22 +90,22 @@ def _request_header(flags: Flags) -> RequestHeader | None:
         )
         return None
     try:
-        authorities = pem.certificates(path.read_bytes())
-        server_context(None, authorities)  # validate now, so that the error names the flag
+        authorities = pem.normalize_certificates(path.read_bytes())
+        create_server_context(None, authorities)  # validate now, so that the error names the flag
     except (OSError, pem.PEMError) as error:
         raise CommandError(f"--requestheader-client-ca-file {path}: {error}") from None
     return RequestHeader(client_ca=authorities, **lists)
 
 
-def _given_pair(flags: Flags, *names: str) -> tuple[bytes, bytes] | None:
+def _load_key_pair_from_flags(flags: Flags, *names: str) -> tuple[bytes, bytes] | None:
     certificate, key = (flags[name.replace("-", "_")] for name in names)
     both = f"--{names[0]} and --{names[1]}"
     if (certificate is None) != (key is None):
         raise click.UsageError(f"{both} must be given together")
-    return None if certificate is None else _read_pair(both, certificate, key)
+    return None if certificate is None else _read_key_pair(both, certificate, key)
 
 
-def _pair_in(folder: Path | None, host: str) -> tuple[bytes, bytes]:
+def _load_or_create_key_pair(folder: Path | None, host: str) -> tuple[bytes, bytes]:
     """Loads the certificate and key from ``--cert-dir``. Like upstream, it generates them if both are missing."""
     if folder is None:
         raise click.UsageError("give --cert-dir, or --tls-cert-file and --tls-private-key-file")
@@ -111,19 +113,19 @@ def _pair_in(folder: Path | None, host: str) -> tuple[bytes, bytes]:
     try:
         if not certificate.exists() and not key.exists():
             now = SystemClock().now()
-            authority = CertificateAuthority.create(now, Chance.system())
-            made = authority.server(now, (host,))
+            authority = CertificateAuthority.create(now, SeededRandom.system())
+            made = authority.issue_server_cert(now, (host,))
             folder.mkdir(parents=True, exist_ok=True)
             KeyPair(made.certificate + authority.certificate, made.key).write(folder, "apiserver")
     except OSError as error:
         raise CommandError(f"--cert-dir {folder}: {error}") from None
-    return _read_pair(f"--cert-dir {folder}", certificate, key)
+    return _read_key_pair(f"--cert-dir {folder}", certificate, key)
 
 
-def _read_pair(flag: str, certificate: Path, key: Path) -> tuple[bytes, bytes]:
+def _read_key_pair(flag: str, certificate: Path, key: Path) -> tuple[bytes, bytes]:
     try:
         pair = KeyPair(certificate.read_bytes(), key.read_bytes())
-        server_context(pair, b"")  # validate now, so that the error names the flag
+        create_server_context(pair, b"")  # validate now, so that the error names the flag
     except (OSError, pem.PEMError) as error:
         raise CommandError(f"{flag}: {error}") from None
     return pair.certificate, pair.key

@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
@@ -52,15 +52,15 @@ class SharedStore:
         except OSError as error:
             raise CommandError(f"cannot use etcd's data directory {folder}: {error}") from None
 
-    async def share(self, store: LocalStore, clock: Clock) -> None:
-        """Starts journaling the store, and serves etcd clients until ``close_front`` is called."""
-        await self.journal.follow(store, clock)
+    async def start_serving(self, store: LocalStore, clock: Clock) -> None:
+        """Starts journaling the store, and serves etcd clients until ``stop_serving`` is called."""
+        await self.journal.start_recording(store, clock)
         if self._listener is not None:
             self._parts.callback(self._listener.close)
             tasks = await self._parts.enter_async_context(TaskOwner("etcd clients"))
             tasks.start(_serve_on_demand(self._listener, store), name="serve")
 
-    async def close_front(self) -> None:
+    async def stop_serving(self) -> None:
         await self._parts.aclose()
 
     def close(self) -> None:
@@ -69,22 +69,22 @@ class SharedStore:
             self._listener.close()
         self.journal.close()
 
-    async def hold(self, released: threading.Event) -> None:
+    async def run_until_released(self, released: threading.Event) -> None:
         """Runs the store without an API server until ``released`` is set, and then closes it."""
-        clock, chance = SystemClock(), Chance.system()
+        clock, chance = SystemClock(), SeededRandom.system()
         async with AsyncExitStack() as parts:
             parts.callback(self.close)
             store = LocalStore(StoreConfig(replicas=1), clock, chance.fork("store"))
             parts.push_async_callback(store.aclose)
             if (state := self.journal.state) is not None:
-                from kube.actors.snapshots.store import load  # noqa: PLC0415  # only needed to restore data
+                from kube.actors.snapshots.store import load_keys  # noqa: PLC0415  # only needed to restore data
 
-                load(store.front, state.revision, state.keys, state.leases)
+                load_keys(store.front, state.revision, state.keys, state.leases)
             system = ActorSystem(clock=clock, chance=chance)
             parts.push_async_callback(system.stop)
             await start_members(system, store)
-            parts.push_async_callback(self.close_front)
-            await self.share(store, clock)
+            parts.push_async_callback(self.stop_serving)
+            await self.start_serving(store, clock)
             await asyncio.to_thread(released.wait)
 
 
@@ -112,12 +112,12 @@ async def _serve_on_demand(listener: socket.socket, store: LocalStore) -> None:
         await asyncio.Event().wait()
 
 
-def take_over(servers: str, prefix: str) -> SharedStore | None:
+def take_over_store(servers: str, prefix: str) -> SharedStore | None:
     """Takes over the store from the etcd at ``--etcd-servers``. Returns None if that is not our ``etcd``
     replacement. Raises CommandError.
     """
     prefix = "/" + prefix.strip("/")
-    with _handed_over(servers) as folder:
+    with _request_handover(servers) as folder:
         if folder is not None:
             if prefix != PREFIX:
                 warn([f"--etcd-prefix: the objects are kept, but clients of etcd see only those of {PREFIX}"])
@@ -134,7 +134,7 @@ def take_over(servers: str, prefix: str) -> SharedStore | None:
 
 
 @contextmanager
-def _handed_over(servers: str) -> Iterator[Path | None]:
+def _request_handover(servers: str) -> Iterator[Path | None]:
     """Asks etcd to release the store and yields its data directory. etcd does not reclaim the store until the
     block exits.
     """

@@ -13,44 +13,44 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.audit.log import LogOptions
 from kube.apiserver.audit.options import AuditOptions, WebhookOptions
-from kube.apiserver.audit.policy import read
+from kube.apiserver.audit.policy import load_policy
 from kube.apiserver.authentication import token_file
 from kube.apiserver.authentication.configuration import (
-    Anonymous,
+    AnonymousAuthConfig,
     AuthenticationConfiguration,
     ClaimMappings,
+    ClaimOrExpression,
     Issuer,
     JWTAuthenticator,
-    Mapped,
-    Rule,
+    ValidationRule,
 )
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
 from kube.apiserver.authentication.options import AuthenticationOptions
-from kube.apiserver.authentication.public_keys import public_keys
+from kube.apiserver.authentication.public_keys import load_public_keys
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
 from kube.apiserver.authorization.options import AuthorizationOptions, WebhookAuthorization
-from kube.apiserver.followed_file import changes_of
+from kube.apiserver.followed_file import make_file_poller
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.apiserver.webhook.target import Target
 from kube.base.wire import pem
-from kube.cli.errors import CommandError, in_file, warn
+from kube.cli.errors import CommandError, error_with_path, warn
 from kube.client.errors import KubeconfigError
 
 Flags = Mapping[str, Any]
 
 
-def settings(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
+def build_access_settings(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
     """Returns the ``Cluster`` arguments. ``given`` names the flags that were set explicitly. Raises
     click.UsageError or CommandError.
     """
     found: dict[str, Any] = {
-        "authentication": _authentication(flags, given),
-        "authorization": _authorization(flags, given),
+        "authentication": _build_authentication_options(flags, given),
+        "authorization": _build_authorization_options(flags, given),
     }
     if flags["audit-policy-file"] is not None and (
         flags["audit-log-path"] or flags["audit-webhook-config-file"]
     ):
-        found["audit"] = _audit(flags)
+        found["audit"] = _build_audit_options(flags)
     elif any(name.startswith("audit-") for name in given):
         warn(
             [
@@ -58,15 +58,15 @@ def settings(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
             ]
         )
     if flags["token-auth-file"] is not None:
-        found["tokens"] = _tokens(flags["token-auth-file"])
+        found["tokens"] = _load_token_file(flags["token-auth-file"])
     return found
 
 
-def _authentication(flags: Flags, given: frozenset[str]) -> AuthenticationOptions:
+def _build_authentication_options(flags: Flags, given: frozenset[str]) -> AuthenticationOptions:
     issuer, webhook = flags["service-account-issuer"] or DEFAULT_ISSUER, None
     if flags["authentication-token-webhook-config-file"] is not None:
         version = flags["authentication-token-webhook-version"]
-        webhook = webhook_of(flags["authentication-token-webhook-config-file"], version)
+        webhook = load_review_webhook(flags["authentication-token-webhook-config-file"], version)
     algorithms = ALGORITHMS
     if flags["authentication-config"] is None:
         algorithms = tuple(flags["oidc-signing-algs"].split(","))
@@ -75,31 +75,33 @@ def _authentication(flags: Flags, given: frozenset[str]) -> AuthenticationOption
     path: Path | None = flags["authentication-config"]
     return AuthenticationOptions(
         service_account_issuer=issuer,
-        signing_key=_signing_key(flags["service-account-signing-key-file"]),
-        other_keys=tuple(key for path in flags["service-account-key-file"] for key in _public_keys(path)),
+        signing_key=_load_signing_key(flags["service-account-signing-key-file"]),
+        other_keys=tuple(
+            key for path in flags["service-account-key-file"] for key in _load_public_keys(path)
+        ),
         max_token_seconds=_max_token_seconds(flags["service-account-max-token-expiration"]),
         api_audiences=tuple(filter(None, (flags["api-audiences"] or "").split(","))),
-        configuration=_configuration(flags, given, issuer),
+        configuration=_load_authentication_config(flags, given, issuer),
         changes=None
         if path is None
-        else changes_of(path, path.read_bytes(), partial(_issuers, path, issuer)),
+        else make_file_poller(path, path.read_bytes(), partial(_parse_authentication_config, path, issuer)),
         webhook=webhook,
         webhook_seconds=flags["authentication-token-webhook-cache-ttl"],
         oidc_signing_algorithms=algorithms,
-        client_ca=_authority("--client-ca-file", flags["client-ca-file"]),
+        client_ca=_load_ca_bundle("--client-ca-file", flags["client-ca-file"]),
     )
 
 
-def _signing_key(path: Path | None) -> SigningKey | None:
+def _load_signing_key(path: Path | None) -> SigningKey | None:
     try:
-        return None if path is None else SigningKey(pem.private_key(path.read_bytes()))
+        return None if path is None else SigningKey(pem.normalize_private_key(path.read_bytes()))
     except (OSError, ValueError) as error:
         raise CommandError(f"--service-account-signing-key-file {path}: {error}") from None
 
 
-def _public_keys(path: Path) -> tuple[VerifyingKey, ...]:
+def _load_public_keys(path: Path) -> tuple[VerifyingKey, ...]:
     try:
-        return public_keys(path.read_bytes())
+        return load_public_keys(path.read_bytes())
     except (OSError, ValueError) as error:
         raise CommandError(f"--service-account-key-file {path}: {error}") from None
 
@@ -112,24 +114,26 @@ def _max_token_seconds(seconds: float) -> int:
     return int(seconds)
 
 
-def _tokens(path: Path) -> dict[str, UserInfo]:
+def _load_token_file(path: Path) -> dict[str, UserInfo]:
     """Reads a token file and returns the users by token. Raises CommandError."""
     try:
-        users, warnings = token_file.read(path.read_bytes(), str(path))
+        users, warnings = token_file.parse_token_file(path.read_bytes(), str(path))
     except ConfigurationError as error:
         raise CommandError(str(error)) from None
     warn(warnings)
     return users
 
 
-def _authority(flag: str, path: Path | None) -> bytes:
+def _load_ca_bundle(flag: str, path: Path | None) -> bytes:
     try:
-        return b"" if path is None else pem.certificates(path.read_bytes())
+        return b"" if path is None else pem.normalize_certificates(path.read_bytes())
     except pem.PEMError as error:
         raise CommandError(f"{flag} {path}: {error}") from None
 
 
-def _configuration(flags: Flags, given: frozenset[str], issuer: str) -> AuthenticationConfiguration:
+def _load_authentication_config(
+    flags: Flags, given: frozenset[str], issuer: str
+) -> AuthenticationConfiguration:
     path: Path | None = flags["authentication-config"]
     by_flags = any(name.startswith("oidc-") for name in given)
     if path is None and not by_flags:
@@ -141,10 +145,10 @@ def _configuration(flags: Flags, given: frozenset[str], issuer: str) -> Authenti
 
         try:
             if path is not None:
-                found = _issuers(path, issuer, path.read_bytes())
+                found = _parse_authentication_config(path, issuer, path.read_bytes())
             else:
-                found = AuthenticationConfiguration(jwt=(_provider(flags),))
-                configuration_file.confirm(found, issuer)
+                found = AuthenticationConfiguration(jwt=(_build_oidc_authenticator(flags),))
+                configuration_file.validate_configuration(found, issuer)
         except ConfigurationError as error:
             raise CommandError(str(error)) from None
     if flags["anonymous-auth"] is None:
@@ -153,16 +157,16 @@ def _configuration(flags: Flags, given: frozenset[str], issuer: str) -> Authenti
         raise click.UsageError(
             "--anonymous-auth flag cannot be set when anonymous field is configured in authentication configuration file"
         )
-    return replace(found, anonymous=Anonymous(enabled=flags["anonymous-auth"]))
+    return replace(found, anonymous=AnonymousAuthConfig(enabled=flags["anonymous-auth"]))
 
 
-def _issuers(path: Path, issuer: str, data: bytes) -> AuthenticationConfiguration:
+def _parse_authentication_config(path: Path, issuer: str, data: bytes) -> AuthenticationConfiguration:
     from kube.apiserver.authentication import configuration_file  # noqa: PLC0415  # imports CEL
 
-    return configuration_file.read(data, issuer, str(path))
+    return configuration_file.load_configuration(data, issuer, str(path))
 
 
-def _provider(flags: Flags) -> JWTAuthenticator:
+def _build_oidc_authenticator(flags: Flags) -> JWTAuthenticator:
     """Builds the JWT authenticator from the ``--oidc-*`` flags."""
     url, client = flags["oidc-issuer-url"], flags["oidc-client-id"]
     if not url or not client:
@@ -178,36 +182,38 @@ def _provider(flags: Flags) -> JWTAuthenticator:
         name, equals, value = text.partition("=")
         if not equals:
             raise click.UsageError(f"--oidc-required-claim: write CLAIM=VALUE, not {text!r}")
-        rules.append(Rule(claim=name, required_value=value))
+        rules.append(ValidationRule(claim=name, required_value=value))
     return JWTAuthenticator(
         issuer=Issuer(
             url=url,
             audiences=(client,),
-            certificate_authority=_authority("--oidc-ca-file", authority).decode(),
+            certificate_authority=_load_ca_bundle("--oidc-ca-file", authority).decode(),
         ),
         claim_mappings=ClaimMappings(
-            username=Mapped(claim=claim, prefix="" if prefix == "-" else prefix),
-            groups=Mapped(claim=groups, prefix=flags["oidc-groups-prefix"]) if groups else Mapped(),
+            username=ClaimOrExpression(claim=claim, prefix="" if prefix == "-" else prefix),
+            groups=ClaimOrExpression(claim=groups, prefix=flags["oidc-groups-prefix"])
+            if groups
+            else ClaimOrExpression(),
         ),
         claim_validation_rules=tuple(rules),
     )
 
 
-def _authorization(flags: Flags, given: frozenset[str]) -> AuthorizationOptions:
+def _build_authorization_options(flags: Flags, given: frozenset[str]) -> AuthorizationOptions:
     if flags["authorization-config"] is not None:
         if any(name.startswith(("authorization-mode", "authorization-webhook-")) for name in given):
             raise click.UsageError(
                 "--authorization-config can not be specified when --authorization-mode or --authorization-webhook-* flags are defined"
             )
         try:
-            return files.authorization(flags["authorization-config"])
+            return files.read_authorization(flags["authorization-config"])
         except ConfigurationError as error:
             raise CommandError(f"--authorization-config: {error}") from None
     path = flags["authorization-webhook-config-file"]
     webhooks: tuple[WebhookAuthorization, ...] = ()
     if path is not None:
         webhook = WebhookAuthorization(
-            webhook=webhook_of(path, flags["authorization-webhook-version"]),
+            webhook=load_review_webhook(path, flags["authorization-webhook-version"]),
             authorized_seconds=flags["authorization-webhook-cache-authorized-ttl"],
             unauthorized_seconds=flags["authorization-webhook-cache-unauthorized-ttl"],
         )
@@ -218,10 +224,10 @@ def _authorization(flags: Flags, given: frozenset[str]) -> AuthorizationOptions:
         raise click.UsageError(f"--authorization-mode: {error}") from None
 
 
-def _audit(flags: Flags) -> AuditOptions:
+def _build_audit_options(flags: Flags) -> AuditOptions:
     path = flags["audit-policy-file"]
     try:
-        policy = read(path.read_bytes(), str(path))
+        policy = load_policy(path.read_bytes(), str(path))
     except (OSError, ConfigurationError) as error:
         raise CommandError(f"--audit-policy-file: {error}") from None
     log, webhook, server = None, None, flags["audit-webhook-config-file"]
@@ -233,18 +239,20 @@ def _audit(flags: Flags) -> AuditOptions:
             max_age=flags["audit-log-maxage"],
         )
     if server is not None:
-        webhook = WebhookOptions(target=target_of(server), max_wait=flags["audit-webhook-batch-max-wait"])
+        webhook = WebhookOptions(
+            target=load_webhook_target(server), max_wait=flags["audit-webhook-batch-max-wait"]
+        )
     return AuditOptions(policy=policy, log=log, webhook=webhook)
 
 
-def webhook_of(path: Path, version: str) -> ReviewWebhook:
+def load_review_webhook(path: Path, version: str) -> ReviewWebhook:
     """Raises CommandError."""
-    return ReviewWebhook(target=target_of(path), version=version)
+    return ReviewWebhook(target=load_webhook_target(path), version=version)
 
 
-def target_of(path: Path) -> Target:
+def load_webhook_target(path: Path) -> Target:
     """Returns the server of a kubeconfig's current context. Raises CommandError."""
     try:
-        return files.webhook_target(path)
+        return files.load_webhook_target(path)
     except KubeconfigError as error:
-        raise in_file(path, error) from None
+        raise error_with_path(path, error) from None

@@ -52,7 +52,7 @@ _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
 
 
 def access_options(function: C) -> C:
-    """Adds the flags to a command. Pass their values to ``access`` as one mapping."""
+    """Adds the flags to a command. Pass their values to ``access_settings_from_flags`` as one mapping."""
     for name, settings in reversed(tuple(_FLAGS.items())):
         function = click.option(f"--{name}", **settings)(function)
     return function
@@ -63,12 +63,14 @@ def is_access_option(name: str) -> bool:
     return name.replace("_", "-") in _FLAGS
 
 
-def access(given: Mapping[str, Any]) -> dict[str, Any]:
+def access_settings_from_flags(given: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the ``Cluster`` arguments for these flags, or {} if none was set. Raises UsageError or CommandError."""
     source = click.get_current_context().get_parameter_source
     changed = {name.replace("_", "-") for name in given if source(name) is not ParameterSource.DEFAULT}
     if not changed:
         return {}
-    from kube.cli.flags.access import settings  # noqa: PLC0415  # most clusters don't need it
+    from kube.cli.flags.access import build_access_settings  # noqa: PLC0415  # most clusters don't need it
 
-    return settings({name.replace("_", "-"): value for name, value in given.items()}, frozenset(changed))
+    return build_access_settings(
+        {name.replace("_", "-"): value for name, value in given.items()}, frozenset(changed)
+    )

@@ -18,28 +18,33 @@ class GroupedCommand(click.Command):
         self._groups = groups
         self.params.append(
             click.Option(
-                ["-h"], is_flag=True, is_eager=True, expose_value=False, hidden=True, callback=self._brief
+                ["-h"],
+                is_flag=True,
+                is_eager=True,
+                expose_value=False,
+                hidden=True,
+                callback=self._show_brief_help,
             )
         )
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        for title, rows in self._rows(ctx).items():
+        for title, rows in self._group_help_records(ctx).items():
             with formatter.section(title):
                 formatter.write_dl(rows)
         formatter.write(f"\n{ctx.command_path} -h shows only the common options.\n")
 
-    def _brief(self, ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
+    def _show_brief_help(self, ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
         if wanted:
             formatter = ctx.make_formatter()
             self.format_usage(ctx, formatter)
             self.format_help_text(ctx, formatter)
-            title, rows = next(iter(self._rows(ctx).items()))
+            title, rows = next(iter(self._group_help_records(ctx).items()))
             with formatter.section(title):
                 formatter.write_dl(rows)
             click.echo(f"{formatter.getvalue()}\n{ctx.command_path} --help shows all options.")
             ctx.exit()
 
-    def _rows(self, ctx: click.Context) -> dict[str, list[tuple[str, str]]]:
+    def _group_help_records(self, ctx: click.Context) -> dict[str, list[tuple[str, str]]]:
         left = {each.opts[0]: row for each in self.get_params(ctx) if (row := each.get_help_record(ctx))}
         return {
             title: [

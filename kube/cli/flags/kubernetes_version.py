@@ -7,7 +7,7 @@ import click
 from kube.base.version import KUBERNETES_VERSIONS, minor_version
 
 
-def _checked(_: click.Context, __: click.Parameter, text: str | None) -> str | None:
+def _validate_version(_: click.Context, __: click.Parameter, text: str | None) -> str | None:
     try:
         return None if text is None else minor_version(text)
     except ValueError as error:
@@ -17,7 +17,7 @@ def _checked(_: click.Context, __: click.Parameter, text: str | None) -> str | N
 kubernetes_version_option: Final = click.option(
     "--kubernetes-version",
     metavar="VERSION",
-    callback=_checked,
+    callback=_validate_version,
     help=f"The version of the API, {KUBERNETES_VERSIONS[0]} to {KUBERNETES_VERSIONS[-1]}.  "
     f"[default: {KUBERNETES_VERSIONS[-1]}]",
 )

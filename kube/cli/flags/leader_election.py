@@ -33,7 +33,7 @@ _DURATIONS: Final = {
 
 def election_options(function: C) -> C:
     """Adds the options ``leader_elect``, ``lease_duration``, ``renew_deadline`` and ``retry_period``, to be
-    passed to ``election``.
+    passed to ``build_election_config``.
     """
     for name, (default, text) in reversed(_DURATIONS.items()):
         flags = f"--leader-elect-{name}", name.replace("-", "_")
@@ -55,7 +55,7 @@ def election_options(function: C) -> C:
 def lease_options(name: str) -> Callable[[C], C]:
     """Adds the ``lease_name`` and ``lease_namespace`` options."""
 
-    def add(function: C) -> C:
+    def add_options(function: C) -> C:
         function = click.option(
             "--leader-elect-resource-namespace",
             "lease_namespace",
@@ -69,10 +69,12 @@ def lease_options(name: str) -> Callable[[C], C]:
             help=f"The Lease's name.  [default: {name}]",
         )(function)
 
-    return add
+    return add_options
 
 
-def election(leader_elect: bool, lease_duration: float, renew_deadline: float, retry_period: float) -> Any:
+def build_election_config(
+    leader_elect: bool, lease_duration: float, renew_deadline: float, retry_period: float
+) -> Any:
     """Returns an ElectionConfig, or False if leader election is off. Raises click.UsageError for inconsistent
     durations.
     """

@@ -12,7 +12,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
 IMAGE_DIRECTORY: Final = Path("~/.local/share/kube-actors/images")
-IMAGE_VARIABLE: Final = "KUBE_IMAGE_DIR"
+IMAGE_DIR_ENV_VAR: Final = "KUBE_IMAGE_DIR"
 SERVER: Final = "kube.server"
 """The key in click's ``ctx.meta`` for the function that starts the component's metrics server, if any."""
 output_option: Final = click.option(
@@ -25,7 +25,7 @@ output_option: Final = click.option(
 )
 
 
-def log_level(default: str) -> Callable[[F], F]:
+def build_log_level_option(default: str) -> Callable[[F], F]:
     """Returns a decorator that adds the ``--log-level`` option."""
     return click.option(
         "--log-level",
@@ -36,7 +36,7 @@ def log_level(default: str) -> Callable[[F], F]:
     )
 
 
-log_level_option: Final = log_level("warning")
+log_level_option: Final = build_log_level_option("warning")
 port_option: Final = click.option(
     "--port",
     type=click.IntRange(0, 65535),
@@ -53,15 +53,15 @@ runtime_option: Final = click.option(
 )
 
 
-def controller_names(text: str) -> tuple[str, ...]:
+def parse_controller_names(text: str) -> tuple[str, ...]:
     """Raises BadParameter."""
     chosen = tuple(name.strip() for name in text.split(","))
     if chosen != ("*",):
         from kube.controllers.initializers import INITIALIZERS  # noqa: PLC0415  # not needed for the default
-        from kube.controllers.names import enabled  # noqa: PLC0415  # not needed for the default
+        from kube.controllers.names import select_enabled_controllers  # noqa: PLC0415  # not needed for the default
 
         try:
-            enabled((*INITIALIZERS, "root-ca-certificate-publisher"), chosen)
+            select_enabled_controllers((*INITIALIZERS, "root-ca-certificate-publisher"), chosen)
         except ValueError as error:
             raise click.BadParameter(str(error)) from None
     return chosen
@@ -71,14 +71,14 @@ controllers_option: Final = click.option(
     "--controllers",
     default="*",
     show_default=True,
-    callback=lambda _, __, text: controller_names(text),
+    callback=lambda _, __, text: parse_controller_names(text),
     help="The controllers to run, separated by commas: * for all, NAME for one, -NAME to leave one out.",
 )
 
 
 def image_directory() -> Path:
     """Returns the image directory for the real nodes that a command starts."""
-    return Path(os.environ.get(IMAGE_VARIABLE) or IMAGE_DIRECTORY).expanduser()
+    return Path(os.environ.get(IMAGE_DIR_ENV_VAR) or IMAGE_DIRECTORY).expanduser()
 
 
 def registry_options(function: F) -> F:
@@ -90,25 +90,25 @@ def registry_options(function: F) -> F:
         "registry_mirrors",
         metavar="[REGISTRY=]URL",
         multiple=True,
-        callback=lambda _, __, texts: _mirrors(texts),
+        callback=lambda _, __, texts: _parse_mirrors(texts),
         help="A mirror to try before a registry (docker.io by default). Can be repeated.",
     )(function)
     return click.option(
         "--plain-http",
         metavar="HOST[:PORT]",
         multiple=True,
-        callback=lambda _, __, hosts: _plain_hosts(hosts),
+        callback=lambda _, __, hosts: _validate_plain_http_hosts(hosts),
         help="A registry without TLS. Can be repeated. Registries on the loopback interface need no such option.",
     )(function)
 
 
-def _plain_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
+def _validate_plain_http_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
     """Raises BadParameter."""
     _check_registries(hosts, {})
     return hosts
 
 
-def _mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
+def _parse_mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
     """Raises BadParameter."""
     mirrors: dict[str, list[str]] = {}
     for text in texts:
@@ -124,12 +124,12 @@ def _check_registries(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]
         from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # these flags are rarely used
 
         try:
-            RegistrySettings.of(plain_http, mirrors)
+            RegistrySettings.from_options(plain_http, mirrors)
         except ValueError as error:
             raise click.BadParameter(str(error)) from None
 
 
-def is_given(name: str) -> bool:
+def is_flag_set(name: str) -> bool:
     """Returns whether the user set the flag explicitly."""
     source = click.get_current_context().get_parameter_source(name)
     return source not in (None, ParameterSource.DEFAULT)

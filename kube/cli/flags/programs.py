@@ -21,7 +21,7 @@ host_image_option: Final = click.option(
 
 
 def program_options(function: C) -> C:
-    """Adds the ``programs`` and ``programs_file`` options, to be passed to ``image_rules``."""
+    """Adds the ``programs`` and ``programs_file`` options, to be passed to ``load_image_rules``."""
     function = click.option(
         "--programs",
         "programs_file",
@@ -39,7 +39,7 @@ def program_options(function: C) -> C:
     )(function)
 
 
-def image_rules(texts: tuple[str, ...], file: Path | None) -> tuple[Any, ...]:
+def load_image_rules(texts: tuple[str, ...], file: Path | None) -> tuple[Any, ...]:
     """Returns the ImageRules from the command line, followed by those from the file. Raises CommandError."""
     from kube.cri.programs.rules import parse_rules, parse_short_rule  # noqa: PLC0415  # only these flags need it
 

@@ -12,10 +12,10 @@ if TYPE_CHECKING:
 def read_scheduler_config(file: Path, *, warns: bool = True) -> "SchedulerConfiguration":
     """Reads the configuration. Raises CommandError with the validation errors."""
     from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # a config file is rarely used
-    from kube.scheduler.config.load import load  # noqa: PLC0415  # a config file is rarely used
+    from kube.scheduler.config.load import load_scheduler_config  # noqa: PLC0415  # a config file is rarely used
 
     try:
-        found = load(file.read_bytes(), name=str(file))
+        found = load_scheduler_config(file.read_bytes(), name=str(file))
     except (ConfigurationError, OSError) as error:
         raise CommandError(str(error)) from None
     if warns:

@@ -11,7 +11,7 @@ import click
 
 from kube.actors.component_api import ComponentApi
 from kube.actors.runtime.system import ActorSystem
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import KeyPair
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
@@ -54,8 +54,14 @@ def serving_options(usual_port: int) -> Callable[[Callable[..., None]], Callable
             **arguments: Any,
         ) -> None:
             if secure_port != 0:
-                pair = _pair(tls_cert_file, tls_private_key_file)
-                serve = partial(_serve, pair=pair, host=bind_address, port=secure_port, usual_port=usual_port)
+                pair = _load_key_pair(tls_cert_file, tls_private_key_file)
+                serve = partial(
+                    _start_metrics_server,
+                    pair=pair,
+                    host=bind_address,
+                    port=secure_port,
+                    usual_port=usual_port,
+                )
                 click.get_current_context().meta[SERVER] = serve
             function(**arguments)
 
@@ -67,7 +73,7 @@ def serving_options(usual_port: int) -> Callable[[Callable[..., None]], Callable
     return decorate
 
 
-def _pair(certificate: Path | None, key: Path | None) -> KeyPair | None:
+def _load_key_pair(certificate: Path | None, key: Path | None) -> KeyPair | None:
     """Raises CommandError, click.UsageError."""
     if certificate is None and key is None:
         return None
@@ -75,13 +81,13 @@ def _pair(certificate: Path | None, key: Path | None) -> KeyPair | None:
         raise click.UsageError("--tls-cert-file and --tls-private-key-file must be given together")
     try:
         pair = KeyPair(certificate.read_bytes(), key.read_bytes())
-        server_context(pair, b"")
+        create_server_context(pair, b"")
     except (OSError, ValueError) as error:
         raise CommandError(f"--tls-cert-file {certificate}: {error}") from None
     return pair
 
 
-async def _serve(
+async def _start_metrics_server(
     system: ActorSystem,
     transport: Transport,
     connection: Connection,

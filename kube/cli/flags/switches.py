@@ -6,12 +6,12 @@ import click
 
 from kube.api.releases.features import CHANGES, LATEST
 from kube.cli.errors import warn
-from kube.cli.flags.text import listed
+from kube.cli.flags.text import split_comma_list
 
 
-def chosen_gates(text: str, flag: str) -> dict[str, bool]:
+def parse_feature_gates(text: str, flag: str) -> dict[str, bool]:
     """Parses ``--feature-gates`` without validating the names. Warns about gates that have no client-visible effect."""
-    gates = dict(switches(flag, text))
+    gates = dict(parse_bool_pairs(flag, text))
     warn(
         f"{flag}: {name} has no effect: it does not change any API response"
         for name, is_on in gates.items()
@@ -20,8 +20,8 @@ def chosen_gates(text: str, flag: str) -> dict[str, bool]:
     return gates
 
 
-def switches(flag: str, text: str) -> Iterator[tuple[str, bool]]:
-    for part in listed(text):
+def parse_bool_pairs(flag: str, text: str) -> Iterator[tuple[str, bool]]:
+    for part in split_comma_list(text):
         name, _, value = part.partition("=")
         if value.lower() not in ("", "true", "false"):
             raise click.UsageError(f"{flag}: write {name}=true or {name}=false, not {part!r}")

@@ -5,7 +5,7 @@ from typing import Any, Final
 import click
 
 
-class _Text(click.types.StringParamType):
+class _Utf8StringType(click.types.StringParamType):
     """Rejects strings that are not valid UTF-8, because they could not be written to messages, logs or files.
     Paths are exempt.
     """
@@ -19,7 +19,7 @@ class _Text(click.types.StringParamType):
         return text
 
 
-class _Host(_Text):
+class _HostType(_Utf8StringType):
     """Converts a host name to the ASCII form that DNS and certificates use (IDNA, RFC 3490)."""
 
     name = "host"
@@ -32,21 +32,21 @@ class _Host(_Text):
             self.fail(f"{text!r} is neither an IP address nor a valid host name", param, ctx)
 
 
-TEXT: Final = _Text()
-HOST: Final = _Host()
+TEXT: Final = _Utf8StringType()
+HOST: Final = _HostType()
 
 
-def listed(text: str) -> tuple[str, ...]:
+def split_comma_list(text: str) -> tuple[str, ...]:
     """Splits a comma-separated list, dropping empty items."""
     return tuple(filter(None, map(str.strip, text.split(","))))
 
 
-def with_checked_texts(command: click.Command) -> click.Command:
+def require_utf8_arguments(command: click.Command) -> click.Command:
     """Replaces click's string type with ``TEXT`` in a command and its subcommands, and returns the command."""
     for parameter in command.params:
         if parameter.type is click.STRING:
             parameter.type = TEXT
     if isinstance(command, click.Group):
         for each in command.commands.values():
-            with_checked_texts(each)
+            require_utf8_arguments(each)
     return command

@@ -28,7 +28,7 @@ def tracing_options(function: C) -> C:
     return endpoint(file(function))
 
 
-def tracing(file: Path | None, endpoint: str | None) -> "TracingOptions | None":
+def load_tracing_options(file: Path | None, endpoint: str | None) -> "TracingOptions | None":
     """Raises UsageError, CommandError."""
     if file is None and endpoint is None:
         return None
@@ -40,6 +40,6 @@ def tracing(file: Path | None, endpoint: str | None) -> "TracingOptions | None":
     try:
         if file is not None:
             return configuration.read(file.read_bytes(), str(file))
-        return configuration.of_all_requests(endpoint or "")
+        return configuration.options_for_all_requests(endpoint or "")
     except ConfigurationError as error:
         raise CommandError(str(error) if file else f"--tracing-endpoint: {error}") from None

@@ -10,13 +10,13 @@ from kube.base import logging
 from kube.cli.errors import CommandError
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.options import log_level_option, port_option, registry_options, runtime_option
-from kube.cli.flags.programs import image_rules, program_options
-from kube.cli.flags.tracing import tracing, tracing_options
-from kube.cli.join.process import Joining, serve
-from kube.cli.runner import end_at_ctrl_c, run
+from kube.cli.flags.programs import load_image_rules, program_options
+from kube.cli.flags.tracing import load_tracing_options, tracing_options
+from kube.cli.join.process import JoinOptions, serve
+from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cli.token.join_token import JoinToken
 from kube.client.errors import KubeconfigError
-from kube.client.kubeconfig.connection import server_url
+from kube.client.kubeconfig.connection import normalize_server_url
 from kube.cri.registries import RegistrySettings
 
 FOLDER: Final = Path("~/.kube/kube-actors-nodes")
@@ -79,27 +79,29 @@ def join(  # noqa: PLR0917  # click passes them by name
     The token identifies the cluster's CA, so that the node cannot join the wrong cluster. The node gets its
     own certificate and renews it. After a restart, the same command reuses that certificate.
     """
-    end_at_ctrl_c()
+    exit_on_ctrl_c()
     logging.configure(level=log_level.upper())
     name = node_name or socket.gethostname().lower()
     try:
-        server = server_url(host if "://" in host else f"https://{host}")
+        server = normalize_server_url(host if "://" in host else f"https://{host}")
         parsed = JoinToken.parse(token, authority) if token else None
     except KubeconfigError:
         raise CommandError(f"{host!r} is not a host; write HOST or HOST:PORT") from None
     except ValueError as error:
         raise CommandError(f"--token: {error}") from None
     folder = (data_dir or FOLDER / name).expanduser()
-    wanted = Joining(with_port(server), parsed, name, node_ip, port, folder, runtime, keep_containers)
+    wanted = JoinOptions(
+        with_default_port(server), parsed, name, node_ip, port, folder, runtime, keep_containers
+    )
     wanted = wanted._replace(
-        rules=image_rules(programs, programs_file),
-        registries=RegistrySettings.of(plain_http, registry_mirrors),
-        tracing=tracing(traces["tracing_config_file"], traces["tracing_endpoint"]),
+        rules=load_image_rules(programs, programs_file),
+        registries=RegistrySettings.from_options(plain_http, registry_mirrors),
+        tracing=load_tracing_options(traces["tracing_config_file"], traces["tracing_endpoint"]),
     )
     run(serve(wanted))
 
 
-def with_port(server: str) -> str:
+def with_default_port(server: str) -> str:
     """Adds the default port of ``kube up`` to a URL that has no port."""
     host = server.partition("://")[2]
     has_port = ":" in host.rpartition("]")[2]

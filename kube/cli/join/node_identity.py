@@ -19,8 +19,8 @@ _NAME: Final = "kubernetes"
 
 
 class NodeIdentity:
-    """Implements ``kube.client.http.transport.Credentials`` with a client certificate that is renewed in the
-    background.
+    """Implements ``kube.client.http.transport.CredentialProvider`` with a client certificate that is renewed
+    in the background.
     """
 
     def __init__(self, path: Path, node: str, connection: Connection, current: Credential) -> None:
@@ -42,7 +42,7 @@ class NodeIdentity:
         )
         return cls(path, node, connection, current)
 
-    def use(self, renewed: Credential) -> None:
+    def update_credential(self, renewed: Credential) -> None:
         """Uses a renewed certificate for new connections and saves it for the next start. Raises KubeconfigError."""
         self.current = renewed
         self.write()
@@ -66,5 +66,5 @@ class NodeIdentity:
     async def credential(self) -> Credential:
         return self.current
 
-    def forget(self, refused: Credential) -> None:
+    def invalidate(self, refused: Credential) -> None:
         """Does nothing, because there is no other credential until the next renewal."""

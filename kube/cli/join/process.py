@@ -19,14 +19,20 @@ from kube.apimachinery.errors import ApiError, is_not_found
 from kube.base.clock import SystemClock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
-from kube.cli.components.component import causes
+from kube.cli.components.component import create_cause_factory
 from kube.cli.components.node import start_node
 from kube.cli.errors import CommandError
 from kube.cli.join.node_identity import FILE, NodeIdentity
-from kube.cli.runner import at_signals, until
+from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.token.discovery import discover
-from kube.cli.token.join_token import JoinToken, authority_hashes
-from kube.client.certificates import CLIENT, RequestRefusedError, keep_valid, request_certificate, validity
+from kube.cli.token.join_token import JoinToken, ca_cert_hashes
+from kube.client.certificates import (
+    CLIENT,
+    CSRRejectedError,
+    request_certificate,
+    rotate_certificate,
+    validity_period,
+)
 from kube.client.errors import KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.connection import Connection
@@ -47,7 +53,7 @@ _NO_SERVER: Final = (
 )
 
 
-class Joining(NamedTuple):
+class JoinOptions(NamedTuple):
     """The options for joining. ``server`` is the API server's URL, and ``folder`` stores the node's certificate."""
 
     server: str
@@ -64,17 +70,17 @@ class Joining(NamedTuple):
     registries: RegistrySettings | None = None
 
 
-async def serve(wanted: Joining) -> None:
+async def serve(wanted: JoinOptions) -> None:
     """Raises CommandError."""
     stopped = asyncio.Event()
-    at_signals(stopped.set)
-    async with joined(wanted) as system:
+    install_stop_handlers(stopped.set)
+    async with run_joined_node(wanted) as system:
         click.echo(f"The node {wanted.name} has joined the cluster at {wanted.server}")
-        await until(stopped, system.wait())
+        await run_until_stopped(stopped, system.wait())
 
 
 @asynccontextmanager
-async def joined(wanted: Joining) -> AsyncIterator[ActorSystem]:
+async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
     """Runs the node for the duration of the block. Raises CommandError."""
     disk = OsDisk(wanted.folder)
     try:
@@ -89,16 +95,18 @@ async def joined(wanted: Joining) -> AsyncIterator[ActorSystem]:
     async with AsyncExitStack() as stack:
         stack.callback(disk.close)
         clock = SystemClock()
-        identity = await _identity(wanted, clock.now())
-        own = causes(wanted.tracing, clock, stack)
+        identity = await _load_or_bootstrap_identity(wanted, clock.now())
+        own = create_cause_factory(wanted.tracing, clock, stack)
         transport = HTTPTransport(identity.connection, clock=clock, credentials=identity, tracer=own.tracer)
         stack.push_async_callback(transport.aclose)
-        config = _config(wanted)
+        config = _build_kubelet_config(wanted)
         async with ActorSystem(clock=clock, causes=own) as system:
             renewals = await stack.enter_async_context(TaskOwner("node certificate"))
             request = partial(request_certificate, TypedClient(transport), CLIENT, wanted.name)
             chance = system.chance.fork("node certificate")
-            renewing = keep_valid(identity.current, request, identity.use, clock=clock, chance=chance)
+            renewing = rotate_certificate(
+                identity.current, request, identity.update_credential, clock=clock, chance=chance
+            )
             renewals.start(renewing, name="renewal")
             api = await start_node(
                 system,
@@ -111,7 +119,7 @@ async def joined(wanted: Joining) -> AsyncIterator[ActorSystem]:
                 rules=wanted.rules,
                 registries=wanted.registries,
             )
-            api.show_end("client", lambda: identity.current)
+            api.register_expiry_metric("client", lambda: identity.current)
             try:
                 async with asyncio.timeout(SERVER_SECONDS):
                     await api.certified.wait()
@@ -120,10 +128,10 @@ async def joined(wanted: Joining) -> AsyncIterator[ActorSystem]:
             yield system
 
 
-def _config(wanted: Joining) -> KubeletConfig:
+def _build_kubelet_config(wanted: JoinOptions) -> KubeletConfig:
     """Raises CommandError."""
     try:
-        node_ip = wanted.node_ip or own_address(wanted.server)
+        node_ip = wanted.node_ip or find_local_address(wanted.server)
         return KubeletConfig(
             node_name=wanted.name,
             node_ip=node_ip,
@@ -134,7 +142,7 @@ def _config(wanted: Joining) -> KubeletConfig:
         raise CommandError(str(error)) from None
 
 
-def own_address(server: str) -> str:
+def find_local_address(server: str) -> str:
     """Returns the local address that this machine uses to reach the server, without sending a packet. Raises
     CommandError.
     """
@@ -148,7 +156,7 @@ def own_address(server: str) -> str:
         raise CommandError(f"cannot reach the API server at {server}: {error.strerror}") from None
 
 
-async def _identity(wanted: Joining, now: float) -> NodeIdentity:
+async def _load_or_bootstrap_identity(wanted: JoinOptions, now: float) -> NodeIdentity:
     """Returns the stored identity, or requests a new one on the first start or if the token is for another
     cluster.
 
@@ -157,8 +165,8 @@ async def _identity(wanted: Joining, now: float) -> NodeIdentity:
     path, token = wanted.folder / FILE, wanted.token
     try:
         known = NodeIdentity.load(path, wanted.name)
-        if known is not None and validity(known.current.client_certificate_data)[1] > now:
-            same = token is None or token.authority in authority_hashes(known.connection.ca)
+        if known is not None and validity_period(known.current.client_certificate_data)[1] > now:
+            same = token is None or token.authority in ca_cert_hashes(known.connection.ca)
             if same:
                 known.connection = replace(known.connection, server=wanted.server)
                 return known
@@ -169,7 +177,7 @@ async def _identity(wanted: Joining, now: float) -> NodeIdentity:
 
         connection = await discover(wanted.server, token)
         identity = NodeIdentity(
-            path, wanted.name, connection, await _bootstrap(wanted.name, connection, token)
+            path, wanted.name, connection, await _bootstrap_certificate(wanted.name, connection, token)
         )
         identity.write()
     except KubeconfigError as error:
@@ -181,12 +189,12 @@ async def _identity(wanted: Joining, now: float) -> NodeIdentity:
     return identity
 
 
-async def _bootstrap(name: str, connection: Connection, token: JoinToken) -> Credential:
+async def _bootstrap_certificate(name: str, connection: Connection, token: JoinToken) -> Credential:
     """Requests a node's first client certificate with the bootstrap token. Raises CommandError."""
     transport = HTTPTransport(replace(connection, token=token.bearer))
     client = TypedClient(transport)
     try:
-        await _check_free(name, client)
+        await _check_node_name_available(name, client)
         async with asyncio.timeout(SIGN_SECONDS):
             return await request_certificate(client, CLIENT, name)
     except TimeoutError:
@@ -194,7 +202,7 @@ async def _bootstrap(name: str, connection: Connection, token: JoinToken) -> Cre
             "the cluster has not signed the node's certificate; see kubectl get csr, and approve it with kubectl "
             "certificate approve"
         ) from None
-    except (RequestRefusedError, OSError) as error:
+    except (CSRRejectedError, OSError) as error:
         raise CommandError(str(error)) from None
     except ApiError as error:
         raise CommandError(f"the cluster rejected the new node: {error.message}") from None
@@ -202,7 +210,7 @@ async def _bootstrap(name: str, connection: Connection, token: JoinToken) -> Cre
         await transport.aclose()
 
 
-async def _check_free(name: str, client: TypedClient) -> None:
+async def _check_node_name_available(name: str, client: TypedClient) -> None:
     """Rejects a name that a Ready node already has, since both machines would run the same pods. Raises
     ApiError or CommandError.
     """

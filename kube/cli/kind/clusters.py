@@ -2,12 +2,12 @@
 
 from typing import Final
 
-from kube.cli.clusters import Facts, NamedCluster, running
+from kube.cli.clusters import Facts, NamedCluster, list_running_clusters
 
 PREFIX: Final = "kind-"
 
 
-def named(name: str) -> NamedCluster:
+def get_named_cluster(name: str) -> NamedCluster:
     return NamedCluster(PREFIX + name)
 
 
@@ -15,4 +15,6 @@ def running_clusters() -> dict[str, Facts]:
     """Returns the running clusters by kind name. Their info also includes ``nodeNames``, ``hostImages`` and
     ``imageDir``.
     """
-    return {facts["name"].removeprefix(PREFIX): facts for facts in running() if "nodeNames" in facts}
+    return {
+        facts["name"].removeprefix(PREFIX): facts for facts in list_running_clusters() if "nodeNames" in facts
+    }

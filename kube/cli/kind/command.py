@@ -5,7 +5,7 @@ import json
 import click
 
 from kube.cli.flags.programs import host_image_option
-from kube.cli.stand_ins import PYTHON, write_programs
+from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
 
 
 @click.command()
@@ -42,4 +42,4 @@ def kind(runtime: str, host_images: tuple[str, ...], skip_docker_build: bool) ->
     programs = {"kind": (*PYTHON, "kube.cli.kind.program", chosen)}
     if skip_docker_build:
         programs["docker"] = (*PYTHON, "kube.cli.kind.docker", json.dumps(host_images))
-    click.echo(write_programs("kind", programs))
+    click.echo(write_wrapper_scripts("kind", programs))

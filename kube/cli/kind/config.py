@@ -22,15 +22,15 @@ _NODE_FILES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd
 _REMEDY: Final = "leave it out, or use the real kind"
 
 
-class _Part(Struct, rename="camel"):
-    def refuse(self, *names: str) -> None:
+class _ConfigSection(Struct, rename="camel"):
+    def reject_unsupported(self, *names: str) -> None:
         """Raises FieldError if one of these fields is set."""
         for name, written in zip(self.__struct_fields__, self.__struct_encode_fields__, strict=True):
             if written in names and getattr(self, name):
                 raise FieldError(written, f"this is not supported: {_REMEDY}")
 
 
-class Mount(_Part):
+class Mount(_ConfigSection):
     host_path: str
     container_path: Annotated[str, Meta(pattern="^/")]
     read_only: bool = False
@@ -38,28 +38,28 @@ class Mount(_Part):
     propagation: Literal["None", "HostToContainer"] = "None"
 
     def __post_init__(self) -> None:
-        self.refuse("selinuxRelabel")
+        self.reject_unsupported("selinuxRelabel")
         if Path(self.host_path).resolve().is_relative_to("/run"):
             raise FieldError("hostPath", f"nodes have a /run of their own, and can't see yours: {_REMEDY}")
 
 
-class PortMapping(_Part):
+class PortMapping(_ConfigSection):
     container_port: Annotated[int, Meta(ge=1, le=65535)]
     host_port: Annotated[int, Meta(ge=-1, le=65535)] = 0
     listen_address: Literal["127.0.0.1", "0.0.0.0"] = "127.0.0.1"
     protocol: Literal["TCP", "UDP", "tcp", "udp"] = "TCP"
 
 
-class _KubeletFlag(_Part):
+class _KubeletFlag(_ConfigSection):
     name: Literal["node-labels"]
     value: str
 
 
-class _Registration(_Part):
+class _Registration(_ConfigSection):
     kubelet_extra_args: dict[Literal["node-labels"], str] | list[_KubeletFlag]
 
 
-class _LabelPatch(_Part):
+class _LabelPatch(_ConfigSection):
     """The only supported kubeadm patch, which sets node labels. It is common because kind's Ingress guide uses it."""
 
     kind: Literal["InitConfiguration", "JoinConfiguration"]
@@ -67,7 +67,7 @@ class _LabelPatch(_Part):
     api_version: str = ""
 
 
-def _patched_labels(patches: list[str]) -> dict[str, dict[str, str]]:
+def _labels_from_patches(patches: list[str]) -> dict[str, dict[str, str]]:
     """Returns the node labels that the patches set, by kubeadm configuration kind. Raises FieldError."""
     labels: dict[str, dict[str, str]] = {}
     for index, text in enumerate(patches):
@@ -83,7 +83,7 @@ def _patched_labels(patches: list[str]) -> dict[str, dict[str, str]]:
     return labels
 
 
-class Node(_Part):
+class Node(_ConfigSection):
     role: Literal["control-plane", "worker"] = "control-plane"
     image: str = ""
     labels: dict[str, str] = {}
@@ -93,11 +93,11 @@ class Node(_Part):
     kubeadm_config_patches_json: list[Any] = field(default=[], name="kubeadmConfigPatchesJSON6902")
 
     def __post_init__(self) -> None:
-        self.refuse("kubeadmConfigPatchesJSON6902")
-        _patched_labels(self.kubeadm_config_patches)
+        self.reject_unsupported("kubeadmConfigPatchesJSON6902")
+        _labels_from_patches(self.kubeadm_config_patches)
 
 
-class Networking(_Part):
+class Networking(_ConfigSection):
     ip_family: Literal["ipv4"] = "ipv4"
     api_server_address: str = "127.0.0.1"
     api_server_port: Annotated[int, Meta(ge=-1, le=65535)] = 0
@@ -108,7 +108,7 @@ class Networking(_Part):
     dns_search: list[str] | None = None
 
     def __post_init__(self) -> None:
-        self.refuse("disableDefaultCNI", "dnsSearch")
+        self.reject_unsupported("disableDefaultCNI", "dnsSearch")
         used = {"the nodes' network": IPv4Network(NODE_CIDRS[0])}
         for name, text in (("podSubnet", self.pod_subnet), ("serviceSubnet", self.service_subnet)):
             try:
@@ -121,7 +121,7 @@ class Networking(_Part):
             used[name] = subnet
 
 
-class KindConfig(_Part):
+class KindConfig(_ConfigSection):
     kind: str = ""
     api_version: str = ""
     name: str = ""
@@ -136,10 +136,10 @@ class KindConfig(_Part):
 
     def __post_init__(self) -> None:
         self.nodes = self.nodes or [Node()]
-        self.refuse(
+        self.reject_unsupported(
             "kubeadmConfigPatchesJSON6902", "containerdConfigPatches", "containerdConfigPatchesJSON6902"
         )
-        _patched_labels(self.kubeadm_config_patches)
+        _labels_from_patches(self.kubeadm_config_patches)
         if all(node.role == "worker" for node in self.nodes):
             raise FieldError("nodes", "must have at least one control-plane node")
         if IPv4Network(self.networking.pod_subnet).num_addresses < 256 * len(self.nodes):
@@ -153,11 +153,11 @@ def read(data: bytes, source: str) -> KindConfig:
     )
 
 
-def settings(config: KindConfig, name: str, image: str, runtime: str) -> dict[str, Any]:
+def build_cluster_settings(config: KindConfig, name: str, image: str, runtime: str) -> dict[str, Any]:
     """Returns the ``Cluster`` arguments as JSON values, with KubeletConfig fields for each node. Warns about
     settings that have no effect. Raises UsageError.
     """
-    warn(dict.fromkeys(_without_effect(config, image, runtime)))
+    warn(dict.fromkeys(_ignored_setting_warnings(config, image, runtime)))
     nodes, publish, roles = [], [], Counter[str]()
     for node in config.nodes:
         roles[node.role] += 1
@@ -176,13 +176,13 @@ def settings(config: KindConfig, name: str, image: str, runtime: str) -> dict[st
         "listen": (network.api_server_address, max(network.api_server_port, 0)),
         "cluster_cidr": network.pod_subnet,
         "service_cluster_ip_range": network.service_subnet,
-        **_features(config, image),
+        **_build_feature_settings(config, image),
     }
 
 
 def _node_fields(config: KindConfig, node: Node, *, is_first: bool) -> dict[str, Any]:
     is_control_plane = node.role == "control-plane"
-    patched = _patched_labels(config.kubeadm_config_patches + node.kubeadm_config_patches)
+    patched = _labels_from_patches(config.kubeadm_config_patches + node.kubeadm_config_patches)
     labels = node.labels | patched.get(
         "InitConfiguration" if is_control_plane and is_first else "JoinConfiguration", {}
     )
@@ -210,38 +210,38 @@ def _image_version(image: str) -> str | None:
     return found[1] if found and found[1] in KUBERNETES_VERSIONS else None
 
 
-def _features(config: KindConfig, image: str) -> dict[str, Any]:
+def _build_feature_settings(config: KindConfig, image: str) -> dict[str, Any]:
     """Returns the version and feature settings. The version comes from the first control-plane node's image.
     Raises UsageError.
     """
-    version = _version(config, image)
+    version = _kubernetes_version(config, image)
     if not config.runtime_config and not config.feature_gates:
         return {"kubernetes_version": version, "runtime_config": {}}
-    from kube.api.releases.features import features_of  # noqa: PLC0415  # imports the API types
-    from kube.cli.envtest.features import optional_versions  # noqa: PLC0415  # imports the API types
-    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # imports the API types
+    from kube.api.releases.features import resolve_features  # noqa: PLC0415  # imports the API types
+    from kube.cli.envtest.features import parse_runtime_config  # noqa: PLC0415  # imports the API types
+    from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # imports the API types
 
-    versions = optional_versions(_flag(config.runtime_config), "runtimeConfig", version)
-    gates = chosen_gates(_flag(config.feature_gates), "featureGates")
+    versions = parse_runtime_config(_format_flag_value(config.runtime_config), "runtimeConfig", version)
+    gates = parse_feature_gates(_format_flag_value(config.feature_gates), "featureGates")
     try:
-        changed = features_of(version, gates, versions) ^ features_of(version)
+        changed = resolve_features(version, gates, versions) ^ resolve_features(version)
     except ValueError as error:
         raise click.UsageError(f"featureGates: {error}") from None
     warn(f"featureGates: {name} is set only in the API server" for name in gates if name in changed)
     return {"kubernetes_version": version, "runtime_config": versions, "feature_gates": gates}
 
 
-def _flag(switches: Mapping[str, object]) -> str:
+def _format_flag_value(switches: Mapping[str, object]) -> str:
     return ",".join(f"{name}={value}" for name, value in switches.items())
 
 
-def _version(config: KindConfig, image: str) -> str:
+def _kubernetes_version(config: KindConfig, image: str) -> str:
     first = next(node for node in config.nodes if node.role == "control-plane")
     return _image_version(image or first.image) or KUBERNETES_VERSIONS[-1]
 
 
-def _without_effect(config: KindConfig, image: str, runtime: str) -> Iterator[str]:
-    version = _version(config, image)
+def _ignored_setting_warnings(config: KindConfig, image: str, runtime: str) -> Iterator[str]:
+    version = _kubernetes_version(config, image)
     for node in config.nodes:
         if (wanted := image or node.image) and _image_version(wanted) != version:
             yield f"the node image {wanted} has no effect: this cluster is Kubernetes v{version}.0"

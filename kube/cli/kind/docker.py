@@ -17,7 +17,7 @@ def find_docker() -> str | None:
     return shutil.which("docker", path=os.pathsep.join(folders))
 
 
-def built_tags(arguments: Sequence[str]) -> list[str]:
+def parse_build_tags(arguments: Sequence[str]) -> list[str]:
     """Returns the tags of a docker command that builds an image without pushing it, or [] for any other command."""
     command = arguments[1:] if arguments and arguments[0] in ("buildx", "image") else arguments
     words = [part for each in command for part in (each.split("=", 1) if each.startswith("-") else (each,))]
@@ -28,7 +28,7 @@ def built_tags(arguments: Sequence[str]) -> list[str]:
 
 def main() -> None:
     rules, arguments = parse_host_images(json.loads(sys.argv[1])), sys.argv[2:]
-    tags = built_tags(arguments)
+    tags = parse_build_tags(arguments)
     if tags and all(find_host_image(rules, tag) for tag in tags):
         sys.stderr.write(f"Skipped the build of {', '.join(tags)}: this machine stands in for the image.\n")
     elif docker := find_docker():

@@ -13,7 +13,7 @@ from kube.sdk.client import Client
 async def export_logs(kubeconfig: str, nodes: Sequence[str], folder: Path) -> None:
     """Raises ApiError, OSError."""
     for node in nodes:
-        _write(folder / node / "kubernetes-version.txt", KUBERNETES_GIT_VERSION)
+        _write_file(folder / node / "kubernetes-version.txt", KUBERNETES_GIT_VERSION)
     async with Client.from_kubeconfig(kubeconfig) as client:
         for pod in await client.list(Pod, namespace=""):
             await _export_pod(client, pod, folder / pod.spec.node_name)
@@ -42,14 +42,14 @@ async def _export_pod(client: Client, pod: Pod, folder: Path) -> None:
             except ApiError as error:  # the pod may have been deleted since it was listed
                 warn([f"no log of {meta.namespace}/{meta.name}, container {each.name}: {error}"])
                 continue
-            _write(
+            _write_file(
                 folder / "pods" / f"{meta.namespace}_{meta.name}_{meta.uid}" / each.name / f"{attempt}.log",
                 text,
             )
             name = f"{meta.name}_{meta.namespace}_{each.name}-{container_id.rpartition('/')[2]}"
-            _write(folder / "containers" / f"{name[:251]}.log", text)
+            _write_file(folder / "containers" / f"{name[:251]}.log", text)
 
 
-def _write(path: Path, text: str) -> None:
+def _write_file(path: Path, text: str) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(text, "utf-8", "replace")

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from kube.base import logging
-from kube.cli.clusters import NamedCluster, take
+from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import image_directory
 from kube.cli.kind.clusters import PREFIX
 from kube.cli.runner import run
-from kube.cli.up.detached import switch_to_log
+from kube.cli.up.detached import redirect_output_to_log
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 
@@ -26,16 +26,16 @@ if TYPE_CHECKING:
     from kube.kubelet.config import KubeletConfig
 
 
-def _node(number: int, fields: dict[str, Any]) -> "KubeletConfig":
-    from kube.actors.cluster.config import node_config  # noqa: PLC0415  # imported after GC is disabled
+def _build_node_config(number: int, fields: dict[str, Any]) -> "KubeletConfig":
+    from kube.actors.cluster.config import default_node_config  # noqa: PLC0415  # imported after GC is disabled
 
-    default = node_config(number)
+    default = default_node_config(number)
     return msgspec.convert(msgspec.to_builtins(default) | fields, type(default))
 
 
 @contextmanager
-def _listed(named: NamedCluster, cluster: "Cluster") -> Iterator[None]:
-    path = named.folder / "kubeconfig"
+def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]:
+    path = named.directory / "kubeconfig"
     name, config = named.name, cluster.kubeconfig(named.name)
     (user,) = config.users.values()  # kind gives the user the same name as the context
     contexts = {name: {"cluster": name, "user": name}}
@@ -53,7 +53,7 @@ def _listed(named: NamedCluster, cluster: "Cluster") -> Iterator[None]:
         "hostImages": cluster.config.host_images,
         "imageDir": str(cluster.config.image_dir),
     }
-    with named.listed(facts):
+    with named.register(facts):
         yield
 
 
@@ -62,14 +62,16 @@ def main() -> None:
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     settings = json.loads(sys.argv[2])
     try:
-        named = take(PREFIX + sys.argv[1])
-        switch_to_log(named)
+        named = reserve_cluster_name(PREFIX + sys.argv[1])
+        redirect_output_to_log(named)
         from kube.cli.envtest.process import serve  # noqa: PLC0415  # imported after GC is disabled
 
         logging.configure(level="WARNING")
-        settings["nodes"] = [_node(number, fields) for number, fields in enumerate(settings["nodes"])]
+        settings["nodes"] = [
+            _build_node_config(number, fields) for number, fields in enumerate(settings["nodes"])
+        ]
         settings |= {"listen": tuple(settings["listen"]), "image_dir": image_directory().absolute()}
-        run(serve(settings, partial(_listed, named)))
+        run(serve(settings, partial(_register_cluster, named)))
     except (CommandError, KubeconfigError, msgspec.ValidationError) as error:
         sys.exit(f"ERROR: failed to create cluster: {error}")
 

@@ -24,9 +24,9 @@ from kube.base.version import VERSION
 from kube.cli.clusters import Facts, down
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import F
-from kube.cli.flags.text import listed, with_checked_texts
+from kube.cli.flags.text import require_utf8_arguments, split_comma_list
 from kube.cli.kind import config as configs
-from kube.cli.kind.clusters import PREFIX, named, running_clusters
+from kube.cli.kind.clusters import PREFIX, get_named_cluster, running_clusters
 from kube.cli.stand_ins import PYTHON
 from kube.cli.up.detached import launch
 from kube.client.errors import KubeconfigError
@@ -67,50 +67,50 @@ _nodes_option: Final = click.option(
 )
 
 
-def _say(text: str) -> None:
+def _print_stderr(text: str) -> None:
     click.echo(text, err=True)
 
 
-def _quoted(names: list[str]) -> str:
+def _format_quoted_list(names: list[str]) -> str:
     """Formats a list like Go's %q."""
     return f"[{' '.join(map(json.dumps, names))}]"
 
 
-def _find(name: str, nodes: tuple[str, ...] = ()) -> Facts:
+def _find_cluster(name: str, nodes: tuple[str, ...] = ()) -> Facts:
     """Raises CommandError if the cluster, or one of its ``nodes``, does not exist."""
     facts = running_clusters().get(name)
     if facts is None:
         raise CommandError(f'no nodes found for cluster "{name}"')
-    if unknown := set(listed(",".join(nodes))).difference(facts["nodeNames"]):
+    if unknown := set(split_comma_list(",".join(nodes))).difference(facts["nodeNames"]):
         raise CommandError(f'unknown node: "{min(unknown)}"')
     return facts
 
 
-def _paths(path: str) -> tuple[Path, ...]:
+def _kubeconfig_paths(path: str) -> tuple[Path, ...]:
     return (Path(path),) if path else kubeconfig.default_paths()
 
 
-def _export(name: str, path: str) -> None:
-    paths = _paths(path)
+def _merge_kubeconfig(name: str, path: str) -> None:
+    paths = _kubeconfig_paths(path)
     target = next((each for each in paths if each.is_file()), paths[-1])
-    kubeconfig.merge_into(target, kubeconfig.load(_find(name)["kubeconfig"]))
-    _say(f'Set kubectl context to "{PREFIX}{name}"')
+    kubeconfig.merge_into(target, kubeconfig.load(_find_cluster(name)["kubeconfig"]))
+    _print_stderr(f'Set kubectl context to "{PREFIX}{name}"')
 
 
-def _stop(name: str) -> None:
+def _stop_cluster(name: str) -> None:
     with redirect_stdout(io.StringIO()):
         click.get_current_context().invoke(down, names=(PREFIX + name,))
 
 
-def _delete(name: str, path: str) -> None:
-    cluster = named(_check_name(name))
-    facts = cluster.facts()
+def _delete_cluster(name: str, path: str) -> None:
+    cluster = get_named_cluster(_check_name(name))
+    facts = cluster.read_info()
     if facts is not None:
-        _stop(name)
-        _say(f"Deleted nodes: {_quoted(facts.get('nodeNames', []))}")
-    if cluster.folder.exists():  # otherwise a context with this name belongs to the real kind
-        for each in _paths(path):
-            kubeconfig.remove_from(each, cluster.name)
+        _stop_cluster(name)
+        _print_stderr(f"Deleted nodes: {_format_quoted_list(facts.get('nodeNames', []))}")
+    if cluster.directory.exists():  # otherwise a context with this name belongs to the real kind
+        for each in _kubeconfig_paths(path):
+            kubeconfig.remove_entries(each, cluster.name)
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -162,20 +162,22 @@ def create_cluster(
         raise CommandError(
             f'failed to create cluster: node(s) already exist for a cluster with the name "{name}"'
         )
-    settings = chosen | configs.settings(config, name, image, chosen["runtime"])
-    _say(f'Creating cluster "{name}" ...')
+    settings = chosen | configs.build_cluster_settings(config, name, image, chosen["runtime"])
+    _print_stderr(f'Creating cluster "{name}" ...')
     facts = launch([*PYTHON, "kube.cli.kind.process", name, json.dumps(settings)])[1]
-    _say(f" ✓ Preparing nodes {'📦 ' * facts['nodes']}\n ✓ Starting control-plane 🕹️")
-    _say(f" • This is kube-actors {VERSION} with the runtime {facts['runtime']}")
+    _print_stderr(f" ✓ Preparing nodes {'📦 ' * facts['nodes']}\n ✓ Starting control-plane 🕹️")
+    _print_stderr(f" • This is kube-actors {VERSION} with the runtime {facts['runtime']}")
     for of_node, port in facts["published"].items():
-        _say(f" • 127.0.0.1:{port} leads to {of_node}")
+        _print_stderr(f" • 127.0.0.1:{port} leads to {of_node}")
     try:
-        _export(name, path)
+        _merge_kubeconfig(name, path)
     except KubeconfigError:
-        _stop(name)
+        _stop_cluster(name)
         raise
     flag = f" --kubeconfig {shlex.quote(path)}" if path else ""
-    _say(f"You can now use your cluster with:\n\nkubectl cluster-info --context {PREFIX}{name}{flag}")
+    _print_stderr(
+        f"You can now use your cluster with:\n\nkubectl cluster-info --context {PREFIX}{name}{flag}"
+    )
 
 
 @delete.command("cluster")
@@ -183,8 +185,8 @@ def create_cluster(
 @_kubeconfig_option
 def delete_cluster(name: str, path: str) -> None:
     """Deletes a cluster, if it exists."""
-    _say(f'Deleting cluster "{name}" ...')
-    _delete(name, path)
+    _print_stderr(f'Deleting cluster "{name}" ...')
+    _delete_cluster(name, path)
 
 
 @delete.command("clusters")
@@ -197,8 +199,8 @@ def delete_clusters(names: tuple[str, ...], everything: bool, path: str) -> None
         raise CommandError("no cluster names provided")
     chosen = list(running_clusters() if everything else names)
     for name in chosen:
-        _delete(name, path)
-    _say(f"Deleted clusters: {_quoted(chosen)}")
+        _delete_cluster(name, path)
+    _print_stderr(f"Deleted clusters: {_format_quoted_list(chosen)}")
 
 
 @get.command("clusters")
@@ -225,7 +227,7 @@ def get_nodes(name: str, all_clusters: bool) -> None:
 @_name_option()
 def get_kubeconfig(name: str) -> None:
     """Prints the cluster's kubeconfig."""
-    click.echo(Path(_find(name)["kubeconfig"]).read_bytes())
+    click.echo(Path(_find_cluster(name)["kubeconfig"]).read_bytes())
 
 
 @export.command("kubeconfig")
@@ -233,7 +235,7 @@ def get_kubeconfig(name: str) -> None:
 @_kubeconfig_option
 def export_kubeconfig(name: str, path: str) -> None:
     """Adds the cluster to a kubeconfig, as its current context."""
-    _export(name, path)
+    _merge_kubeconfig(name, path)
 
 
 @export.command("logs")
@@ -245,11 +247,11 @@ def export_logs(folder: Path | None, name: str) -> None:
     from kube.cli.kind import logs  # noqa: PLC0415  # only this command needs a client
 
     facts = running_clusters().get(name)
-    log = named(name).log.expanduser()
+    log = get_named_cluster(name).log.expanduser()
     if facts is None and not log.exists():
         raise CommandError(f'unknown cluster "{name}"')
     folder = folder or Path(mkdtemp())
-    _say(f'Exporting logs for cluster "{name}" to:')
+    _print_stderr(f'Exporting logs for cluster "{name}" to:')
     click.echo(folder)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "kind-version.txt").write_text(_VERSION_LINE)
@@ -270,7 +272,7 @@ def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...])
     """Loads images from Docker, except host images."""
     from kube.cli.kind import images  # noqa: PLC0415  # only kind load needs it
 
-    facts = _find(name, nodes)
+    facts = _find_cluster(name, nodes)
     for image in dict.fromkeys(names):
         images.load_docker_image(facts, image)
 
@@ -285,7 +287,7 @@ def load_image_archive(archives: tuple[Path, ...], name: str, nodes: tuple[str, 
     """Loads images from archives."""
     from kube.cli.kind import images  # noqa: PLC0415  # only kind load needs it
 
-    images.load_archives(_find(name, nodes), archives)
+    images.load_archives(_find_cluster(name, nodes), archives)
 
 
 @kind.command()
@@ -294,7 +296,7 @@ def version() -> None:
     click.echo(KIND_VERSION if click.get_current_context().meta.get("quiet") else _VERSION_LINE)
 
 
-def _be_quiet(context: click.Context, _: click.Parameter, is_quiet: bool) -> None:
+def _apply_quiet_flag(context: click.Context, _: click.Parameter, is_quiet: bool) -> None:
     if is_quiet:
         context.meta["quiet"] = True
         sys.stderr = io.StringIO()
@@ -303,7 +305,9 @@ def _be_quiet(context: click.Context, _: click.Parameter, is_quiet: bool) -> Non
 def _add_global_options(command: click.Command) -> None:
     """Adds --quiet and --verbosity to every subcommand, because kind accepts them at any position."""
     command.params += [
-        click.Option(["--quiet", "-q"], is_flag=True, expose_value=False, callback=_be_quiet, hidden=True),
+        click.Option(
+            ["--quiet", "-q"], is_flag=True, expose_value=False, callback=_apply_quiet_flag, hidden=True
+        ),
         click.Option(["--verbosity", "-v"], type=int, expose_value=False, hidden=True),
     ]
     for each in command.commands.values() if isinstance(command, click.Group) else ():
@@ -314,7 +318,7 @@ def main() -> None:
     """Runs the command. Like kind, it reports any failure as an ERROR line and exits with code 1."""
     _add_global_options(kind)
     try:
-        with_checked_texts(kind).main(
+        require_utf8_arguments(kind).main(
             sys.argv[2:] or ["--help"], "kind", standalone_mode=False, obj=json.loads(sys.argv[1])
         )
     except click.ClickException as error:
@@ -326,7 +330,7 @@ def main() -> None:
 
 
 def _fail(message: str) -> None:
-    _say(f"ERROR: {message}")
+    _print_stderr(f"ERROR: {message}")
     sys.exit(1)
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from kube.base import logging
-from kube.cli.flags.options import controllers_option, is_given, log_level, output_option
+from kube.cli.flags.options import build_log_level_option, controllers_option, is_flag_set, output_option
 
 _REPLAYED: Final = (
     "setup",
@@ -32,7 +32,7 @@ _EXCLUSIVE: Final = {
 """Maps a flag to the flags that have no effect when it is given."""
 
 
-def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> tuple[int, int]:
+def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str) -> tuple[int, int]:
     found = re.fullmatch(r"([0-9]{1,6})/([0-9]{1,6})", text)
     if found is None or not 1 <= int(found[1]) <= int(found[2]):
         raise click.BadParameter(f"give a shard from 1 and the number of shards, as in 2/4, not {text!r}")
@@ -82,7 +82,11 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
     "--list", is_flag=True, help="Do the baseline runs, and print the trials instead of running them."
 )
 @click.option(
-    "--shard", metavar="I/N", default="1/1", callback=_shard, help="Run one part of the trials, such as 2/4."
+    "--shard",
+    metavar="I/N",
+    default="1/1",
+    callback=_parse_shard,
+    help="Run one part of the trials, such as 2/4.",
 )
 @click.option(
     "--junit", type=click.Path(path_type=Path, dir_okay=False), help="Write the result as JUnit XML."
@@ -125,7 +129,7 @@ def _shard(_context: click.Context, _parameter: click.Parameter, text: str) -> t
 @click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Simulated nodes.")
 @controllers_option
 @output_option
-@log_level("error")  # warnings would only report the injected faults
+@build_log_level_option("error")  # warnings would only report the injected faults
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 
@@ -144,25 +148,27 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     from kube.cli.shake import project  # noqa: PLC0415  # keeps --help fast
     from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # keeps --help fast
     from kube.cli.shake.reports import Reports  # noqa: PLC0415  # keeps --help fast
-    from kube.shake.core.plan import check_action  # noqa: PLC0415  # keeps --help fast
-    from kube.shake.settings import ShakeSetupError, settings_of  # noqa: PLC0415  # keeps --help fast
+    from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # keeps --help fast
+    from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # keeps --help fast
 
     for name, others in _EXCLUSIVE.items():
-        for other in filter(is_given, others if is_given(name) else ()):
+        for other in filter(is_flag_set, others if is_flag_set(name) else ()):
             raise click.UsageError(f"--{other} has no effect with --{name}: leave out --{other}")
     is_listing = flags.pop("list")
     files = {name: flags.pop(name) for name in ("junit", "known", "accept")}
     command = partial(
-        _replay_command, [word for name in _REPLAYED for word in _words(name, flags[name])], flags["operator"]
+        _replay_command,
+        [word for name in _REPLAYED for word in _flag_to_args(name, flags[name])],
+        flags["operator"],
     )
     cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}
     try:
-        flags["image"], flags["operator"] = _operator(flags.pop("program"), flags["operator"])
+        flags["image"], flags["operator"] = _parse_operator_command(flags.pop("program"), flags["operator"])
         if replay is not None:
-            check_action(replay)
+            validate_fault_pattern(replay)
         if flags["test"] is None:
-            project.complete(flags)
-        settings = settings_of(**flags, cluster=cluster, replay=command)
+            project.apply_project_defaults(flags)
+        settings = build_settings(**flags, cluster=cluster, replay=command)
         process = ShakeProcess(settings, Reports(as_json=output == "json", **files))
     except (ValueError, ShakeSetupError) as error:
         raise click.UsageError(str(error)) from None
@@ -170,7 +176,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     process.run(replay, is_listing=is_listing)
 
 
-def _operator(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
+def _parse_operator_command(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
     """Returns the operator's image (or "") and its command. Raises ValueError."""
     if (program is None) == (not words):
         raise ValueError("give the operator's command once: after --, or with --program IMAGE=COMMAND")
@@ -182,9 +188,9 @@ def _operator(program: str | None, words: tuple[str, ...]) -> tuple[str, tuple[s
     return image, tuple(shlex.split(command))
 
 
-def _words(name: str, value: Any) -> list[str]:
+def _flag_to_args(name: str, value: Any) -> list[str]:
     """Rebuilds the command-line arguments for a flag, or returns [] if the user did not set it."""
-    if not is_given(name):
+    if not is_flag_set(name):
         return []
     values = [",".join(value)] if name == "controllers" else value if isinstance(value, tuple) else [value]
     return [word for each in values for word in (f"--{name}", str(each))]

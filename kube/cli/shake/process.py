@@ -18,12 +18,12 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TimeElapsedCo
 from kube.actors.cluster.cluster import Cluster
 from kube.base.processes import descendants, kill_all
 from kube.cli.heap import GC_THRESHOLDS
-from kube.cli.runner import at_signals, run, until
+from kube.cli.runner import install_stop_handlers, run, run_until_stopped
 from kube.cli.shake.reports import Reports
 from kube.client.kubeconfig import kubeconfig
-from kube.shake.core.report import ShakeResult, counted, exit_status
+from kube.shake.core.report import ShakeResult, exit_status, format_count
 from kube.shake.settings import Settings, ShakeSetupError
-from kube.shake.shaker import Shaker
+from kube.shake.shaker import ShakeRunner
 
 _BROKEN: Final = 2
 _INTERRUPTED: Final = 130
@@ -35,7 +35,7 @@ class ShakeProcess:
     """Runs the trials for the command. The constructor raises ValueError for invalid settings."""
 
     def __init__(self, settings: Settings, reports: Reports) -> None:
-        self._shaker = Shaker(settings, self._show_progress)
+        self._shaker = ShakeRunner(settings, self._show_progress)
         self._reports = reports
         self._is_reported = False
         columns = ("{task.description}", BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
@@ -60,7 +60,7 @@ class ShakeProcess:
             is_complete = False
         except ShakeSetupError as error:
             if result.outcomes:
-                self._report(str(error))
+                self._publish_report_once(str(error))
             else:
                 self._reports.write_junit(result, str(error))
             click.echo(f"Error: {error}", err=True)
@@ -69,31 +69,31 @@ class ShakeProcess:
             kill_all(descendants(os.getpid()))
         if not is_complete and not self._is_reported:
             result.notes.append("Interrupted.")
-            self._report("the trials were interrupted")
+            self._publish_report_once("the trials were interrupted")
             sys.exit(_INTERRUPTED)
-        self._report()
+        self._publish_report_once()
         sys.exit(exit_status(result))
 
     async def _main(self, replay: str | None, *, is_listing: bool) -> bool:
         stopped = asyncio.Event()
-        at_signals(stopped.set)
+        install_stop_handlers(stopped.set)
         if (
             sys.platform != "win32"
         ):  # the commands run in their own sessions, so closing the terminal would not stop them
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
         if replay is not None:
-            return await until(stopped, self._shaker.replay(replay, self._stay))
-        return await until(stopped, self._list() if is_listing else self._shaker.shake())
+            return await run_until_stopped(stopped, self._shaker.replay(replay, self._keep_cluster_running))
+        return await run_until_stopped(stopped, self._list_trials() if is_listing else self._shaker.run())
 
-    async def _list(self) -> None:
-        faults = await self._shaker.plan()
+    async def _list_trials(self) -> None:
+        faults = await self._shaker.plan_trials()
         self._bar.stop()
         self._is_reported = True
         self._reports.print_plan([str(each) for each in faults], self._shaker.result)
 
-    async def _stay(self, cluster: Cluster) -> None:
+    async def _keep_cluster_running(self, cluster: Cluster) -> None:
         self._bar.stop()
-        self._report()
+        self._publish_report_once()
         with TemporaryDirectory(prefix="kube-shake-") as folder:
             kubeconfig.write(path := Path(folder, "kubeconfig"), cluster.kubeconfig())
             export = f"export KUBECONFIG={shlex.quote(str(path))}"
@@ -101,7 +101,7 @@ class ShakeProcess:
             await cluster.wait()
 
     def _show_progress(self, result: ShakeResult) -> None:
-        description = f"Trials, {counted(len(result.findings), 'finding')}"
+        description = f"Trials, {format_count(len(result.findings), 'finding')}"
         self._bar.update(self._row, description=description, total=result.planned, completed=result.trials)
         if not result.outcomes and (seconds := self._shaker.expected_seconds) > _LONG_SECONDS:
             estimate = (
@@ -112,7 +112,7 @@ class ShakeProcess:
         if self._bar.disable and result.outcomes:
             click.echo(f"[{result.trials}/{result.planned}] {result.outcomes[-1]}", err=True)
 
-    def _report(self, error: str = "") -> None:
+    def _publish_report_once(self, error: str = "") -> None:
         if not self._is_reported:
             self._is_reported = True
             self._reports.publish(self._shaker.result, error)

@@ -7,10 +7,10 @@ from typing import Any
 import click
 
 from kube.shake import manifests
-from kube.shake.core.installation import manager_image
+from kube.shake.core.installation import find_manager_image
 
 
-def complete(flags: dict[str, Any]) -> None:
+def apply_project_defaults(flags: dict[str, Any]) -> None:
     """Fills in missing flags from the project layout and prints them. Raises UsageError or ShakeSetupError."""
     default, crds, samples = (Path("config", name) for name in ("default", "crd", "samples"))
     is_project = Path("PROJECT").is_file() and default.is_dir()
@@ -23,12 +23,12 @@ def complete(flags: dict[str, Any]) -> None:
         flags["samples"] = (samples,)
         taken += ["--samples", str(samples)]
     if is_project and not flags["setup"]:
-        objects = manifests.trees(manifests.read(default))
+        objects = manifests.to_dicts(manifests.read_manifests(default))
         has_crds = any(each["kind"] == "CustomResourceDefinition" for each in objects)
         flags["setup"] = (default,) if has_crds or not crds.is_dir() else (crds, default)
         taken += [word for each in flags["setup"] for word in ("--setup", str(each))]
         if not flags["image"]:
-            if (image := manager_image(objects)) is None:
+            if (image := find_manager_image(objects)) is None:
                 raise click.UsageError(
                     f"no single container in {default} is the operator: give --program IMAGE=COMMAND"
                 )

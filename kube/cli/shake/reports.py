@@ -8,8 +8,8 @@ import click
 import msgspec
 
 from kube.shake.core import known as known_findings
-from kube.shake.core.junit import junit as junit_xml
-from kube.shake.core.report import ShakeResult, left_out_lines, text
+from kube.shake.core.junit import to_junit_xml as junit_xml
+from kube.shake.core.report import ShakeResult, format_report, format_skipped_trials
 
 
 class Reports:
@@ -26,7 +26,7 @@ class Reports:
         for path in filter(None, (junit, self._accepted_in)):
             if not os.access(path if path.exists() else path.parent, os.W_OK):
                 raise ValueError(f"cannot write {path}: its folder must exist and be writable")
-        self._known = {} if known is None or (accept and not known.exists()) else _read_known(known)
+        self._known = {} if known is None or (accept and not known.exists()) else _read_known_findings(known)
 
     def print_plan(self, trials: Sequence[str], result: ShakeResult) -> None:
         if self._as_json:
@@ -34,24 +34,26 @@ class Reports:
             return
         for trial in trials:
             click.echo(trial)
-        for line in left_out_lines(result):
+        for line in format_skipped_trials(result):
             click.echo(line, err=True)
 
     def publish(self, result: ShakeResult, error: str) -> None:
         """Prints and writes the results. ``error`` is the reason why the trials stopped early, or ""."""
-        accepted = known_findings.with_findings(self._known, result)
-        known_findings.mark(known_findings.parse(accepted) if self._accepted_in else self._known, result)
-        click.echo(msgspec.json.encode(result).decode() if self._as_json else text(result))
+        accepted = known_findings.encode_known_findings(self._known, result)
+        known_findings.mark_known_findings(
+            known_findings.parse(accepted) if self._accepted_in else self._known, result
+        )
+        click.echo(msgspec.json.encode(result).decode() if self._as_json else format_report(result))
         if self._accepted_in is not None:
-            _write(self._accepted_in, accepted)
+            _write_file(self._accepted_in, accepted)
         self.write_junit(result, error)
 
     def write_junit(self, result: ShakeResult, error: str) -> None:
         if self._junit is not None:
-            _write(self._junit, junit_xml(result, error))
+            _write_file(self._junit, junit_xml(result, error))
 
 
-def _read_known(path: Path) -> known_findings.Known:
+def _read_known_findings(path: Path) -> known_findings.KnownFindings:
     try:
         return known_findings.parse(path.read_bytes())
     except FileNotFoundError:
@@ -60,7 +62,7 @@ def _read_known(path: Path) -> known_findings.Known:
         raise ValueError(f"cannot read {path}: {error}") from None
 
 
-def _write(path: Path, content: bytes) -> None:
+def _write_file(path: Path, content: bytes) -> None:
     try:
         path.write_bytes(content)
     except OSError as error:

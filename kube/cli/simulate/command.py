@@ -10,7 +10,7 @@ from click.core import ParameterSource
 
 from kube.base import logging
 from kube.cli.errors import CommandError
-from kube.cli.flags.options import log_level
+from kube.cli.flags.options import build_log_level_option
 
 
 @click.command()
@@ -75,7 +75,7 @@ from kube.cli.flags.options import log_level
     show_default=True,
     help="csv has a row for each pod.",
 )
-@log_level("error")  # warnings would only report the scenario's own injected failures
+@build_log_level_option("error")  # warnings would only report the scenario's own injected failures
 def simulate(  # noqa: PLR0917  # click passes them by name
     scenarios: tuple[Path, ...],
     schedulers: tuple[Path, ...],
@@ -112,31 +112,33 @@ def simulate(  # noqa: PLR0917  # click passes them by name
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioRuns  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioRunner  # noqa: PLC0415  # keeps --help fast
 
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {NOT_CONFIGURED}")
     logging.configure(level=log_level.upper())
     if not scenarios:
         _check_question(question, schedulers, output)
-        from kube.cli.simulate.questions import Asker, Question  # noqa: PLC0415  # keeps --help fast
+        from kube.cli.simulate.questions import Question, QuestionRunner  # noqa: PLC0415  # keeps --help fast
 
-        Asker(Question(**question), next(iter(schedulers), None), seed).ask(as_json=output == "json")
-    if flags := _given(question):
+        QuestionRunner(Question(**question), next(iter(schedulers), None), seed).answer_and_exit(
+            as_json=output == "json"
+        )
+    if flags := _explicitly_set_flags(question):
         raise click.UsageError(
             f"{flags[0]} is for a question, which takes no scenario. A scenario has the field from."
         )
     if report is None and output == "text":
         report = Path(f"{'-'.join([path.stem for path in scenarios])}.html")
-        _keep(report)
+        _check_can_overwrite(report)
     # Fail before the run rather than after it.
     if report is not None and not os.access(report.parent, os.W_OK):
         raise CommandError(f"cannot write the report {report}: {report.parent} is not a writable directory")
-    runs = ScenarioRuns(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
+    runs = ScenarioRunner(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
     runs.run(scenarios, schedulers, report)
 
 
-def _given(names: Container[str]) -> list[str]:
+def _explicitly_set_flags(names: Container[str]) -> list[str]:
     """Returns the flags that the user set explicitly, out of the parameters in ``names``."""
     context = click.get_current_context()
     return [
@@ -148,15 +150,15 @@ def _given(names: Container[str]) -> list[str]:
 
 def _check_question(question: Mapping[str, Any], schedulers: Sequence[Path], output: str) -> None:
     """Raises UsageError."""
-    if len(_given(("survive", "fit", "fewest_nodes"))) != 1:
+    if len(_explicitly_set_flags(("survive", "fit", "fewest_nodes"))) != 1:
         raise click.UsageError("Name a scenario, or ask one of --survive, --fit and --fewest-nodes.")
-    if len(_given(("dump", "cluster"))) != 1:
+    if len(_explicitly_set_flags(("dump", "cluster"))) != 1:
         raise click.UsageError("A question needs either --from with a dump, or --kubeconfig.")
     if question["min_ready"] is not None and not question["survive"]:
         raise click.UsageError("--min-ready is for --survive.")
     if question["context"] is not None and question["cluster"] is None:
         raise click.UsageError("--context is for --kubeconfig.")
-    flags = _given(("report", "real_time", "kubeconfig"))
+    flags = _explicitly_set_flags(("report", "real_time", "kubeconfig"))
     flags += ["-o csv"] * (output == "csv") + ["A second --scheduler-config"] * (len(schedulers) > 1)
     if flags:
         raise click.UsageError(
@@ -164,9 +166,9 @@ def _check_question(question: Mapping[str, Any], schedulers: Sequence[Path], out
         )
 
 
-def _keep(report: Path) -> None:
+def _check_can_overwrite(report: Path) -> None:
     """Raises CommandError if the default report path would overwrite a file that is not an earlier report."""
-    from kube.simulation.scenario.reporting.report import MARK  # noqa: PLC0415  # keeps --help fast
+    from kube.simulation.scenario.reporting.report import GENERATOR_META_TAG  # noqa: PLC0415  # keeps --help fast
 
-    if report.is_dir() or (report.exists() and MARK.encode() not in report.read_bytes()[:1000]):
+    if report.is_dir() or (report.exists() and GENERATOR_META_TAG.encode() not in report.read_bytes()[:1000]):
         raise CommandError(f"{report} exists and is not a report: name another file with --report")

@@ -16,41 +16,41 @@ from msgspec.structs import astuple
 
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigFileError
-from kube.base.table import table
+from kube.base.table import format_table
 from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import run
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
-from kube.simulation.scenario.expectations import EXIT_STATUS, overall
+from kube.simulation.scenario.expectations import EXIT_STATUS, overall_outcome
 from kube.simulation.scenario.inputs.files import LoadedScenario, load
-from kube.simulation.scenario.measuring.collector import Stage
-from kube.simulation.scenario.measuring.pod_log import PodLog, PodRow
-from kube.simulation.scenario.other_scheduler import until_scheduling
+from kube.simulation.scenario.measuring.collector import PodStage
+from kube.simulation.scenario.measuring.pod_log import PodRow, PodTimeline
+from kube.simulation.scenario.other_scheduler import wait_for_scheduler
 from kube.simulation.scenario.reporting import verdict
-from kube.simulation.scenario.reporting.report import report as page
+from kube.simulation.scenario.reporting.report import render_html_report as page
 from kube.simulation.scenario.reporting.summary import (
     WORKLOAD_HEADINGS,
-    comparison,
+    build_comparison_table,
+    describe_other_problems,
+    format_cost_summary,
+    format_title,
+    format_workload_row,
     mean,
-    remarks,
-    spending,
-    title,
-    workload_row,
 )
-from kube.simulation.scenario.reporting.words import count, several, share, span
+from kube.simulation.scenario.reporting.words import format_duration, format_number, format_percent, pluralize
 from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.run import Progress, ScenarioRun, in_virtual_time
+from kube.simulation.scenario.run import Progress, ScenarioRun, run_in_virtual_time
 
 INTERRUPTED = 130
 """The exit code that shells report after Ctrl-C."""
-_MOST_ROWS: Final = 20
+_MAX_ROWS: Final = 20
 NOT_CONFIGURED: Final = (
     "the scheduler of --scheduler-kubeconfig can't be configured here: start it with its own --config"
 )
 
 
-class ScenarioRuns:
+class ScenarioRunner:
     """Runs scenarios. If ``kubeconfig`` is set, credentials for an external scheduler are written to that path."""
 
     def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, *, real_time: bool) -> None:
@@ -64,15 +64,15 @@ class ScenarioRuns:
 
         The report includes every scenario that ran, even if a later one is rejected. Raises CommandError.
         """
-        own_process()
+        configure_gc_and_signals()
         results: list[Result] = []
         rejected, is_interrupted = "", False
         try:
-            for loaded in self._variants(scenarios, schedulers):
+            for loaded in self._load_variants(scenarios, schedulers):
                 warn(loaded.warnings)
-                log = PodLog() if self._output == "csv" else None
-                results.append(result := self._result(loaded, log))
-                self._print(result, log, is_first=len(results) == 1)
+                log = PodTimeline() if self._output == "csv" else None
+                results.append(result := self._run_scenario(loaded, log))
+                self._print_result(result, log, is_first=len(results) == 1)
                 if is_interrupted := result.simulated < result.duration:
                     break
         except ConfigFileError as error:
@@ -80,19 +80,21 @@ class ScenarioRuns:
         except KeyboardInterrupt:  # Ctrl-C between two scenarios
             is_interrupted = True
         if self._output == "text" and len(results) > 1:
-            click.echo(f"{table(*comparison(results))}\n")
+            click.echo(f"{format_table(*build_comparison_table(results))}\n")
         if report is not None and results:
-            _write(report, page(results))
+            _write_report(report, page(results))
             if self._output == "text":
                 click.echo(f"The report is {report}")
         if rejected:
             raise CommandError(rejected)
-        outcome = overall(check.outcome for result in results for check in result.expectations)
+        outcome = overall_outcome(check.outcome for result in results for check in result.expectations)
         sys.exit(INTERRUPTED if is_interrupted else EXIT_STATUS[outcome])
 
-    def _print(self, result: Result, log: PodLog | None, *, is_first: bool) -> None:
+    def _print_result(self, result: Result, log: PodTimeline | None, *, is_first: bool) -> None:
         if log is None:
-            click.echo(msgspec.json.encode(result).decode() if self._output == "json" else summary(result))
+            click.echo(
+                msgspec.json.encode(result).decode() if self._output == "json" else format_summary(result)
+            )
             return
         writer = csv.writer(sys.stdout, lineterminator="\n")
         if is_first:
@@ -101,33 +103,33 @@ class ScenarioRuns:
         failed = [each for each in result.expectations if each.outcome != "holds"]
         warn([*result.notes, *(f"{each.what} {each.outcome}: {each.detail}" for each in failed)])
 
-    def _result(self, loaded: LoadedScenario, log: PodLog | None) -> Result:
-        connect = None if self._kubeconfig is None else self._connect
+    def _run_scenario(self, loaded: LoadedScenario, log: PodTimeline | None) -> Result:
+        connect = None if self._kubeconfig is None else self._wait_for_external_scheduler
         with ProgressLine(loaded) as line:
             running = ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect, log=log)
-            return run(running.main()) if self._real_time else in_virtual_time(running)
+            return run(running.main()) if self._real_time else run_in_virtual_time(running)
 
-    def _variants(self, scenarios: Sequence[Path], schedulers: Sequence[Path]) -> list[LoadedScenario]:
+    def _load_variants(self, scenarios: Sequence[Path], schedulers: Sequence[Path]) -> list[LoadedScenario]:
         """Raises ConfigFileError."""
         found = []
         for path in scenarios:
             loaded = load(path)
             if self._kubeconfig is not None and loaded.scheduler is not None:
-                raise loaded.mistake(("scheduler",), NOT_CONFIGURED)
+                raise loaded.field_error(("scheduler",), NOT_CONFIGURED)
             found += [loaded, *[loaded.with_scheduler(file) for file in schedulers]]
         return found
 
-    async def _connect(self, cluster: Cluster) -> None:
+    async def _wait_for_external_scheduler(self, cluster: Cluster) -> None:
         assert self._kubeconfig is not None
         try:
             files.write(self._kubeconfig.expanduser(), cluster.kubeconfig())
         except KubeconfigError as error:
             raise CommandError(str(error)) from None
         click.echo(f"Waiting for a scheduler: kube-scheduler --kubeconfig {self._kubeconfig}", err=True)
-        await until_scheduling(cluster)
+        await wait_for_scheduler(cluster)
 
 
-def own_process() -> None:
+def configure_gc_and_signals() -> None:
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     # A shell script starts its background jobs with SIGINT ignored.
@@ -135,7 +137,7 @@ def own_process() -> None:
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
 
 
-def _write(report: Path, text: str) -> None:
+def _write_report(report: Path, text: str) -> None:
     """Raises CommandError."""
     try:
         report.write_text(text, encoding="utf-8")
@@ -150,17 +152,17 @@ class ProgressLine:
         self._name = loaded.name
         self._is_shown = sys.stderr.isatty()
         self._text = ""
-        self.show(f"starting {several(len(loaded.machines()), 'node')}")
+        self.show(f"starting {pluralize(len(loaded.initial_kubelet_configs()), 'node')}")
 
     def __enter__(self) -> Self:
         return self
 
     def __call__(self, progress: Progress) -> None:
         pods = progress.pods
-        running = pods[Stage.READY] + pods[Stage.UNREADY]
+        running = pods[PodStage.READY] + pods[PodStage.UNREADY]
         self.show(
-            f"{span(progress.now)} of {span(progress.end)}, {several(progress.nodes, 'node')} ready, "
-            f"{several(running, 'pod')} running, {count(pods[Stage.WAITING])} waiting"
+            f"{format_duration(progress.now)} of {format_duration(progress.end)}, {pluralize(progress.nodes, 'node')} ready, "
+            f"{pluralize(running, 'pod')} running, {format_number(pods[PodStage.WAITING])} waiting"
         )
 
     def show(self, what: str) -> None:
@@ -175,31 +177,33 @@ class ProgressLine:
             click.echo("\r\x1b[K", err=True, nl=False)
 
 
-def summary(result: Result) -> str:
+def format_summary(result: Result) -> str:
     requested = [
-        (name, share(mean(values)), share(max(values, default=0)))
+        (name, format_percent(mean(values)), format_percent(max(values, default=0)))
         for name, values in result.requested.items()
     ]
-    named, checks = verdict.ranked(result), result.expectations
-    shown = named[:_MOST_ROWS]
+    named, checks = verdict.sort_by_severity(result), result.expectations
+    shown = named[:_MAX_ROWS]
     more = (
-        f"\n{several(len(named) - len(shown), 'more workload')} fared no worse." if named[_MOST_ROWS:] else ""
+        f"\n{pluralize(len(named) - len(shown), 'more workload')} fared no worse."
+        if named[_MAX_ROWS:]
+        else ""
     )
     parts = (
-        title(result),
-        verdict.headline(result),
-        checks and table(("expectation", "outcome", "measured"), [astuple(each) for each in checks]),
-        shown and table(verdict.HEADINGS, starmap(verdict.row, shown)) + more,
-        *verdict.gap_remarks(shown),
-        "\n".join(verdict.step_remarks(result)),
-        result.workloads and table(WORKLOAD_HEADINGS, map(workload_row, result.workloads)),
-        requested and table(("requested", "on average", "at most"), requested),
-        *remarks(result),
-        spending(result),
-        left_out(result.notes),
+        format_title(result),
+        verdict.format_headline(result),
+        checks and format_table(("expectation", "outcome", "measured"), [astuple(each) for each in checks]),
+        shown and format_table(verdict.HEADINGS, starmap(verdict.format_availability_row, shown)) + more,
+        *verdict.describe_gaps(shown),
+        "\n".join(verdict.describe_steps(result)),
+        result.workloads and format_table(WORKLOAD_HEADINGS, map(format_workload_row, result.workloads)),
+        requested and format_table(("requested", "on average", "at most"), requested),
+        *describe_other_problems(result),
+        format_cost_summary(result),
+        format_model_limitations(result.notes),
     )
     return "\n\n".join(str(part) for part in parts if part) + "\n"
 
 
-def left_out(notes: Sequence[str]) -> str:
+def format_model_limitations(notes: Sequence[str]) -> str:
     return "\n- ".join(["What the model leaves out:", *notes]) if notes else ""

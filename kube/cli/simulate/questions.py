@@ -22,30 +22,30 @@ from kube.apimachinery import config_files
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.errors import ApiError
 from kube.base.private_files import write_private
-from kube.base.table import table
-from kube.cli.errors import CommandError, in_file
+from kube.base.table import format_table
+from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
-from kube.cli.simulate.process import ProgressLine, left_out, own_process
+from kube.cli.simulate.process import ProgressLine, configure_gc_and_signals, format_model_limitations
 from kube.client.errors import KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.typed import TypedClient
 from kube.simulation.questions import live
 from kube.simulation.questions.answer import Answer
-from kube.simulation.questions.fewest_nodes import fewest_nodes
-from kube.simulation.questions.headroom import headroom
-from kube.simulation.questions.survival import survival
+from kube.simulation.questions.fewest_nodes import find_fewest_nodes
+from kube.simulation.questions.headroom import compute_headroom
+from kube.simulation.questions.survival import check_survival
 from kube.simulation.scenario.expectations import EXIT_STATUS
 from kube.simulation.scenario.inputs import values
-from kube.simulation.scenario.inputs.files import from_text
-from kube.simulation.scenario.inputs.omissions import note
-from kube.simulation.scenario.inputs.origin import Origin
-from kube.simulation.scenario.names import listed
+from kube.simulation.scenario.inputs.files import load_from_bytes
+from kube.simulation.scenario.inputs.omissions import format_note
+from kube.simulation.scenario.inputs.origin import SourceCluster
+from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
+from kube.simulation.scenario.run import ScenarioRun, run_in_virtual_time
 
-_LONGEST_TURN: Final = 1500
+_MAX_DRAIN_SECONDS: Final = 1500
 """The simulated seconds allowed for draining one node, including the waits for replacement pods."""
 _MOST_ROWS: Final = 20
 _MOST_REASONS: Final = 10
@@ -66,97 +66,107 @@ class Question(Struct, frozen=True, kw_only=True):
     folder: Path | None
 
 
-class Asker:
+class QuestionRunner:
     def __init__(self, question: Question, scheduler: Path | None, seed: int | None) -> None:
         """Raises CommandError."""
         self._question = question
         self._common: dict[str, Any] = {} if seed is None else {"seed": seed}
         if scheduler is not None:
             read_scheduler_config(scheduler)
-            self._common["scheduler"] = config_files.read(scheduler.read_bytes(), str(scheduler), dict)
+            self._common["scheduler"] = config_files.decode_file(scheduler.read_bytes(), str(scheduler), dict)
         try:
-            self._needed = values.decode(values.Ready, question.min_ready or 1)
+            self._needed = values.decode_custom_value(values.ReadyThreshold, question.min_ready or 1)
         except ValueError as error:
             raise click.UsageError(f"--min-ready: {error}") from None
 
-    def ask(self, *, as_json: bool) -> None:
+    def answer_and_exit(self, *, as_json: bool) -> None:
         """Print the answer, and exit with its status. Raises CommandError."""
-        own_process()
+        configure_gc_and_signals()
         try:
             if self._question.folder is not None:
                 self._question.folder.mkdir(parents=True, exist_ok=True)
             with TemporaryDirectory() as temporary:
-                answer = self._answer(self._question.folder or Path(temporary))
+                answer = self._compute_answer(self._question.folder or Path(temporary))
         except OSError as error:
             raise CommandError(f"cannot use {error.filename}: {error.strerror}") from None
         except (ConfigFileError, SnapshotError) as error:
             raise CommandError(str(error)) from None
-        click.echo(msgspec.json.encode(answer) if as_json else _text(answer))
+        click.echo(msgspec.json.encode(answer) if as_json else _format_answer(answer))
         sys.exit(EXIT_STATUS[answer.outcome])
 
-    def _answer(self, folder: Path) -> Answer:
+    def _compute_answer(self, folder: Path) -> Answer:
         question, denied = self._question, list[str]()
         file = question.dump or folder / "cluster.json"
         if question.dump is None:
-            _keep(file, b'{"apiVersion":"v1","kind":"List"')
-            data, denied = run(_dump(question.cluster, question.context))
+            _check_can_overwrite(file, b'{"apiVersion":"v1","kind":"List"')
+            data, denied = run(_dump_cluster(question.cluster, question.context))
             write_private(file, data)
-        origin = Origin.of(Snapshot.load(file))
-        nodes = origin.all(Node)
+        origin = SourceCluster.from_snapshot(Snapshot.load(file))
+        nodes = origin.objects_of_kind(Node)
         if not nodes or (unknown := [each.metadata.name for each in nodes if not each.status.allocatable]):
-            what = f"lacks the nodes {listed(unknown)}" if nodes else "has no nodes"
+            what = f"lacks the nodes {format_name_list(unknown)}" if nodes else "has no nodes"
             raise CommandError(
                 f"{question.dump or 'the cluster'} {what}: dump them with kubectl get -A -o yaml all,nodes,pdb"
             )
         source = os.path.relpath(file.resolve(), folder.resolve())
 
-        def play(name: str, fields: Mapping[str, Any]) -> Result:
-            tree = {"from": source, "duration": _LONGEST_TURN * len(nodes), **self._common, **fields}
-            return self._play(folder / f"{name}.yaml", tree, origin, ends_with_steps="duration" not in fields)
+        def run_scenario(name: str, fields: Mapping[str, Any]) -> Result:
+            tree = {"from": source, "duration": _MAX_DRAIN_SECONDS * len(nodes), **self._common, **fields}
+            return self._run_and_save_scenario(
+                folder / f"{name}.yaml", tree, origin, ends_with_steps="duration" not in fields
+            )
 
         if question.fit is not None:
             try:
-                answer = headroom(origin, play, question.fit, self._common.get("scheduler", {}))
+                answer = compute_headroom(
+                    origin, run_scenario, question.fit, self._common.get("scheduler", {})
+                )
             except LookupError as error:
                 raise CommandError(f"--fit: {error}") from None
         elif question.survive:
-            answer = survival(nodes, origin.all(Pod), play, self._needed)
+            answer = check_survival(nodes, origin.objects_of_kind(Pod), run_scenario, self._needed)
         else:
-            answer = fewest_nodes(nodes, origin.all(Pod), play)
-        if question.dump is not None and question.fit is None and not origin.all(PodDisruptionBudget):
+            answer = find_fewest_nodes(nodes, origin.objects_of_kind(Pod), run_scenario)
+        if (
+            question.dump is not None
+            and question.fit is None
+            and not origin.objects_of_kind(PodDisruptionBudget)
+        ):
             answer = replace(answer, notes=(_NO_BUDGETS, *answer.notes))
         return replace(
-            answer, notes=(*note("Left out, because you may not list them", denied), *answer.notes)
+            answer, notes=(*format_note("Left out, because you may not list them", denied), *answer.notes)
         )
 
     @staticmethod
-    def _play(path: Path, tree: dict[str, Any], origin: Origin, *, ends_with_steps: bool) -> Result:
+    def _run_and_save_scenario(
+        path: Path, tree: dict[str, Any], origin: SourceCluster, *, ends_with_steps: bool
+    ) -> Result:
         """Runs a scenario and writes it to ``path``, with the duration that the run actually took."""
-        _keep(path, _MARK.encode())
-        loaded = from_text(_yaml(tree), path, origin)
+        _check_can_overwrite(path, _MARK.encode())
+        loaded = load_from_bytes(_to_yaml(tree), path, origin)
         with ProgressLine(loaded) as line:
-            result = in_virtual_time(ScenarioRun(loaded, None, line, ends_with_steps=ends_with_steps))
-        path.write_bytes(_yaml({**tree, "duration": ceil(result.simulated)}))
+            result = run_in_virtual_time(ScenarioRun(loaded, None, line, ends_with_steps=ends_with_steps))
+        path.write_bytes(_to_yaml({**tree, "duration": ceil(result.simulated)}))
         return result
 
 
-def _yaml(tree: Mapping[str, Any]) -> bytes:
+def _to_yaml(tree: Mapping[str, Any]) -> bytes:
     return f"{_MARK}{yaml.safe_dump(tree, sort_keys=False, default_flow_style=None)}".encode()
 
 
-def _keep(path: Path, beginning: bytes) -> None:
+def _check_can_overwrite(path: Path, beginning: bytes) -> None:
     """Raises CommandError if ``path`` exists and was not written by an earlier run of this command."""
     if path.exists() and not path.read_bytes().startswith(beginning):
         raise CommandError(f"{path} exists already: name another folder with --write-scenario")
 
 
-async def _dump(path: Path | None, context: str | None) -> tuple[bytes, list[str]]:
+async def _dump_cluster(path: Path | None, context: str | None) -> tuple[bytes, list[str]]:
     try:
         transport = HTTPTransport(files.load(path).checked_connection(context))
     except KubeconfigError as error:
-        raise in_file(path, error) from None
+        raise error_with_path(path, error) from None
     try:
-        return await live.dump(TypedClient(transport, resources=builtin_table()))
+        return await live.dump_cluster(TypedClient(transport, resources=builtin_table()))
     except KubeconfigError as error:  # raised by an exec credential plugin
         raise CommandError(str(error)) from None
     except ApiError as error:
@@ -165,13 +175,13 @@ async def _dump(path: Path | None, context: str | None) -> tuple[bytes, list[str
         await transport.aclose()
 
 
-def _text(answer: Answer) -> str:
+def _format_answer(answer: Answer) -> str:
     hidden = len(answer.rows[_MOST_ROWS:]) + len(answer.reasons[_MOST_REASONS:])
     parts = (
         answer.summary,
-        table(answer.headings, answer.rows[:_MOST_ROWS]) if answer.rows else "",
+        format_table(answer.headings, answer.rows[:_MOST_ROWS]) if answer.rows else "",
         "\n".join(answer.reasons[:_MOST_REASONS]),
         f"-o json has {hidden:,} more lines." if hidden else "",
-        left_out(answer.notes),
+        format_model_limitations(answer.notes),
     )
     return "\n\n".join(filter(None, parts))

@@ -10,11 +10,11 @@ import click
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import StallGuard, SystemClock
 from kube.cli.errors import CommandError
-from kube.etcd.backup.file import Backup, encode_backup, read_backup, state_of
-from kube.etcd.backup.restore import bumped, restored, restored_cluster_id
+from kube.etcd.backup.file import Backup, encode_backup, read_backup, replay_storage
+from kube.etcd.backup.restore import build_restored_snapshot, bump_revision, restored_cluster_id
 from kube.etcd.client.config import EtcdURLError, parse_url
 from kube.etcd.member.bootstrap import InitialCluster
 from kube.etcd.protobuf.extra import MissingExtraError, require_etcd_extra
@@ -25,11 +25,11 @@ from kube.store.errors import StoreError
 from kube.store.local import LocalStore
 from kube.store.membership import cluster_id, initial_members, member_id
 from kube.store.raft.messages import ConfState
-from kube.store.wal.directory import open_one, open_store, restore_store, stored_at
+from kube.store.wal.directory import open_member_for_reading, open_store, read_store_info, restore_store
 from kube.store.wal.disk import DataDirectoryError
 
 
-async def write(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
+async def write_backup(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
     """Writes the chunks to a temporary file and renames it, so that ``file`` is never incomplete. Raises
     CommandError.
     """
@@ -53,7 +53,9 @@ async def write(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
         raise
 
 
-async def from_endpoint(endpoint: str, cacert: str, cert: str, key: str) -> AsyncGenerator[bytes, None]:
+async def backup_from_endpoint(
+    endpoint: str, cacert: str, cert: str, key: str
+) -> AsyncGenerator[bytes, None]:
     """Yields the chunks of a running store's backup. Raises StoreError or CommandError."""
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     scheme, _, address = endpoint.rpartition("://")
@@ -87,10 +89,10 @@ async def from_endpoint(endpoint: str, cacert: str, cert: str, key: str) -> Asyn
         await store.aclose()
 
 
-def member_wanted(path: Path, given: str | None) -> int | None:
+def select_member(path: Path, given: str | None) -> int | None:
     """Returns the ID of the member to back up, or None to back up the whole store. Raises CommandError."""
     try:
-        stored = stored_at(path)
+        stored = read_store_info(path)
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
     if stored is None:
@@ -103,14 +105,14 @@ def member_wanted(path: Path, given: str | None) -> int | None:
         raise CommandError(f"--member {given!r}: give an ID, such as 1 for the directory member-1") from None
 
 
-async def from_member(path: Path, member: int) -> AsyncGenerator[bytes, None]:
+async def backup_from_member(path: Path, member: int) -> AsyncGenerator[bytes, None]:
     """Yields a backup of one member's data without starting it. Writes that only other members received are missing."""
     try:
-        directory = open_one(path, member, Chance.system())
+        directory = open_member_for_reading(path, member, SeededRandom.system())
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
     try:
-        for piece in encode_backup(state_of(directory.storages[member])):
+        for piece in encode_backup(replay_storage(directory.storages[member])):
             yield piece
     finally:
         directory.close()
@@ -120,13 +122,13 @@ async def from_member(path: Path, member: int) -> AsyncGenerator[bytes, None]:
     )
 
 
-async def from_directory(path: Path) -> AsyncGenerator[bytes, None]:
+async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
     """Yields a backup of a data directory. The store is started briefly, so that it recovers every
     acknowledged write.
     """
-    chance = Chance.system()
+    chance = SeededRandom.system()
     try:
-        stored = stored_at(path)
+        stored = read_store_info(path)
         if stored is None:
             raise CommandError(f"{path} contains no store")
         directory = open_store(path, len(stored.members), chance)
@@ -149,7 +151,7 @@ async def from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 # ---- restore
 
 
-class Reading(NamedTuple):
+class BackupSource(NamedTuple):
     """A backup file and the options for reading it. It is not read until all other arguments have been validated."""
 
     file: Path
@@ -170,30 +172,32 @@ class Reading(NamedTuple):
                     "to restore it anyway"
                 )
             click.echo(f"Left out: {who}, which this store does not have", err=True)
-        return bumped(backup, self.bump_revision) if self.bump_revision else backup
+        return bump_revision(backup, self.bump_revision) if self.bump_revision else backup
 
 
-def new_store(file: Reading, data_dir: Path, replicas: int) -> None:
+def restore_local_store(file: BackupSource, data_dir: Path, replicas: int) -> None:
     """Restores a store whose members all run in one process. Raises DataDirectoryError or the errors of
-    ``Reading.read``.
+    ``BackupSource.read``.
     """
     state = file.read().contents.state
     voters = tuple(range(1, replicas + 1))
-    restore_store(data_dir, voters, restored(state, ConfState(voters)), Chance.system())
+    restore_store(data_dir, voters, build_restored_snapshot(state, ConfState(voters)), SeededRandom.system())
 
 
-def new_member(  # noqa: PLR0917  # mirrors the command's flags
-    file: Reading, data_dir: Path, name: str, initial_cluster: str, token: str, advertised: str
+def restore_member(  # noqa: PLR0917  # mirrors the command's flags
+    file: BackupSource, data_dir: Path, name: str, initial_cluster: str, token: str, advertised: str
 ) -> None:
     """Restores one member of a multi-process store. Raises AddressError, DataDirectoryError or the errors of
-    ``Reading.read``.
+    ``BackupSource.read``.
     """
     urls = parse_initial_cluster(initial_cluster)
     own = parse_urls(advertised) if advertised else urls.get(name, ())
-    InitialCluster(name=name, members=urls, token=token, advertised=own).check()
+    InitialCluster(name=name, members=urls, token=token, advertised=own).validate()
     members: tuple[MemberInfo, ...] = initial_members(urls, token)
     voters = tuple(member.id for member in members)
     backup = file.read()
-    initial = restored(backup.contents.state, ConfState(voters), members=members)
+    initial = build_restored_snapshot(backup.contents.state, ConfState(voters), members=members)
     cluster = restored_cluster_id(backup.digest, cluster_id(voters))
-    restore_store(data_dir, (member_id(urls[name], token),), initial, Chance.system(), cluster_id=cluster)
+    restore_store(
+        data_dir, (member_id(urls[name], token),), initial, SeededRandom.system(), cluster_id=cluster
+    )

@@ -8,7 +8,7 @@ from kube.base import logging
 from kube.cli.errors import CommandError
 from kube.cli.extra import require_etcd
 from kube.cli.flags.directory import DATA_DIRECTORY
-from kube.cli.runner import end_at_ctrl_c, run
+from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cli.store.api import PEM_FILE, api_options
 from kube.etcd.urls import AddressError
 
@@ -93,7 +93,7 @@ def member(log_level: str, **flags: Any) -> None:
 
     Every member of a new store is started with the same --initial-cluster.
     """
-    end_at_ctrl_c()
+    exit_on_ctrl_c()
     require_etcd()
     from kube.cli.store.member_process import run_member  # noqa: PLC0415  # needs the extra that was just checked
 

@@ -10,25 +10,25 @@ import click
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, StallGuard, SystemClock
 from kube.base.tasks import TaskOwner
 from kube.cli.errors import CommandError
-from kube.cli.runner import at_signals, until
-from kube.cli.store.serving import Api, Served
+from kube.cli.runner import install_stop_handlers, run_until_stopped
+from kube.cli.store.serving import EtcdApiServer, ServedUrls
 from kube.etcd.member.bootstrap import (
-    Asker,
     BootstrapError,
     InitialCluster,
+    MemberTableClient,
     NewMember,
-    agree,
-    begin_existing,
-    begin_new,
-    check_new,
+    announce_incarnation,
+    bootstrap_new_cluster,
+    check_not_bootstrapped,
+    join_existing_cluster,
 )
-from kube.etcd.member.place import check_place, stored_table
+from kube.etcd.member.place import check_member_identity, load_member_table
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import Standalone, memory_storage
+from kube.etcd.member.standalone import StandaloneFrontend, memory_storage
 from kube.etcd.peer.listener import ListenError
 from kube.etcd.peer.tcp import TCPNetwork
 from kube.etcd.tls import TLSFiles
@@ -38,7 +38,7 @@ from kube.store.config import StoreConfig
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import Snapshot
 from kube.store.raft.storage import MemoryStorage
-from kube.store.wal.directory import StoreDirectory, open_member, stored_at
+from kube.store.wal.directory import StoreDirectory, open_member, read_store_info
 from kube.store.wal.disk import DataDirectoryError
 from kube.store.wal.segment import Identity
 
@@ -47,7 +47,7 @@ TICKS: Final = 2
 simultaneously.
 """
 HAND_OVER_SECONDS: Final = 0.7
-FAREWELL_SECONDS: Final = 0.5
+REMOVAL_GRACE_SECONDS: Final = 0.5
 """How long a removed member keeps running so that it can send its last messages."""
 
 
@@ -58,7 +58,7 @@ MAX_ELECTION_MS: Final = 50_000
 # ---- flag parsing
 
 
-def _initial_cluster(flags: dict[str, Any]) -> InitialCluster:
+def _parse_initial_cluster_flags(flags: dict[str, Any]) -> InitialCluster:
     """Raises AddressError."""
     name = flags["name"]
     if not name or set(name) & set(",="):
@@ -75,7 +75,7 @@ def _initial_cluster(flags: dict[str, Any]) -> InitialCluster:
     )
 
 
-def _peer_tls(flags: dict[str, Any]) -> TLSFiles | None:
+def _peer_tls_files(flags: dict[str, Any]) -> TLSFiles | None:
     """Returns the peer TLS files, or None if no certificates are given. Raises CommandError."""
     given = [flags[name] for name in ("peer_cert_file", "peer_key_file", "peer_trusted_ca_file")]
     if not any(given):
@@ -92,7 +92,7 @@ def _peer_tls(flags: dict[str, Any]) -> TLSFiles | None:
     return TLSFiles(cert, key, authority, client_cert_auth=flags["peer_client_cert_auth"])
 
 
-def _store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreConfig:
+def _build_store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreConfig:
     """Raises CommandError."""
     heartbeat, election = flags["heartbeat_interval"], flags["election_timeout"]
     if election > MAX_ELECTION_MS:
@@ -120,8 +120,8 @@ def _store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreConfig:
 
 async def run_member(flags: dict[str, Any]) -> None:
     """Runs the member until it is signalled to stop. Raises AddressError or CommandError."""
-    stopped = _Stop()
-    at_signals(stopped.signal)
+    stopped = _StopEvent()
+    install_stop_handlers(stopped.handle_signal)
     async with stopped, contextlib.AsyncExitStack() as parts:
         guard = StallGuard(SystemClock())
         guard.start()
@@ -134,7 +134,7 @@ async def run_member(flags: dict[str, Any]) -> None:
             raise CommandError(f"{error}; choose another address with --listen-peer-urls") from None
 
 
-class _Stop(asyncio.Event):
+class _StopEvent(asyncio.Event):
     """An event that a signal sets. A signal during startup, which may include waiting for other members, also
     cancels the startup without an error.
     """
@@ -143,12 +143,12 @@ class _Stop(asyncio.Event):
         super().__init__()
         self._starting = asyncio.current_task()
 
-    def signal(self) -> None:
+    def handle_signal(self) -> None:
         self.set()
         if self._starting is not None:
             self._starting.cancel()
 
-    def started(self) -> None:
+    def mark_started(self) -> None:
         self._starting = None
 
     async def __aenter__(self) -> None:
@@ -182,19 +182,19 @@ class _MemberProcess:
     """
 
     def __init__(
-        self, flags: dict[str, Any], clock: Clock, stopped: _Stop, parts: contextlib.AsyncExitStack
+        self, flags: dict[str, Any], clock: Clock, stopped: _StopEvent, parts: contextlib.AsyncExitStack
     ) -> None:
         self._flags = flags
         self._clock = clock
         self._stopped = stopped
         self._parts = parts
-        self._chance = Chance.system()
+        self._chance = SeededRandom.system()
         self._tasks = TaskOwner("store-member")
         self._removed = False
-        self._running: Standalone | None = None
-        self._api = Api(flags)
-        self._config = _store_config(flags, self._api.limits)
-        self._peer_tls = _peer_tls(flags)
+        self._running: StandaloneFrontend | None = None
+        self._api = EtcdApiServer(flags)
+        self._config = _build_store_config(flags, self._api.limits)
+        self._peer_tls = _peer_tls_files(flags)
 
     async def run(self) -> None:
         """Runs until the process is signalled to stop. Raises AddressError, BootstrapError, ListenError,
@@ -203,46 +203,48 @@ class _MemberProcess:
         flags, parts = self._flags, self._parts
         await parts.enter_async_context(self._tasks)
         peer_urls = parse_urls(flags["listen_peer_urls"])
-        identity = await self._identify()
-        network = self._network(identity)
+        identity = await self._resolve_identity()
+        network = self._create_network(identity)
         peer_urls = await network.listen(peer_urls)
-        front = self._running = self._front(identity, network, await self._log(identity))
-        store, system = await self._start(identity.member, front, network)
+        front = self._running = self._create_frontend(identity, network, await self._open_storage(identity))
+        store, system = await self._start_store(identity.member, front, network)
         served = await self._api.serve(store, self._clock, parts)
-        parts.push_async_callback(front.hand_over, HAND_OVER_SECONDS)
-        self._tasks.start(front.publish(flags["name"], served.advertised), name="publish")
-        self._tasks.start(self._api.compact(store, self._clock), name="auto-compaction")
-        _announce(flags, identity, peer_urls, served)
-        self._stopped.started()
-        await until(self._stopped, system.wait())
+        parts.push_async_callback(front.hand_over_leadership, HAND_OVER_SECONDS)
+        self._tasks.start(front.publish_attributes(flags["name"], served.advertised), name="publish")
+        self._tasks.start(self._api.run_auto_compaction(store, self._clock), name="auto-compaction")
+        _print_ready_message(flags, identity, peer_urls, served)
+        self._stopped.mark_started()
+        await run_until_stopped(self._stopped, system.wait())
         if self._removed:
             raise CommandError(f"member {flags['name']} ({identity.member:x}) was removed from the cluster")
 
     # ---- identity
 
-    def _asker(self) -> Asker:
-        return Asker(None if self._peer_tls is None else self._peer_tls.client_context(), self._clock)
+    def _create_peer_client(self) -> MemberTableClient:
+        return MemberTableClient(
+            None if self._peer_tls is None else self._peer_tls.client_context(), self._clock
+        )
 
-    async def _identify(self) -> _Identity:
+    async def _resolve_identity(self) -> _Identity:
         """Raises AddressError, BootstrapError, DataDirectoryError, CommandError."""
         path = self._flags["data_dir"]
-        stored = stored_at(path) if path is not None else None
+        stored = read_store_info(path) if path is not None else None
         if stored is not None:
             return _Identity(stored.cluster_id, stored.members[0], Snapshot(), stored=True)
-        cluster = _initial_cluster(self._flags)
+        cluster = _parse_initial_cluster_flags(self._flags)
         if self._flags["initial_cluster_state"] == "existing":
             if path is None:
                 raise CommandError(
                     "a member that joins a running store needs a --data-dir: without one it could not be "
                     "restarted"
                 )
-            new = await begin_existing(cluster, self._asker())
+            new = await join_existing_cluster(cluster, self._create_peer_client())
         else:
-            new = begin_new(cluster)
-            await check_new(new, cluster, self._asker())
+            new = bootstrap_new_cluster(cluster)
+            await check_not_bootstrapped(new, cluster, self._create_peer_client())
         return _Identity(new.cluster_id, new.member, new.snapshot, stored=False)
 
-    def _network(self, identity: _Identity) -> TCPNetwork:
+    def _create_network(self, identity: _Identity) -> TCPNetwork:
         """Raises AddressError for bad certificates."""
         network = TCPNetwork(
             cluster=identity.cluster_id,
@@ -256,52 +258,54 @@ class _MemberProcess:
         )
         self._parts.push_async_callback(network.aclose)
         if identity.members:
-            network.use(MemberTable(identity.members))  # so that other members can fetch the member table
+            network.set_members(
+                MemberTable(identity.members)
+            )  # so that other members can fetch the member table
         return network
 
     def _on_removed(self) -> None:
         if not self._removed:
             self._removed = True
-            self._tasks.start(self._farewell(), name="farewell")
+            self._tasks.start(self._stop_after_removal(), name="farewell")
 
-    async def _farewell(self) -> None:
-        await self._clock.sleep(FAREWELL_SECONDS)
+    async def _stop_after_removal(self) -> None:
+        await self._clock.sleep(REMOVAL_GRACE_SECONDS)
         self._stopped.set()
 
     # ---- storage and serving
 
-    async def _log(self, identity: _Identity) -> StoreDirectory | MemoryStorage:
+    async def _open_storage(self, identity: _Identity) -> StoreDirectory | MemoryStorage:
         """Opens the member's data directory or in-memory storage. Raises DataDirectoryError or BootstrapError."""
         path = self._flags["data_dir"]
         if path is None:
-            return await self._memory(identity)
+            return await self._bootstrap_memory_storage(identity)
         own = Identity(identity.cluster_id, identity.member)
         directory = open_member(path, own, identity.initial, self._chance.fork("directory"))
         self._parts.callback(directory.close)
         if identity.stored:
             flags = self._flags
             urls = parse_urls(flags["initial_advertise_peer_urls"] or flags["listen_peer_urls"])
-            table = stored_table(directory.storages[identity.member])
-            check_place(table, identity.member, flags["name"], urls)
+            table = load_member_table(directory.storages[identity.member])
+            check_member_identity(table, identity.member, flags["name"], urls)
         return directory
 
-    async def _memory(self, identity: _Identity) -> MemoryStorage:
+    async def _bootstrap_memory_storage(self, identity: _Identity) -> MemoryStorage:
         """Raises BootstrapError."""
-        await agree(
+        await announce_incarnation(
             NewMember(identity.cluster_id, identity.member, identity.initial),
             self._flags["name"],
             [each for each in identity.members if each.id != identity.member],
-            self._asker(),
+            self._create_peer_client(),
             clock=self._clock,
             rng=self._chance.fork("incarnation"),
-            waiting=_say_waiting,
+            waiting=_print_waiting_message,
         )
         return memory_storage(MemberTable(identity.members))
 
-    def _front(
+    def _create_frontend(
         self, identity: _Identity, network: TCPNetwork, log: StoreDirectory | MemoryStorage
-    ) -> Standalone:
-        return Standalone(
+    ) -> StandaloneFrontend:
+        return StandaloneFrontend(
             self._config,
             self._clock,
             self._chance.fork("store"),
@@ -313,8 +317,8 @@ class _MemberProcess:
             directory=log if isinstance(log, StoreDirectory) else None,
         )
 
-    async def _start(
-        self, member: int, front: Standalone, network: TCPNetwork
+    async def _start_store(
+        self, member: int, front: StandaloneFrontend, network: TCPNetwork
     ) -> tuple[StandaloneStore, ActorSystem]:
         """Creates the store and starts the member's actor."""
         strict = self._flags["strict_reconfig_check"]
@@ -327,15 +331,15 @@ class _MemberProcess:
         return store, system
 
 
-def _say_waiting(url: str) -> None:
+def _print_waiting_message(url: str) -> None:
     click.echo(f"Waiting for {url}: a store in memory starts when all its members are running", err=True)
 
 
-def _announce(
+def _print_ready_message(
     flags: dict[str, Any],
     identity: _Identity,
     peer_urls: tuple[str, ...],
-    served: Served,
+    served: ServedUrls,
 ) -> None:
     data_dir = flags["data_dir"]
     if flags["output"] == "json":

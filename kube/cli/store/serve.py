@@ -9,7 +9,7 @@ import click
 from kube.base import logging
 from kube.cli.extra import require_etcd
 from kube.cli.flags.directory import DATA_DIRECTORY
-from kube.cli.runner import end_at_ctrl_c, run
+from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cli.store.api import api_options
 
 
@@ -33,7 +33,7 @@ def serve(log_level: str, **flags: Any) -> None:
 
     It works with etcdctl and other etcd clients. Without --data-dir, all data is lost when the process exits.
     """
-    end_at_ctrl_c()
+    exit_on_ctrl_c()
     require_etcd()
     from kube.cli.store.serve_process import serve_store  # noqa: PLC0415  # needs the extra that was just checked
 

@@ -10,12 +10,12 @@ import click
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import StallGuard, SystemClock
 from kube.base.tasks import TaskOwner
 from kube.cli.errors import CommandError
-from kube.cli.runner import at_signals, until
-from kube.cli.store.serving import Api, Served
+from kube.cli.runner import install_stop_handlers, run_until_stopped
+from kube.cli.store.serving import EtcdApiServer, ServedUrls
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.wal.directory import StoreDirectory, open_store
@@ -24,15 +24,15 @@ from kube.store.wal.disk import DataDirectoryError
 
 async def serve_store(flags: dict[str, Any]) -> None:
     """Runs until the process is signalled to stop. Raises CommandError."""
-    api = Api(flags)
+    api = EtcdApiServer(flags)
     config = StoreConfig(replicas=int(flags["replicas"]), **api.limits)
     stopped = asyncio.Event()
-    at_signals(stopped.set)
+    install_stop_handlers(stopped.set)
     async with contextlib.AsyncExitStack() as parts:
         guard = StallGuard(SystemClock())
         guard.start()
         parts.callback(guard.stop)
-        chance = Chance.system()
+        chance = SeededRandom.system()
         directory = _open_directory(flags, chance, parts)
         store = LocalStore(config, guard, chance.fork("store"), directory=directory)
         parts.push_async_callback(store.aclose)
@@ -40,15 +40,15 @@ async def serve_store(flags: dict[str, Any]) -> None:
         parts.push_async_callback(system.stop)
         await start_members(system, store)
         served = await api.serve(store, guard, parts)
-        await store.front.publish(flags["name"], served.advertised)
+        await store.front.publish_attributes(flags["name"], served.advertised)
         tasks = await parts.enter_async_context(TaskOwner("store-serve"))
-        tasks.start(api.compact(store, guard), name="auto-compaction")
-        _announce(flags, served)
-        await until(stopped, system.wait())
+        tasks.start(api.run_auto_compaction(store, guard), name="auto-compaction")
+        _print_ready_message(flags, served)
+        await run_until_stopped(stopped, system.wait())
 
 
 def _open_directory(
-    flags: dict[str, Any], chance: Chance, parts: contextlib.AsyncExitStack
+    flags: dict[str, Any], chance: SeededRandom, parts: contextlib.AsyncExitStack
 ) -> StoreDirectory | None:
     """Opens the data directory, or returns None without --data-dir. Raises CommandError."""
     path = flags["data_dir"]
@@ -62,7 +62,7 @@ def _open_directory(
     return directory
 
 
-def _announce(flags: dict[str, Any], served: Served) -> None:
+def _print_ready_message(flags: dict[str, Any], served: ServedUrls) -> None:
     data_dir = flags["data_dir"]
     if flags["output"] == "json":
         facts = {

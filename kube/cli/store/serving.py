@@ -14,7 +14,7 @@ from kube.etcd.server.auto_compaction import compact_periodically, compact_revis
 from kube.etcd.server.http2.connection import Limits
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.etcd.tls import TLSFiles
-from kube.etcd.urls import Address, AddressError, address_of, checked_url
+from kube.etcd.urls import Address, AddressError, split_url, validate_url
 from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 from kube.store.local import LocalStore
 
@@ -32,7 +32,7 @@ class SocketFile(NamedTuple):
     path: Path
 
 
-class Served(NamedTuple):
+class ServedUrls(NamedTuple):
     """The URLs that a store listens on, and the client URLs that it advertises in the member list."""
 
     clients: list[str]
@@ -40,19 +40,19 @@ class Served(NamedTuple):
     advertised: tuple[str, ...]
 
 
-class Api:
+class EtcdApiServer:
     """Serves etcd's API according to the validated flags. ``limits`` holds keyword arguments for StoreConfig."""
 
     def __init__(self, flags: dict[str, Any]) -> None:
         """Raises CommandError."""
-        self._clients = listen_urls(flags["listen_client_urls"], _CLIENTS)
+        self._clients = parse_listen_urls(flags["listen_client_urls"], _CLIENTS)
         if not self._clients:
             raise CommandError(f"{_CLIENTS} is empty: give http://HOST:PORT")
-        self._metrics = listen_urls(flags["listen_metrics_urls"], _METRICS)
+        self._metrics = parse_listen_urls(flags["listen_metrics_urls"], _METRICS)
         self._tls = _tls_files(flags, secure=any(url.secure for url in (*self._clients, *self._metrics)))
-        self._advertised = _urls(flags["advertise_client_urls"] or "", "--advertise-client-urls")
+        self._advertised = _split_urls(flags["advertise_client_urls"] or "", "--advertise-client-urls")
         self._compaction_mode = flags["auto_compaction_mode"]
-        self._retention = _retention(flags)
+        self._retention = _parse_retention(flags)
         wanted = {
             "quota_bytes": flags["quota_backend_bytes"],
             "max_request_bytes": flags["max_request_bytes"],
@@ -62,22 +62,22 @@ class Api:
         self._config = EtcdServerConfig(
             limits=Limits(
                 max_concurrent_streams=flags["max_concurrent_streams"] or Limits().max_concurrent_streams,
-                min_ping_interval=seconds(flags["grpc_keepalive_min_time"]),
+                min_ping_interval=parse_etcd_duration(flags["grpc_keepalive_min_time"]),
             ),
             max_request_bytes=flags["max_request_bytes"] or MAX_REQUEST_BYTES,
             max_txn_ops=flags["max_txn_ops"] or MAX_TXN_OPS,
-            keepalive_interval=seconds(flags["grpc_keepalive_interval"]) or KEEPALIVE_INTERVAL,
-            keepalive_timeout=max(1.0, seconds(flags["grpc_keepalive_timeout"])),
+            keepalive_interval=parse_etcd_duration(flags["grpc_keepalive_interval"]) or KEEPALIVE_INTERVAL,
+            keepalive_timeout=max(1.0, parse_etcd_duration(flags["grpc_keepalive_timeout"])),
         )
 
-    async def serve(self, store: LocalStore, clock: Clock, parts: contextlib.AsyncExitStack) -> Served:
+    async def serve(self, store: LocalStore, clock: Clock, parts: contextlib.AsyncExitStack) -> ServedUrls:
         """Serve the store until ``parts`` closes. Raises CommandError."""
         server = await parts.enter_async_context(EtcdServer(store, clock, self._config))
         clients = [await self._listen(server, url, _CLIENTS) for url in self._clients]
         metrics = [await self._listen(server, url, _METRICS) for url in self._metrics]
-        return Served(clients, metrics, self._advertised or tuple(clients))
+        return ServedUrls(clients, metrics, self._advertised or tuple(clients))
 
-    async def compact(self, store: LocalStore, clock: Clock) -> None:
+    async def run_auto_compaction(self, store: LocalStore, clock: Clock) -> None:
         """Runs auto-compaction as configured by --auto-compaction-mode and --auto-compaction-retention."""
         if self._retention and self._compaction_mode == "periodic":
             await compact_periodically(store, clock, self._retention)
@@ -122,13 +122,13 @@ def _tls_files(flags: dict[str, Any], *, secure: bool) -> TLSFiles | None:
     return TLSFiles(cert, key, authority, client_cert_auth=authority is not None)
 
 
-def _retention(flags: dict[str, Any]) -> float:
+def _parse_retention(flags: dict[str, Any]) -> float:
     """Returns how much history to keep: seconds, or revisions in revision mode. 0 keeps everything. Raises
     CommandError.
     """
     wanted = flags["auto_compaction_retention"]
     if flags["auto_compaction_mode"] == "periodic":
-        return seconds(wanted)
+        return parse_etcd_duration(wanted)
     if not wanted.isdecimal():
         raise CommandError(
             f"--auto-compaction-retention {wanted!r}: with mode revision, give a number of revisions"
@@ -136,7 +136,7 @@ def _retention(flags: dict[str, Any]) -> float:
     return float(wanted)
 
 
-def seconds(text: str) -> float:
+def parse_etcd_duration(text: str) -> float:
     """Parses an etcd duration flag such as ``1h30m``, ``1.5s`` or ``500ms`` to seconds. A bare number means
     hours. Raises CommandError.
     """
@@ -148,27 +148,27 @@ def seconds(text: str) -> float:
     raise CommandError(f"{text!r} is not a duration: write 1h, 30m, 90s, 500ms or a number of hours")
 
 
-def listen_urls(text: str, flag: str) -> Sequence[Address | SocketFile]:
+def parse_listen_urls(text: str, flag: str) -> Sequence[Address | SocketFile]:
     """Parses a comma-separated list of ``http://host:port`` and ``unix:///path`` URLs. Raises CommandError."""
     found: list[Address | SocketFile] = []
-    for url in _urls(text, flag):
+    for url in _split_urls(text, flag):
         scheme, _, path = url.partition("://")
-        found.append(SocketFile(scheme == "unixs", Path(path)) if scheme in _UNIX else address_of(url))
+        found.append(SocketFile(scheme == "unixs", Path(path)) if scheme in _UNIX else split_url(url))
     return found
 
 
-def _urls(text: str, flag: str) -> tuple[str, ...]:
+def _split_urls(text: str, flag: str) -> tuple[str, ...]:
     """Splits and validates a comma-separated list of URLs. Raises CommandError."""
-    return tuple(_checked(each.strip(), flag) for each in text.split(",") if each.strip())
+    return tuple(_validate_url(each.strip(), flag) for each in text.split(",") if each.strip())
 
 
-def _checked(url: str, flag: str) -> str:
+def _validate_url(url: str, flag: str) -> str:
     scheme, _, path = url.partition("://")
     if scheme in _UNIX:
         if not path.strip("/"):
             raise CommandError(f"{flag}: {url!r} names no file: write unix:///PATH")
         return url
     try:
-        return checked_url(url)
+        return validate_url(url)
     except AddressError as error:
         raise CommandError(f"{flag}: {error}") from None

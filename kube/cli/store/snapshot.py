@@ -9,7 +9,7 @@ import click
 from kube.base import logging
 from kube.cli.errors import CommandError
 from kube.cli.flags.directory import DATA_DIRECTORY, STORED_DIRECTORY
-from kube.cli.flags.options import is_given
+from kube.cli.flags.options import is_flag_set
 from kube.cli.runner import run
 from kube.cli.store import backups
 from kube.etcd.backup.file import BackupError, backup_status
@@ -63,17 +63,21 @@ def save(  # noqa: PLR0917  # click passes them by name
     if file.exists() and not file.is_file():
         raise CommandError(f"{file} exists and is not a file: name another one")
     if data_dir is not None:
-        if is_given("endpoint"):
+        if is_flag_set("endpoint"):
             raise click.UsageError(
                 "--endpoint is for a running store, --data-dir for a stopped one: give one of them"
             )
-        wanted = backups.member_wanted(data_dir, member)
-        pieces = backups.from_directory(data_dir) if wanted is None else backups.from_member(data_dir, wanted)
-        run(backups.write(file, pieces))
+        wanted = backups.select_member(data_dir, member)
+        pieces = (
+            backups.backup_from_directory(data_dir)
+            if wanted is None
+            else backups.backup_from_member(data_dir, wanted)
+        )
+        run(backups.write_backup(file, pieces))
     elif member is not None:
         raise click.UsageError("--member is only for --data-dir")
     else:
-        run(backups.write(file, backups.from_endpoint(endpoint, cacert, cert, key)))
+        run(backups.write_backup(file, backups.backup_from_endpoint(endpoint, cacert, cert, key)))
     click.echo(f"Snapshot saved at {file}")
 
 
@@ -115,7 +119,7 @@ def status(file: Path, output: str) -> None:
         click.echo(json.dumps(facts))
         return
     row = (f"{found.hash:x}", str(found.revision), str(found.keys), human_size(found.size))
-    click.echo(", ".join(row) if output == "simple" else table(_HEADINGS, row))
+    click.echo(", ".join(row) if output == "simple" else format_etcdutl_table(_HEADINGS, row))
 
 
 _HEADINGS: Final = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE")
@@ -131,15 +135,15 @@ def human_size(size: int) -> str:
     return f"{number:.0f} {unit}" if number >= 10 or unit == "B" else f"{number:.1f} {unit}"
 
 
-def table(headings: tuple[str, ...], row: tuple[str, ...]) -> str:
+def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str:
     """Formats a one-row table like etcdutl, with centred cells."""
     widths = [max(len(each) for each in pair) for pair in zip(headings, row, strict=True)]
     line = "+" + "+".join("-" * (width + 2) for width in widths) + "+"
 
-    def drawn(cells: tuple[str, ...]) -> str:
+    def format_row(cells: tuple[str, ...]) -> str:
         return "|" + "|".join(f" {cell:^{width}} " for cell, width in zip(cells, widths, strict=True)) + "|"
 
-    return "\n".join((line, drawn(headings), line, drawn(row), line))
+    return "\n".join((line, format_row(headings), line, format_row(row), line))
 
 
 # ---- restore
@@ -215,7 +219,7 @@ def restore(  # noqa: PLR0917  # click passes them by name
     same --initial-cluster. The new members get new IDs, so members of the old store can't join them by
     mistake.
     """
-    if is_given("name") and not initial_cluster:
+    if is_flag_set("name") and not initial_cluster:
         raise click.UsageError("--name needs --initial-cluster")
     if replicas and initial_cluster:
         raise click.UsageError(
@@ -224,13 +228,13 @@ def restore(  # noqa: PLR0917  # click passes them by name
     if bool(bump_revision) != mark_compacted:
         raise click.UsageError("--bump-revision and --mark-compacted must be given together")
     logging.configure(level="WARNING")
-    backup = backups.Reading(file, skip_hash_check, without_users, bump_revision)
+    backup = backups.BackupSource(file, skip_hash_check, without_users, bump_revision)
     try:
         if initial_cluster:
             urls = initial_advertise_peer_urls
-            backups.new_member(backup, data_dir, name, initial_cluster, initial_cluster_token, urls)
+            backups.restore_member(backup, data_dir, name, initial_cluster, initial_cluster_token, urls)
         else:
-            backups.new_store(backup, data_dir, int(replicas or 1))
+            backups.restore_local_store(backup, data_dir, int(replicas or 1))
     except (BackupError, AddressError, DataDirectoryError) as error:
         raise CommandError(str(error)) from None
     except OSError as error:

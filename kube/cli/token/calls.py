@@ -7,23 +7,23 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from kube.api.helpers.bootstrap_tokens import NAME_PREFIX, NAMESPACE, TYPE, expires_at
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 from kube.api.types.authentication_v1 import TokenRequest, TokenRequestSpec
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
 from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, RoleRef, Subject
 from kube.apimachinery.errors import ApiError, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.http.address import NOWHERE, advertised
+from kube.apiserver.http.address import PLACEHOLDER_IP, advertised_address
 from kube.apiserver.registry.services.allocation import ServiceRange
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.private_files import write_private
 from kube.cli.errors import CommandError
 from kube.cli.token.discovery import is_loopback
-from kube.cli.token.join_objects import RBAC, cluster_objects, token_secret
-from kube.cli.token.join_token import JoinToken, authority_hashes
+from kube.cli.token.join_objects import RBAC, build_bootstrap_objects, build_token_secret
+from kube.cli.token.join_token import JoinToken, ca_cert_hashes
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
-from kube.client.wait import until_seen
+from kube.client.wait import wait_until_observed
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX
 
 SIGN_SECONDS: Final = 15.0
@@ -31,38 +31,42 @@ ACCESS_SECONDS: Final = 24 * 3600
 COLUMNS: Final = ("token", "ttl", "expires", "description")
 
 
-class Made(NamedTuple):
+class CreatedToken(NamedTuple):
     host: str
     token: JoinToken
     is_local: bool
     """Whether ``host`` is reachable only from this machine."""
 
 
-async def create(
+async def create_join_token(
     client: TypedClient, connection: Connection, now: float, ttl: float, description: str
-) -> Made:
+) -> CreatedToken:
     """Prepares the cluster for new nodes and creates a token. Waits until the token is usable. Raises
     ApiError or CommandError.
     """
     if not connection.ca:
         raise CommandError("the kubeconfig has no certificate authority, which the token must name")
-    host = _host(connection)
-    for obj in cluster_objects(f"https://{host}", connection.ca, ServiceRange().cluster_ips):
-        await _ensure(client, obj)
-    token = JoinToken.new(authority_hashes(connection.ca)[0], Chance.system())
-    await client.create(token_secret(token, now + ttl if ttl else None, description))
+    host = _advertised_host(connection)
+    for obj in build_bootstrap_objects(f"https://{host}", connection.ca, ServiceRange().cluster_ips):
+        await _ensure_object(client, obj)
+    token = JoinToken.new(ca_cert_hashes(connection.ca)[0], SeededRandom.system())
+    await client.create(build_token_secret(token, now + ttl if ttl else None, description))
     key = f"{SIGNATURE_PREFIX}{token.id}"
     try:
         async with asyncio.timeout(SIGN_SECONDS):
-            await until_seen(client, ConfigMap, [(PUBLIC, CLUSTER_INFO)], lambda info: key in info.data)
+            await wait_until_observed(
+                client, ConfigMap, [(PUBLIC, CLUSTER_INFO)], lambda info: key in info.data
+            )
     except TimeoutError:
         raise CommandError(
             "the cluster has not signed the token: its controller bootstrapsigner does not run"
         ) from None
-    return Made(host, token, is_loopback(host))
+    return CreatedToken(host, token, is_loopback(host))
 
 
-async def access(client: TypedClient, connection: Connection, role: str, authority: Path) -> dict[str, str]:
+async def create_access_token(
+    client: TypedClient, connection: Connection, role: str, authority: Path
+) -> dict[str, str]:
     """Creates a token for a ClusterRole and writes the cluster's CA certificate to ``authority``. Returns the
     environment variables for ``kube env``. Raises ApiError or CommandError.
     """
@@ -70,13 +74,13 @@ async def access(client: TypedClient, connection: Connection, role: str, authori
         raise CommandError("the kubeconfig has no certificate authority, which curl needs")
     await client.get(ClusterRole, role)  # a binding to a misspelled role would succeed but grant nothing
     name = f"kube-env-{role.replace(':', '.')}"
-    await _ensure(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
+    await _ensure_object(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
     binding = ClusterRoleBinding(
         metadata=ObjectMeta(name=name),
         role_ref=RoleRef(api_group=RBAC, kind="ClusterRole", name=role),
         subjects=(Subject(kind="ServiceAccount", name=name, namespace=NAMESPACE),),
     )
-    await _ensure(client, binding)
+    await _ensure_object(client, binding)
     asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_SECONDS))
     answer = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
     try:
@@ -86,7 +90,7 @@ async def access(client: TypedClient, connection: Connection, role: str, authori
     return {"KUBE_URL": connection.server, "KUBE_CA": str(authority), "KUBE_TOKEN": answer.status.token}
 
 
-async def _ensure(client: TypedClient, obj: Any) -> None:
+async def _ensure_object(client: TypedClient, obj: Any) -> None:
     """Creates the object if it is missing. An existing ConfigMap is updated, because the server's address can
     change. Raises ApiError.
     """
@@ -104,15 +108,15 @@ async def _ensure(client: TypedClient, obj: Any) -> None:
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 
 
-def _host(connection: Connection) -> str:
+def _advertised_host(connection: Connection) -> str:
     """Returns the host and port at which new nodes reach the API server, replacing a wildcard address with
     this machine's IP. Raises CommandError.
     """
     parts = urlsplit(connection.server)
     if parts.hostname not in ("0.0.0.0", "::"):
         return parts.netloc
-    ip = advertised(parts.hostname)
-    if ip == NOWHERE:
+    ip = advertised_address(parts.hostname)
+    if ip == PLACEHOLDER_IP:
         raise CommandError(
             "this machine has no default route, which would show its address; start the cluster with kube up --host "
             "ADDRESS"
@@ -120,7 +124,7 @@ def _host(connection: Connection) -> str:
     return f"{f'[{ip}]' if ':' in ip else ip}:{parts.port}"
 
 
-async def listed(client: TypedClient, now: float) -> list[dict[str, str]]:
+async def list_tokens(client: TypedClient, now: float) -> list[dict[str, str]]:
     """Returns a table row for each bootstrap token. Raises ApiError."""
     secrets = await client.list(Secret, namespace=NAMESPACE, field_selector=f"type={TYPE}")
     rows = []
@@ -130,7 +134,7 @@ async def listed(client: TypedClient, now: float) -> list[dict[str, str]]:
         rows.append(
             {
                 "token": data.get("token-id", ""),
-                "ttl": human(expires_at(expiration) - now) if expiration else "<forever>",
+                "ttl": human_duration(expires_at(expiration) - now) if expiration else "<forever>",
                 "expires": expiration or "<never>",
                 "description": data.get("description", "") or "<none>",
             }
@@ -138,7 +142,7 @@ async def listed(client: TypedClient, now: float) -> list[dict[str, str]]:
     return rows
 
 
-async def delete(client: TypedClient, ids: Sequence[str]) -> None:
+async def delete_tokens(client: TypedClient, ids: Sequence[str]) -> None:
     """Raises ApiError, CommandError."""
     for each in ids:
         try:

@@ -10,8 +10,8 @@ import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
-from kube.base.table import table
-from kube.cli.errors import CommandError, in_file
+from kube.base.table import format_table
+from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
@@ -56,10 +56,10 @@ def create(name: str | None, kubeconfig: Path | None, ttl: float, description: s
     """Create a token, and print the command that joins a machine with it."""
     if ttl < 0:
         raise click.BadParameter("the TTL must not be negative", param_hint="--ttl")
-    made = _call(
+    made = _run_with_client(
         name,
         kubeconfig,
-        lambda client, connection, now: calls.create(client, connection, now, ttl, description),
+        lambda client, connection, now: calls.create_join_token(client, connection, now, ttl, description),
     )
     click.echo(f"kube join {made.host} --token {made.token}")
     if made.is_local:
@@ -72,11 +72,11 @@ def create(name: str | None, kubeconfig: Path | None, ttl: float, description: s
 @output_option
 def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
     """List a cluster's token IDs (the part before the dot). The rest of a token is secret."""
-    rows = _call(name, kubeconfig, lambda client, _, now: calls.listed(client, now))
+    rows = _run_with_client(name, kubeconfig, lambda client, _, now: calls.list_tokens(client, now))
     if output == "json":
         click.echo(json.dumps(rows))
     elif rows:
-        click.echo(table(calls.COLUMNS, (tuple(row.values()) for row in rows)))
+        click.echo(format_table(calls.COLUMNS, (tuple(row.values()) for row in rows)))
     else:
         click.echo("No tokens found. Create one with: kube token create", err=True)
 
@@ -91,7 +91,7 @@ def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -
     A TOKEN is the whole token or the part before the dot.
     """
     ids = [each.partition(".")[0] for each in tokens]
-    _call(name, kubeconfig, lambda client, _connection, _now: calls.delete(client, ids))
+    _run_with_client(name, kubeconfig, lambda client, _connection, _now: calls.delete_tokens(client, ids))
     for each in ids:
         click.echo(f"Deleted the token {each}.")
 
@@ -115,10 +115,10 @@ def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> No
     """  # noqa: D301  # click needs the \b as a character
     path = find_own_kubeconfig(kubeconfig, name).absolute()
     authority = path.with_name(f"{path.name}.ca.crt")
-    variables = _call(
+    variables = _run_with_client(
         name,
         path,
-        lambda client, connection, _: calls.access(client, connection, role, authority),
+        lambda client, connection, _: calls.create_access_token(client, connection, role, authority),
     )
     variables["KUBECONFIG"] = str(path)
     if output == "json":
@@ -127,7 +127,7 @@ def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> No
         click.echo("\n".join(f"export {key}={shlex.quote(value)}" for key, value in variables.items()))
 
 
-def _call(
+def _run_with_client(
     name: str | None, path: Path | None, work: Callable[[TypedClient, Connection, float], Awaitable[T]]
 ) -> T:
     """Calls ``work`` with a client, its connection and the current time. Raises CommandError."""
@@ -146,6 +146,6 @@ def _call(
     except ConfigNotFoundError:
         raise CommandError(f"{path} does not exist; start a cluster first: kube up") from None
     except KubeconfigError as error:
-        raise in_file(path, error) from None
+        raise error_with_path(path, error) from None
     except ApiError as error:
         raise CommandError(error.message) from None

@@ -20,18 +20,24 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError
 from kube.base.wire import pem
 from kube.cli.errors import CommandError
-from kube.cli.token.join_token import JoinToken, authority_hashes
-from kube.client.documents import documents
+from kube.cli.token.join_token import JoinToken, ca_cert_hashes
+from kube.client.documents import parse_documents
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
-from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX, SIGNED, signature
+from kube.controllers.bootstrap_tokens import (
+    CLUSTER_INFO,
+    PUBLIC,
+    SIGNATURE_PREFIX,
+    SIGNED_KEY,
+    compute_detached_jws,
+)
 
 SERVER_NAME: Final = "kubernetes"
 """A name that is in every API server's certificate, regardless of the address that a node connects to."""
 CONNECT_SECONDS: Final = 10.0
-_ELSEWHERE: Final = (
+_LOOPBACK_HINT: Final = (
     ". This address is the machine's own: if the cluster runs on another one, start it there with kube up --host 0.0.0.0, "
     "and create a new token"
 )
@@ -49,9 +55,9 @@ def is_loopback(host: str) -> bool:
 async def discover(server: str, token: JoinToken) -> Connection:
     """Returns a verified connection that has the cluster's CA and no credentials. Raises CommandError."""
     stranger = Connection(server=server, insecure=True)
-    info = await _cluster_info(stranger)
-    content = info.get(SIGNED, "")
-    authority, hashes = _authority(content, server)
+    info = await _fetch_cluster_info(stranger)
+    content = info.get(SIGNED_KEY, "")
+    authority, hashes = _extract_ca(content, server)
     if token.authority not in hashes:
         raise CommandError(
             f"{server} is not the cluster for which the token was made: it has another certificate authority. "
@@ -62,22 +68,22 @@ async def discover(server: str, token: JoinToken) -> Connection:
         raise CommandError(
             f"the token {token.id} has expired or was deleted; create a new one: kube token create"
         )
-    if not hmac.compare_digest(shown, signature(content, token.id, token.secret)):
+    if not hmac.compare_digest(shown, compute_detached_jws(content, token.id, token.secret)):
         raise CommandError("the second part of the token is wrong; copy the whole command again")
     known = replace(stranger, insecure=False, ca=authority, tls_server_name=SERVER_NAME)
-    if (await _cluster_info(known)).get(SIGNED) != content:
+    if (await _fetch_cluster_info(known)).get(SIGNED_KEY) != content:
         raise CommandError(f"{server} has changed what it says about the cluster; try again")
     return known
 
 
-async def _cluster_info(connection: Connection) -> Mapping[str, str]:
+async def _fetch_cluster_info(connection: Connection) -> Mapping[str, str]:
     """Returns the data of the public cluster-info ConfigMap, including its signatures. Raises CommandError."""
     transport = HTTPTransport(connection)
     try:
         async with asyncio.timeout(CONNECT_SECONDS):
             return (await TypedClient(transport).get(ConfigMap, CLUSTER_INFO, namespace=PUBLIC)).data
     except ConnectionFailedError as error:
-        hint = _ELSEWHERE if is_loopback(urlsplit(connection.server).netloc) else ""
+        hint = _LOOPBACK_HINT if is_loopback(urlsplit(connection.server).netloc) else ""
         raise CommandError(f"cannot reach the API server at {error.message}{hint}") from None
     except TimeoutError:
         raise CommandError(f"cannot reach the API server at {connection.server}: no response") from None
@@ -92,11 +98,13 @@ async def _cluster_info(connection: Connection) -> Mapping[str, str]:
         await transport.aclose()
 
 
-def _authority(content: str, server: str) -> tuple[bytes, tuple[str, ...]]:
+def _extract_ca(content: str, server: str) -> tuple[bytes, tuple[str, ...]]:
     """Returns the CA (as PEM) in the cluster-info kubeconfig, and its hashes. Raises CommandError."""
     try:
-        tree = json.decode(next(documents(content)).json)
-        authority = pem.certificates(b64decode(tree["clusters"][0]["cluster"]["certificate-authority-data"]))
-        return authority, authority_hashes(authority)
+        tree = json.decode(next(parse_documents(content)).json)
+        authority = pem.normalize_certificates(
+            b64decode(tree["clusters"][0]["cluster"]["certificate-authority-data"])
+        )
+        return authority, ca_cert_hashes(authority)
     except (ValueError, LookupError, TypeError, StopIteration):
         raise CommandError(f"{server} describes its cluster in a form that can't be read") from None

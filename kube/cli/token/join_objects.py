@@ -22,7 +22,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cli.token.join_token import JoinToken
-from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNED
+from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNED_KEY
 
 RBAC: Final = "rbac.authorization.k8s.io"
 NEW_NODES: Final = "system:bootstrappers:kubeadm:default-node-token"
@@ -56,7 +56,7 @@ _KUBELET: Final = {
 """The configuration for kubelets that kubeadm starts. The API server verifies their serving certificates."""
 
 
-def cluster_objects(server: str, authority: bytes, service_cidr: str) -> Iterator[Any]:
+def build_bootstrap_objects(server: str, authority: bytes, service_cidr: str) -> Iterator[Any]:
     """Yields the objects to create. ``server`` is the URL at which new nodes reach the API server."""
     yield ClusterRole(
         metadata=ObjectMeta(name="kubeadm:get-nodes"),
@@ -73,13 +73,16 @@ def cluster_objects(server: str, authority: bytes, service_cidr: str) -> Iterato
         yield ClusterRoleBinding(
             metadata=ObjectMeta(name=name),
             role_ref=RoleRef(api_group=RBAC, kind="ClusterRole", name=role),
-            subjects=(_group(group),),
+            subjects=(_group_subject(group),),
         )
     info = {
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [
-            {"name": "", "cluster": {"certificate-authority-data": _base64(authority), "server": server}}
+            {
+                "name": "",
+                "cluster": {"certificate-authority-data": _encode_base64(authority), "server": server},
+            }
         ],
     }
     cluster = {
@@ -89,17 +92,17 @@ def cluster_objects(server: str, authority: bytes, service_cidr: str) -> Iterato
         "controlPlaneEndpoint": server.partition("://")[2],
         "networking": {"serviceSubnet": service_cidr, "dnsDomain": "cluster.local"},
     }
-    groups = _group(NEW_NODES), _group(NODES)
-    yield from _readable(
+    groups = _group_subject(NEW_NODES), _group_subject(NODES)
+    yield from _config_map_with_rbac(
         "kubeadm:nodes-kubeadm-config", groups, "kubeadm-config", "ClusterConfiguration", cluster
     )
-    yield from _readable("kubeadm:kubelet-config", groups, "kubelet-config", "kubelet", _KUBELET)
-    yield from _readable(
-        "kubeadm:bootstrap-signer-clusterinfo", (_ANYONE,), CLUSTER_INFO, SIGNED, info, namespace=PUBLIC
+    yield from _config_map_with_rbac("kubeadm:kubelet-config", groups, "kubelet-config", "kubelet", _KUBELET)
+    yield from _config_map_with_rbac(
+        "kubeadm:bootstrap-signer-clusterinfo", (_ANYONE,), CLUSTER_INFO, SIGNED_KEY, info, namespace=PUBLIC
     )
 
 
-def _readable(
+def _config_map_with_rbac(
     role: str, readers: tuple[Subject, ...], name: str, key: str, content: Any, *, namespace: str = NAMESPACE
 ) -> Iterator[Any]:
     """Yields a ConfigMap, and a Role and RoleBinding that let ``readers`` read it. The content is JSON, which
@@ -116,15 +119,15 @@ def _readable(
     yield ConfigMap(metadata=ObjectMeta(name=name, namespace=namespace), data=data)
 
 
-def _group(name: str) -> Subject:
+def _group_subject(name: str) -> Subject:
     return Subject(kind="Group", api_group=RBAC, name=name)
 
 
-def _base64(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     return b64encode(data).decode()
 
 
-def token_secret(token: JoinToken, expires: float | None, description: str) -> Secret:
+def build_token_secret(token: JoinToken, expires: float | None, description: str) -> Secret:
     """Builds a bootstrap token Secret. ``expires`` is a Unix time, or None for a token that never expires."""
     data = {
         "token-id": token.id,

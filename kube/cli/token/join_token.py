@@ -6,7 +6,7 @@ import re
 from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.wire import certificate as x509
 from kube.base.wire import pem
 
@@ -32,8 +32,8 @@ class JoinToken(NamedTuple):
         return f"{self.id}.{self.secret}"
 
     @classmethod
-    def new(cls, authority: str, chance: Chance) -> Self:
-        return cls(_letters(6, chance), _letters(16, chance), authority)
+    def new(cls, authority: str, chance: SeededRandom) -> Self:
+        return cls(_random_string(6, chance), _random_string(16, chance), authority)
 
     @classmethod
     def parse(cls, text: str, authority: str = "") -> Self:
@@ -55,7 +55,7 @@ class JoinToken(NamedTuple):
         return cls(found[1], found[2], authority)
 
 
-def _letters(count: int, chance: Chance) -> str:
+def _random_string(count: int, chance: SeededRandom) -> str:
     """Returns ``count`` random characters. They are drawn from a 256-bit number, so the modulo bias is negligible."""
     number, letters = int.from_bytes(chance.token(32), "big"), []
     for _ in range(count):
@@ -64,7 +64,7 @@ def _letters(count: int, chance: Chance) -> str:
     return "".join(letters)
 
 
-def authority_hashes(certificates: bytes) -> tuple[str, ...]:
+def ca_cert_hashes(certificates: bytes) -> tuple[str, ...]:
     """Returns the public key hash (RFC 7469) of each certificate in a PEM file. Raises ValueError."""
-    keys = [x509.read(each).public_key for each in pem.encoded_certificates(certificates)]
+    keys = [x509.read(each).public_key for each in pem.certificates_to_der(certificates)]
     return tuple(f"sha256:{sha256(key).hexdigest()}" for key in keys)

@@ -8,12 +8,12 @@ import click
 from kube.cli.clusters import Facts
 
 
-def announce(facts: Facts, path: Path, *, as_json: bool, detached: bool = False) -> None:
+def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bool = False) -> None:
     """Prints the message. ``path`` is the kubeconfig path as the user wrote it."""
     if as_json:
         click.echo(json.dumps(facts))
     else:
-        nodes, replicas = _counted(facts["nodes"], "node"), _counted(facts["replicas"], "store replica")
+        nodes, replicas = _pluralize(facts["nodes"], "node"), _pluralize(facts["replicas"], "store replica")
         where = f"{replicas} in {facts['store']}"
         if facts["store"] == "memory":
             where = f"{replicas}, in memory"
@@ -32,6 +32,6 @@ def announce(facts: Facts, path: Path, *, as_json: bool, detached: bool = False)
             click.echo(f"      etcdctl --endpoints {facts['etcd']} get /registry --prefix --keys-only")
 
 
-def _counted(number: int, thing: str) -> str:
+def _pluralize(number: int, thing: str) -> str:
     """Formats a count with its noun, such as ``1 node`` or ``2 nodes``."""
     return f"{number} {thing}" if number == 1 else f"{number} {thing}s"

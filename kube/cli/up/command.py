@@ -8,14 +8,14 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from kube.cli.clusters import NamedCluster, check_name, take
+from kube.cli.clusters import NamedCluster, check_name, reserve_cluster_name
 from kube.cli.errors import CommandError, warn
 from kube.cli.extra import require_etcd
-from kube.cli.flags.access_options import access, access_options, is_access_option
+from kube.cli.flags.access_options import access_options, access_settings_from_flags, is_access_option
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.groups import GroupedCommand
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
-from kube.cli.flags.leader_election import election, election_options
+from kube.cli.flags.leader_election import build_election_config, election_options
 from kube.cli.flags.options import (
     RUNTIMES,
     controllers_option,
@@ -25,11 +25,11 @@ from kube.cli.flags.options import (
     registry_options,
     runtime_option,
 )
-from kube.cli.flags.programs import host_image_option, image_rules, program_options
+from kube.cli.flags.programs import host_image_option, load_image_rules, program_options
 from kube.cli.flags.scheduler_config import read_scheduler_config
-from kube.cli.flags.text import HOST, listed
-from kube.cli.flags.tracing import tracing, tracing_options
-from kube.cli.runner import end_at_ctrl_c, run
+from kube.cli.flags.text import HOST, split_comma_list
+from kube.cli.flags.tracing import load_tracing_options, tracing_options
+from kube.cli.runner import exit_on_ctrl_c, run
 from kube.etcd.protobuf.extra import MESSAGES_AND_CLIENT
 
 REPLICAS: Final = (1, 3, 5)
@@ -57,7 +57,7 @@ GROUPS: Final = {
     "--nodes",
     default="3",
     show_default=True,
-    callback=lambda _, __, text: _counts(text),
+    callback=lambda _, __, text: _parse_node_counts(text),
     metavar="NUMBER",
     help="The number of nodes. simulated=2,oci=1 gives them different runtimes.",
 )
@@ -165,14 +165,14 @@ GROUPS: Final = {
 @kubernetes_version_option
 @click.option(
     "--feature-gates",
-    callback=lambda _, __, text: _gates(text),
+    callback=lambda _, __, text: _parse_feature_gates(text),
     metavar="NAME=true",
     default="",
     help="Turn feature gates of the API server on or off, separated by commas.",
 )
 @click.option(
     "--runtime-config",
-    callback=lambda _, __, text: _versions(text),
+    callback=lambda _, __, text: _parse_runtime_config(text),
     metavar="VERSION=true",
     default="",
     help="Turn API versions on or off, separated by commas: scheduling.k8s.io/v1beta1=true for "
@@ -190,14 +190,14 @@ GROUPS: Final = {
 )
 @click.option(
     "--enable-admission-plugins",
-    callback=lambda _, __, text: _plugins(enable=text),
+    callback=lambda _, __, text: _parse_admission_plugins(enable=text),
     metavar="NAMES",
     default="",
     help="The admission plugins to add: OwnerReferencesPermissionEnforcement.",
 )
 @click.option(
     "--disable-admission-plugins",
-    callback=lambda _, __, text: _plugins(disable=text),
+    callback=lambda _, __, text: _parse_admission_plugins(disable=text),
     metavar="NAMES",
     default="",
     help="The admission plugins to leave out, separated by commas.",
@@ -247,9 +247,9 @@ def up(  # noqa: PLR0917  # click passes them by name
 ) -> None:
     """Run a cluster in the foreground. Ctrl-C stops it."""
     if detach:
-        from kube.cli.up.detached import start  # noqa: PLC0415  # only needed with --detach
+        from kube.cli.up.detached import start_detached  # noqa: PLC0415  # only needed with --detach
 
-        start(path, as_json=output == "json")
+        start_detached(path, as_json=output == "json")
         return
     settings: dict[str, Any] = {
         "nodes": nodes,
@@ -285,7 +285,7 @@ def up(  # noqa: PLR0917  # click passes them by name
             raise click.UsageError(
                 "--etcd-port is for a store in this process: with --store, use that etcd's own port"
             )
-        settings["store"] = _etcd(
+        settings["store"] = _parse_store_url(
             store, ca_file=store_cafile, cert_file=store_certfile, key_file=store_keyfile
         )
     elif store_cafile or store_certfile or store_keyfile:
@@ -296,18 +296,20 @@ def up(  # noqa: PLR0917  # click passes them by name
         require_etcd()
         settings["etcd_listen"] = ("127.0.0.1", etcd_port)
     flags = {name: others.pop(name) for name in tuple(others) if is_access_option(name)}
-    settings |= access(flags)
-    settings["tracing"] = tracing(others.pop("tracing_config_file"), others.pop("tracing_endpoint"))
-    settings["leader_election"] = election(**others)
+    settings |= access_settings_from_flags(flags)
+    settings["tracing"] = load_tracing_options(
+        others.pop("tracing_config_file"), others.pop("tracing_endpoint")
+    )
+    settings["leader_election"] = build_election_config(**others)
     if encryption_provider_config is not None:
-        settings["encryption"] = _encryption(encryption_provider_config)
+        settings["encryption"] = _read_encryption_config(encryption_provider_config)
     if scheduler_config is not None:
         read_scheduler_config(scheduler_config, warns=False)  # the cluster logs the warnings
         settings["scheduler_config"] = scheduler_config
     if programs or programs_file is not None:
-        settings["programs"] = image_rules(programs, programs_file)
+        settings["programs"] = load_image_rules(programs, programs_file)
     if simulation_file is not None:
-        settings["simulation"] = simulation = _simulation(simulation_file)
+        settings["simulation"] = simulation = _load_simulation(simulation_file)
         if simulation.nodes:
             if click.get_current_context().get_parameter_source("nodes") is not ParameterSource.DEFAULT:
                 raise click.UsageError(f"{simulation_file} has nodes: leave out --nodes")
@@ -315,16 +317,16 @@ def up(  # noqa: PLR0917  # click passes them by name
     if original is not None:
         if data_dir is not None or store is not None:
             raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
-        settings = _as_copy(original, settings)
+        settings = _apply_snapshot(original, settings)
     # A merged context needs a name that is unique among running clusters.
-    cluster = take(name) if name or merge or is_detached or not path else NamedCluster()
+    cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
-        from kube.cli.up.detached import switch_to_log  # noqa: PLC0415  # only needed with --detach
+        from kube.cli.up.detached import redirect_output_to_log  # noqa: PLC0415  # only needed with --detach
 
-        switch_to_log(cluster)
+        redirect_output_to_log(cluster)
     path = path or cluster.kubeconfig
     _check_writable(path.expanduser())
-    end_at_ctrl_c()
+    exit_on_ctrl_c()
     gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
     # Nothing here multiplies matrices, and starting OpenBLAS threads takes half as long as importing numpy.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
@@ -337,12 +339,12 @@ def up(  # noqa: PLR0917  # click passes them by name
     run(serve(settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard))
 
 
-def _counts(text: str) -> int | dict[str, int]:
+def _parse_node_counts(text: str) -> int | dict[str, int]:
     """Parses ``--nodes``: a total such as ``3``, or counts per runtime such as ``simulated=2,oci=1``. Raises
     BadParameter.
     """
     if "=" not in text:
-        return _count(text)
+        return _parse_count(text)
     counts = dict[str, int]()
     for part in text.split(","):
         name, _, count = part.partition("=")
@@ -350,34 +352,34 @@ def _counts(text: str) -> int | dict[str, int]:
             raise click.BadParameter(
                 f"{part!r} is not RUNTIME=NUMBER with one of {', '.join(RUNTIMES)}, each once"
             )
-        counts[name] = _count(count)
+        counts[name] = _parse_count(count)
     return counts
 
 
-def _count(text: str) -> int:
+def _parse_count(text: str) -> int:
     if not (text.isascii() and text.isdecimal()):
         raise click.BadParameter(f"{text!r} is not a valid integer of 0 or more")
     return int(text)
 
 
-def _gates(text: str) -> dict[str, bool]:
+def _parse_feature_gates(text: str) -> dict[str, bool]:
     if not text:
         return {}
-    from kube.cli.flags.switches import chosen_gates  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.flags.switches import parse_feature_gates  # noqa: PLC0415  # keeps --help fast
 
-    return chosen_gates(text, "--feature-gates")
+    return parse_feature_gates(text, "--feature-gates")
 
 
-def _versions(text: str) -> dict[str, bool]:
+def _parse_runtime_config(text: str) -> dict[str, bool]:
     """Raises BadParameter."""
     if not text:
         return {}
-    from kube.api.resources.table import switchable_names  # noqa: PLC0415  # keeps --help fast
+    from kube.api.resources.table import runtime_config_keys  # noqa: PLC0415  # keeps --help fast
 
     chosen = dict[str, bool]()
     for part in text.split(","):
         version, _, value = part.strip().partition("=")
-        if version not in switchable_names() or value not in ("", "true", "false"):
+        if version not in runtime_config_keys() or value not in ("", "true", "false"):
             raise click.BadParameter(
                 f"{part.strip()!r} is not VERSION=true or VERSION=false with an API version that exists here"
             )
@@ -385,19 +387,19 @@ def _versions(text: str) -> dict[str, bool]:
     return chosen
 
 
-def _plugins(enable: str = "", disable: str = "") -> tuple[str, ...]:
+def _parse_admission_plugins(enable: str = "", disable: str = "") -> tuple[str, ...]:
     """Parses and validates the plugin names in ``enable`` or ``disable``, whichever is given. Raises BadParameter."""
     if enable or disable:
         from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # not needed for the defaults
 
         try:
-            names.check(listed(enable), listed(disable))
+            names.validate_plugin_names(split_comma_list(enable), split_comma_list(disable))
         except ValueError as error:
             raise click.BadParameter(str(error)) from None
-    return listed(enable or disable)
+    return split_comma_list(enable or disable)
 
 
-def _as_copy(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
+def _apply_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
     """Adds a snapshot to the settings. The snapshot's own settings override flags that the user did not set.
     Raises CommandError.
     """
@@ -413,7 +415,7 @@ def _as_copy(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in settings.items() if name not in defaults} | {"snapshot": snapshot}
 
 
-def _encryption(file: Path) -> bytes:
+def _read_encryption_config(file: Path) -> bytes:
     """Returns the file's content. Raises CommandError if it is not a valid EncryptionConfiguration."""
     from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # only needed for encryption
     from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # only needed for encryption
@@ -426,7 +428,7 @@ def _encryption(file: Path) -> bytes:
     return content
 
 
-def _simulation(file: Path) -> Any:
+def _load_simulation(file: Path) -> Any:
     """Loads a ClusterScript from a file. Raises CommandError."""
     from kube.apimachinery.config_files import ConfigFileError  # noqa: PLC0415  # only --simulation needs it
     from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # only --simulation needs it
@@ -437,7 +439,7 @@ def _simulation(file: Path) -> Any:
         raise CommandError(str(error)) from None
 
 
-def _etcd(url: str, **files: str) -> Any:
+def _parse_store_url(url: str, **files: str) -> Any:
     """Parses the ``--store`` URL into an Etcd3Config. Raises CommandError."""
     from kube.etcd.client.config import EtcdURLError, parse_url  # noqa: PLC0415  # only --store needs it
 

@@ -11,33 +11,33 @@ from typing import Any, Final
 import click
 
 from kube.cli.clusters import Facts, NamedCluster
-from kube.cli.up.announcement import announce
+from kube.cli.up.announcement import print_ready_message
 
 FLAG: Final = "--is-detached"
 """Replaces --detach in the arguments of the new process."""
 _NAMED: Final = "cluster name: "
 
 if sys.platform == "win32":
-    OUTLIVES: Final[dict[str, Any]] = {
+    DETACHED_POPEN_OPTIONS: Final[dict[str, Any]] = {
         "creationflags": subprocess.DETACHED_PROCESS | subprocess.CREATE_NEW_PROCESS_GROUP
     }
 else:
-    OUTLIVES: Final[dict[str, Any]] = {"start_new_session": True}
+    DETACHED_POPEN_OPTIONS: Final[dict[str, Any]] = {"start_new_session": True}
 
 
-def start(path: Path | None, *, as_json: bool) -> None:
+def start_detached(path: Path | None, *, as_json: bool) -> None:
     """Return when the cluster is ready. If it fails, print its messages and exit with its exit code."""
     arguments = [FLAG if each == "--detach" else each for each in sys.orig_argv[1:]]
     cluster, facts = launch([sys.executable, *arguments])
-    announce(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
+    print_ready_message(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
     if not as_json:
         click.echo(f"Stop: kube down {cluster.name}")
         click.echo(f"Log:  {cluster.log}")
 
 
 def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
-    """Starts a process that calls ``switch_to_log``, and waits until its cluster appears in ``kube list``.
-    Exits if it fails.
+    """Starts a process that calls ``redirect_output_to_log``, and waits until its cluster appears in ``kube
+    list``. Exits if it fails.
     """
     process = subprocess.Popen(  # noqa: S603  # runs this package's own module
         command,
@@ -46,12 +46,12 @@ def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
         stderr=subprocess.STDOUT,
         text=True,
         errors="replace",
-        **OUTLIVES,
+        **DETACHED_POPEN_OPTIONS,
     )
     try:
-        cluster = _read_name(process)
+        cluster = _read_cluster_name(process)
         log_path = cluster.log.expanduser()
-        while process.poll() is None and (facts := cluster.facts()) is None:
+        while process.poll() is None and (facts := cluster.read_info()) is None:
             time.sleep(0.05)
         if process.returncode is not None:
             click.echo(log_path.read_text(errors="replace"), nl=False, err=True)
@@ -68,7 +68,7 @@ def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
     return cluster, facts
 
 
-def _read_name(process: subprocess.Popen[str]) -> NamedCluster:
+def _read_cluster_name(process: subprocess.Popen[str]) -> NamedCluster:
     """Forwards the child's output until it reports its cluster name. Exits if the child exits first.
 
     The child reserves the name itself, because another ``kube up`` could take the name during a handover.
@@ -82,7 +82,7 @@ def _read_name(process: subprocess.Popen[str]) -> NamedCluster:
     sys.exit(process.wait() or 1)
 
 
-def switch_to_log(cluster: NamedCluster) -> None:
+def redirect_output_to_log(cluster: NamedCluster) -> None:
     """Runs in the child: reports the cluster name to the parent, and redirects all further output to the
     cluster's log.
     """

@@ -15,15 +15,15 @@ from kube.api.types.core_v1 import Node, Pod
 PERIOD: Final = 1.0
 
 
-async def follow(cluster: Cluster) -> None:
+async def show_status_line(cluster: Cluster) -> None:
     """Redraws the status line once a second until cancelled."""
     with Live(Text(""), console=Console(), auto_refresh=False, transient=True) as live:
         while True:
-            live.update(await line(cluster), refresh=True)
+            live.update(await build_status_line(cluster), refresh=True)
             await asyncio.sleep(PERIOD)
 
 
-async def line(cluster: Cluster) -> Text:
+async def build_status_line(cluster: Cluster) -> Text:
     """Builds the status line. The counts come from the watch caches, so no objects are copied."""
     nodes = (await cluster.reader.list(Node, resource_version="0")).items
     pods = (await cluster.reader.list(Pod, resource_version="0")).items
@@ -36,14 +36,14 @@ async def line(cluster: Cluster) -> Text:
         ("pods", f"{phases['Running']}/{len(pods) - completed} running"),
         ("completed", str(completed)),
         ("revision", str(status.revision)),
-        ("leader", _member(status.leader)),
+        ("leader", _format_member_id(status.leader)),
     ):
         text.append(f"{name} ", style="dim")
         text.append(f"{value}  ", style="bold")
     return text
 
 
-def _member(number: int) -> str:
+def _format_member_id(number: int) -> str:
     """Formats a member ID. In-process members have small IDs, and etcd's 64-bit IDs are shown in hex, as in
     its tools.
     """

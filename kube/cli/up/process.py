@@ -16,8 +16,8 @@ from kube.base.logging import get_logger
 from kube.cli.clusters import OWN_KUBECONFIG, Facts, NamedCluster
 from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
-from kube.cli.runner import at_signals, until
-from kube.cli.up.announcement import announce
+from kube.cli.runner import install_stop_handlers, run_until_stopped
+from kube.cli.up.announcement import print_ready_message
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
@@ -28,7 +28,7 @@ from kube.store.wal.disk import DataDirectoryError
 if TYPE_CHECKING:
     from kube.dashboard.server import Dashboard
 
-USUAL_PORT: Final = 6443
+DEFAULT_PORT: Final = 6443
 
 
 async def serve(
@@ -42,16 +42,16 @@ async def serve(
 ) -> None:
     """Runs ``Cluster(**settings)`` and writes its kubeconfig to ``path``. Raises CommandError."""
     stopped = asyncio.Event()
-    at_signals(stopped.set)
-    running, page = await _start(settings, stopped), None
+    install_stop_handlers(stopped.set)
+    running, page = await _start_cluster(settings, stopped), None
     if running is None:
         return
     try:
         written = running.kubeconfig(cluster.context)
         await asyncio.to_thread(_write_kubeconfigs, written, path, cluster, merge=merge)
-        facts = _facts(running, settings, cluster, path)
+        facts = _build_cluster_info(running, settings, cluster, path)
         if dashboard:
-            page = await _dashboard(running)
+            page = await _start_dashboard(running)
             facts["dashboard"] = page.link
         # The objects created during startup are long-lived, so the garbage collector can skip them.
         gc.freeze()
@@ -59,34 +59,34 @@ async def serve(
         gc.enable()
         beside = [_renew_kubeconfig(running, written, Path(facts["kubeconfig"]))]
         if _owns_terminal() and not as_json:
-            from kube.cli.up.live import follow  # noqa: PLC0415  # only terminals need rich
+            from kube.cli.up.live import show_status_line  # noqa: PLC0415  # only terminals need rich
 
-            beside.append(follow(running))
-        with cluster.listed(facts):
-            announce(facts, path, as_json=as_json)
-            await until(stopped, running.wait(), *beside)
+            beside.append(show_status_line(running))
+        with cluster.register(facts):
+            print_ready_message(facts, path, as_json=as_json)
+            await run_until_stopped(stopped, running.wait(), *beside)
     finally:
         if page is not None:
             await page.stop()
         await running.stop()
 
 
-async def _start(settings: dict[str, Any], stopped: asyncio.Event) -> Cluster | None:
+async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cluster | None:
     """Start the cluster, and return it, or None if the user interrupts the start. Raises CommandError.
 
     If the user chose no port, the cluster listens on 6443, or on a free port if that one is in use.
     """
     host, port = settings["listen"]
     try:
-        running = Cluster(**{**settings, "listen": (host, USUAL_PORT if port is None else port)})
+        running = Cluster(**{**settings, "listen": (host, DEFAULT_PORT if port is None else port)})
     except ValueError as error:
         raise CommandError(str(error)) from None
     try:
-        return running if await until(stopped, running.start()) else None
+        return running if await run_until_stopped(stopped, running.start()) else None
     except ListenError as error:
         is_in_use = getattr(error.__cause__, "errno", None) == errno.EADDRINUSE
-        if port is None and error.port == USUAL_PORT and is_in_use:
-            return await _start({**settings, "listen": (host, 0)}, stopped)
+        if port is None and error.port == DEFAULT_PORT and is_in_use:
+            return await _start_cluster({**settings, "listen": (host, 0)}, stopped)
         is_published = any(each.startswith(f"{error.port}:") for each in running.config.publish)
         flag = "--publish" if is_published else "--port (or --etcd-port)"
         raise CommandError(f"{error}; choose another port with {flag}, or 0 for a free one") from None
@@ -112,7 +112,7 @@ def _owns_terminal() -> bool:
         return True
 
 
-async def _dashboard(running: Cluster) -> "Dashboard":
+async def _start_dashboard(running: Cluster) -> "Dashboard":
     """Raises CommandError."""
     from kube.dashboard.server import Dashboard  # noqa: PLC0415  # only --dashboard needs it
 
@@ -131,7 +131,7 @@ async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, pa
         if running.url and (current := running.kubeconfig(written.current_context)).users != written.users:
             try:
                 await asyncio.to_thread(kubeconfig.write, path, current)
-                await asyncio.to_thread(_renew_merged, current)
+                await asyncio.to_thread(_update_merged_kubeconfig, current)
                 written = current
             except KubeconfigError as error:
                 get_logger(__name__).warning("kubeconfig not renewed", error=str(error))
@@ -152,7 +152,7 @@ def _write_kubeconfigs(
     try:
         if merge:
             kubeconfig.merge_into(OWN_KUBECONFIG.expanduser(), config)
-        elif not _renew_merged(config) and cluster.is_taken:
+        elif not _update_merged_kubeconfig(config) and cluster.is_taken:
             warn([f"{outdated}: it has another address. Replace it with: {remedy}"])
     except KubeconfigError as error:
         if merge:
@@ -160,7 +160,7 @@ def _write_kubeconfigs(
         warn([f"{outdated}: {error}. Then run: {remedy}"])
 
 
-def _renew_merged(config: kubeconfig.Kubeconfig) -> bool:
+def _update_merged_kubeconfig(config: kubeconfig.Kubeconfig) -> bool:
     """Updates an earlier run's entry in ~/.kube/config, because an in-memory cluster gets a new CA on each
     start.
 
@@ -182,7 +182,9 @@ def _renew_merged(config: kubeconfig.Kubeconfig) -> bool:
     return True
 
 
-def _facts(running: Cluster, settings: dict[str, Any], cluster: NamedCluster, path: Path) -> Facts:
+def _build_cluster_info(
+    running: Cluster, settings: dict[str, Any], cluster: NamedCluster, path: Path
+) -> Facts:
     store = settings.get("store")
     facts = {
         "name": cluster.name,

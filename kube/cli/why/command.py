@@ -10,8 +10,8 @@ import msgspec
 
 from kube.api.resources import builtin_table
 from kube.apimachinery.errors import ApiError
-from kube.cli.clusters import running
-from kube.cli.errors import CommandError, in_file
+from kube.cli.clusters import list_running_clusters
+from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import output_option
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
@@ -22,12 +22,12 @@ from kube.client.kubeconfig import kubeconfig as files
 from kube.client.typed import TypedClient
 from kube.why.answer import Answer
 from kube.why.answer import why as ask
-from kube.why.served_config import served_scheduler_config
-from kube.why.text import lines
+from kube.why.served_config import fetch_scheduler_config
+from kube.why.text import format_answer
 
 LOG_LINES: Final = 5
 LOG_BYTES: Final = 4096
-WIDEST: Final = 110
+MAX_WIDTH: Final = 110
 
 
 @click.command()
@@ -70,16 +70,16 @@ def why(  # noqa: PLR0917  # click passes them by name
     if scheduler_config is not None:
         options["configuration"] = read_scheduler_config(scheduler_config)
     # This command is read-only, so it can fall back to kubectl's kubeconfig if no kube up cluster is running.
-    path = find_kubeconfig(kubeconfig) if kubeconfig or running() else None
-    answer = run(_ask("/".join(words), path, context, options))
+    path = find_kubeconfig(kubeconfig) if kubeconfig or list_running_clusters() else None
+    answer = run(_explain_pod("/".join(words), path, context, options))
     if output == "json":
         click.echo(msgspec.json.encode(answer))
         return
-    for line in lines(answer, min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST), node):
+    for line in format_answer(answer, min(shutil.get_terminal_size((MAX_WIDTH, 0)).columns, MAX_WIDTH), node):
         click.echo(line)
 
 
-async def _ask(name: str, path: Path | None, context: str | None, options: dict[str, Any]) -> Answer:
+async def _explain_pod(name: str, path: Path | None, context: str | None, options: dict[str, Any]) -> Answer:
     """Queries the cluster for the explanation. ``options`` are passed to ``kube.why.answer.why``. Raises
     CommandError.
     """
@@ -89,7 +89,7 @@ async def _ask(name: str, path: Path | None, context: str | None, options: dict[
     except ConfigNotFoundError as error:
         raise CommandError(f"{error}; start a cluster with kube up, or name one with --kubeconfig") from None
     except KubeconfigError as error:
-        raise in_file(path, error) from None
+        raise error_with_path(path, error) from None
 
     async def read_log(pod: Any, container: str, is_previous: bool) -> str:
         query = {"container": container, "tailLines": str(LOG_LINES), "limitBytes": str(LOG_BYTES)}
@@ -105,7 +105,7 @@ async def _ask(name: str, path: Path | None, context: str | None, options: dict[
             transport, namespace=connection.namespace, resources=builtin_table({"api/all": True})
         )
         if "configuration" not in options:
-            options["configuration"] = await served_scheduler_config(
+            options["configuration"] = await fetch_scheduler_config(
                 transport.get_raw, partial(click.echo, err=True)
             )
         return await ask(client, name, read_log=read_log, **options)

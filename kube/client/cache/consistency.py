@@ -24,7 +24,7 @@ from kube.client.workqueue import Reconciler, Result
 CONFLICT: Final = 409
 
 
-class End(Struct, frozen=True):
+class PendingDeletion(Struct, frozen=True):
     """A deletion that the cache must observe. A deletion returns no resource version to wait for. ``prefix``
     is the resource's storage prefix.
 
@@ -36,14 +36,14 @@ class End(Struct, frozen=True):
     held: ObjectMeta
     is_gone: bool = True
 
-    def is_shown(self) -> bool:
+    def is_reflected_in_cache(self) -> bool:
         now = self.cache.get(self.held.namespace, self.held.name)
         if now is None or now.metadata.uid != self.held.uid:
             return True
         return not self.is_gone and now.metadata.deletion_timestamp is not None
 
 
-class Writes:
+class RecordedWrites:
     """The writes of one reconciliation.
 
     ``versions`` maps each storage prefix to the newest resource version written. ``ends`` lists the objects
@@ -56,10 +56,10 @@ class Writes:
     def __init__(self, caches: Mapping[str, Lister[Any]]) -> None:
         self._caches = caches
         self.versions: dict[str, int] = {}
-        self.ends: list[End] = []
+        self.ends: list[PendingDeletion] = []
         self.doubtful: list[Request] = []
 
-    def aim(self, request: Request) -> End | None:
+    def lookup_target(self, request: Request) -> PendingDeletion | None:
         """Looks up the cached object that this request is about to change.
 
         Call this before sending the request, because afterwards the cache may hold a different object with
@@ -68,22 +68,22 @@ class Writes:
         prefix = request.resource.storage_prefix
         cache = self._caches.get(prefix) if request.name else None
         held = None if cache is None else cache.get(request.namespace, request.name)
-        return None if cache is None or held is None else End(prefix, cache, held.metadata)
+        return None if cache is None or held is None else PendingDeletion(prefix, cache, held.metadata)
 
-    def note(self, request: Request, result: Any, aim: End | None) -> None:
+    def record_result(self, request: Request, result: Any, aim: PendingDeletion | None) -> None:
         metadata = getattr(result, "metadata", None)
         if isinstance(metadata, ObjectMeta):
-            self.see(request, int(metadata.resource_version or 0))
-            if aim is not None and aim.held.finalizers and _was_last_finalizer(metadata):
+            self.record_version(request, int(metadata.resource_version or 0))
+            if aim is not None and aim.held.finalizers and _removed_last_finalizer(metadata):
                 self.ends.append(aim)
         elif request.verb == "delete" and aim is not None:
             self.ends.append(replace(aim, is_gone=False))
 
-    def see(self, request: Request, version: int) -> None:
+    def record_version(self, request: Request, version: int) -> None:
         prefix = request.resource.storage_prefix
         self.versions[prefix] = max(version, self.versions.get(prefix, 0))
 
-    def doubt(self, request: Request, error: BaseException, aim: End | None) -> None:
+    def record_failure(self, request: Request, error: BaseException, aim: PendingDeletion | None) -> None:
         if request.resource.storage_prefix not in self._caches:
             return  # some resources, such as access reviews, cannot be read at all
         if request.verb == "deletecollection" or (isinstance(error, ConnectionFailedError) and error.refused):
@@ -99,7 +99,7 @@ class Writes:
             self.ends.append(aim)
 
 
-def _was_last_finalizer(metadata: ObjectMeta) -> bool:
+def _removed_last_finalizer(metadata: ObjectMeta) -> bool:
     """Returns whether an update removed the last finalizer and so completed a deletion. Such a response has
     the old resource version.
     """
@@ -108,11 +108,11 @@ def _was_last_finalizer(metadata: ObjectMeta) -> bool:
     )
 
 
-_CURRENT: Final[ContextVar[Writes | None]] = ContextVar("writes", default=None)
+_CURRENT: Final[ContextVar[RecordedWrites | None]] = ContextVar("writes", default=None)
 """The writes of the current reconciliation; tasks that it starts inherit them."""
 
 
-class NotingTransport:
+class WriteRecordingTransport:
     """A transport that records the writes of each reconciliation.
 
     Once ``is_stopped`` returns True, writes block until their task is cancelled, so that a stopped controller
@@ -132,13 +132,13 @@ class NotingTransport:
         writes = _CURRENT.get()
         if writes is None:
             return await self._inner.call(request)
-        aim = writes.aim(request)
+        aim = writes.lookup_target(request)
         try:
             result = await self._inner.call(request)
         except BaseException as error:
-            writes.doubt(request, error, aim)
+            writes.record_failure(request, error, aim)
             raise
-        writes.note(request, result, aim)
+        writes.record_result(request, result, aim)
         return result
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
@@ -169,7 +169,7 @@ class ConsistencyStore:
         self._skipped = skipped
         self._behind: dict[str, list[str]] = {}
         """Maps each key to the storage prefixes of the caches that it is waiting for."""
-        self._asked: dict[str, None] = {}
+        self._deferred_keys: dict[str, None] = {}
         """The keys whose reconciliation was deferred."""
         self._doubtful: dict[str, list[Request]] = {}
 
@@ -179,63 +179,65 @@ class ConsistencyStore:
         Raises ApiError if the outcome of a failed write cannot be determined.
         """
         if key in self._doubtful:
-            writes = Writes(self.caches)
+            writes = RecordedWrites(self.caches)
             for request in self._doubtful[key]:
-                await self._find_out(request, writes)
+                await self._resolve_uncertain_write(request, writes)
             del self._doubtful[key]
-            self._await(key, writes)
+            self._track_pending_writes(key, writes)
         if key not in self._behind:
             return True
-        self._asked[key] = None
+        self._deferred_keys[key] = None
         self._skipped(self._behind[key][0])
         return False
 
-    def waiting(self) -> list[str]:
+    def waiting_keys(self) -> list[str]:
         """Returns the keys that are still waiting for the caches."""
         return [*self._behind, *self._doubtful]
 
-    def wrote(self, key: str, writes: Writes, *, failed: bool) -> None:
+    def record_writes(self, key: str, writes: RecordedWrites, *, failed: bool) -> None:
         """Records the writes of a finished reconciliation. If it succeeded, it is assumed to have handled its
         failed requests.
         """
         if failed and writes.doubtful:
             self._doubtful[key] = writes.doubtful
         if writes.versions or writes.ends:
-            self._await(key, writes)
+            self._track_pending_writes(key, writes)
 
-    def _await(self, key: str, writes: Writes) -> None:
+    def _track_pending_writes(self, key: str, writes: RecordedWrites) -> None:
         for prefix, version in writes.versions.items():
             cache = self.caches.get(prefix)
             if cache is not None and not cache.reached(version):
                 self._behind.setdefault(key, []).append(prefix)
-                cache.when_reached(version, partial(self._caught_up, key, prefix))
+                cache.when_reached(version, partial(self._on_cache_caught_up, key, prefix))
         for end in writes.ends:
             self._behind.setdefault(key, []).append(end.prefix)
-            self._await_end(key, end)
+            self._track_pending_deletion(key, end)
 
-    def _await_end(self, key: str, end: End) -> None:
+    def _track_pending_deletion(self, key: str, end: PendingDeletion) -> None:
         """Rechecks after each cache change until the cache reflects the deletion."""
-        if end.is_shown():
-            self._caught_up(key, end.prefix)
+        if end.is_reflected_in_cache():
+            self._on_cache_caught_up(key, end.prefix)
         else:
-            end.cache.when_reached(int(end.cache.resource_version) + 1, partial(self._await_end, key, end))
+            end.cache.when_reached(
+                int(end.cache.resource_version) + 1, partial(self._track_pending_deletion, key, end)
+            )
 
-    def _caught_up(self, key: str, prefix: str) -> None:
+    def _on_cache_caught_up(self, key: str, prefix: str) -> None:
         left = self._behind[key]
         left.remove(prefix)
         if left:
             return
         del self._behind[key]
-        if key in self._asked:
-            del self._asked[key]
+        if key in self._deferred_keys:
+            del self._deferred_keys[key]
             self._wake(key)
 
-    async def _find_out(self, request: Request, writes: Writes) -> None:
+    async def _resolve_uncertain_write(self, request: Request, writes: RecordedWrites) -> None:
         """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
-        aim = writes.aim(replace(request, name=name))
+        aim = writes.lookup_target(replace(request, name=name))
         # Use a list request, because controllers may have the list permission but not get.
-        selector = fields.equals("metadata.name", name) if name else ""
+        selector = fields.equality_selector("metadata.name", name) if name else ""
         query = Request(
             verb="list",
             resource=request.resource,
@@ -251,7 +253,7 @@ class ConsistencyStore:
         if aim is not None and not found.items:
             writes.ends.append(aim)
         for each in found.items:
-            writes.see(request, int(each.metadata.resource_version))
+            writes.record_version(request, int(each.metadata.resource_version))
 
 
 class ConsistentReconciler:
@@ -264,12 +266,12 @@ class ConsistentReconciler:
     async def reconcile(self, key: str) -> Result:
         if not await self._store.is_ready(key):
             return Result(deferred=True)
-        writes = Writes(self._store.caches)
+        writes = RecordedWrites(self._store.caches)
         _CURRENT.set(writes)
         failed = True
         try:
             result = await self._reconciler.reconcile(key)
             failed = False
         finally:
-            self._store.wrote(key, writes, failed=failed)
+            self._store.record_writes(key, writes, failed=failed)
         return result

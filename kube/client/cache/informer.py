@@ -15,7 +15,7 @@ from typing import Any, Final, Generic, Self
 from kube.api.resources import Resource
 from kube.base.byte_limit import ByteLimit
 from kube.base.cache import size_of
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock, SystemClock
 from kube.base.logging import get_logger
@@ -26,9 +26,9 @@ from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Change, Indexer, IndexFunction
 from kube.client.interface import Transport
 from kube.client.kinds import Kind, T
-from kube.client.typed import Selector, TypedClient, options_of
+from kube.client.typed import Selector, TypedClient, build_options
 
-INBOX: Final = 256
+INBOX_SIZE: Final = 256
 """The maximum number of messages queued for the listeners. Beyond it, the watch is closed and resumed later."""
 
 Listener = Callable[[T | None, T | None], Awaitable[None] | None]
@@ -41,8 +41,8 @@ call.
 class SharedInformer(Generic[T]):
     """Caches all objects of a selection while ``run`` is running. An exception in a listener ends ``run``.
 
-    ``latest`` is passed to ``Reflector``. If ``selection`` is None, the subclass must call ``_select`` before
-    running.
+    ``latest`` is passed to ``Reflector``. If ``selection`` is None, the subclass must call ``_set_selection``
+    before running.
     """
 
     def __init__(
@@ -51,7 +51,7 @@ class SharedInformer(Generic[T]):
         selection: Selection | None,
         *,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
         latest: bool = False,
     ) -> None:
         self.has_synced = False
@@ -62,7 +62,7 @@ class SharedInformer(Generic[T]):
         self._reflector = Reflector(self._indexer, chance, latest=latest)
         self._log = get_logger(__name__)
         if selection is not None:
-            self._select(selection)
+            self._set_selection(selection)
         self._listeners: tuple[Listener[T], ...] = ()
         self._new_listeners: deque[Listener[T]] = deque()
         """New listeners that have not received the content of the cache yet."""
@@ -73,7 +73,7 @@ class SharedInformer(Generic[T]):
         self._reader: asyncio.Future[None] | None = None
         self._synced: asyncio.Future[None] | None = None
 
-    def _select(self, selection: Selection) -> None:
+    def _set_selection(self, selection: Selection) -> None:
         self.selection = selection
         self._log = self._log.bind(resource=selection.resource.group_resource)
 
@@ -83,7 +83,7 @@ class SharedInformer(Generic[T]):
         return self._indexer
 
     @property
-    def queued(self) -> int:
+    def queued_messages(self) -> int:
         """The number of watch messages that have not been applied to the cache yet."""
         return len(self._inbox)
 
@@ -108,11 +108,11 @@ class SharedInformer(Generic[T]):
         """Calls ``listener`` for each future change. With ``replay``, it is first called for each cached object."""
         if replay:
             self._new_listeners.append(listener)
-            self._wake()
+            self._wake_reader()
         else:
             self._listeners += (listener,)
 
-    def ignore(self, listener: Listener[T]) -> None:
+    def remove_listener(self, listener: Listener[T]) -> None:
         """Removes a listener that was added with ``listen``. Does nothing for an unknown listener."""
         if listener in self._new_listeners:
             self._new_listeners.remove(listener)
@@ -125,18 +125,18 @@ class SharedInformer(Generic[T]):
                 self._transport,
                 self.selection,
                 self._reflector,
-                tell=self._take,
+                tell=self._enqueue_message,
                 tasks=tasks,
                 clock=self._clock,
             )
             stream.start()
             try:
                 while True:
-                    await self._dispatch(stream, await self._next(stream))
+                    await self._dispatch(stream, await self._next_message(stream))
             finally:
                 stream.stop()
 
-    async def empty(self) -> None:
+    async def clear_cache(self) -> None:
         """Removes all objects from the cache and notifies the listeners. Call this only after the informer
         has stopped.
         """
@@ -145,26 +145,26 @@ class SharedInformer(Generic[T]):
 
     async def _dispatch(self, stream: ListWatch[T], message: StreamMessage | None) -> None:
         """Passes a message's changes to all listeners. New listeners receive the cached objects between two changes."""
-        await self._catch_up()
-        for changes in () if message is None else stream.steps(message):
+        await self._replay_to_new_listeners()
+        for changes in () if message is None else stream.process_by_event(message):
             await self._notify(changes)
             if self._new_listeners:
-                await self._catch_up()
+                await self._replay_to_new_listeners()
         if self._reflector.synced and not self.has_synced:
             self.has_synced = True
             for listener in self._listeners:
-                await self._tell(listener, None, None)
+                await self._call_listener(listener, None, None)
             if self._synced is not None and not self._synced.done():
                 self._synced.set_result(None)
 
-    async def _catch_up(self) -> None:
+    async def _replay_to_new_listeners(self) -> None:
         while self._new_listeners:
             listener = self._new_listeners.popleft()
             self._listeners += (listener,)
             for obj in self._indexer.list():
                 await self._notify(((None, obj),), only=listener)
             if self.has_synced:
-                await self._tell(listener, None, None)
+                await self._call_listener(listener, None, None)
 
     async def _notify(self, changes: Iterable[Change[T]], only: Listener[T] | None = None) -> None:
         for old, new in changes:
@@ -177,12 +177,12 @@ class SharedInformer(Generic[T]):
             await checkpoint(128, "informers")
 
     @staticmethod
-    async def _tell(listener: Listener[T], old: T | None, new: T | None) -> None:
+    async def _call_listener(listener: Listener[T], old: T | None, new: T | None) -> None:
         done = listener(old, new)
         if done is not None:
             await done
 
-    async def _next(self, stream: ListWatch[T]) -> StreamMessage | None:
+    async def _next_message(self, stream: ListWatch[T]) -> StreamMessage | None:
         """Waits for the next message. Returns None if a listener was added instead."""
         while not self._inbox and not self._new_listeners:
             if self._broken:
@@ -192,23 +192,23 @@ class SharedInformer(Generic[T]):
             await self._reader
         return self._inbox.popleft() if self._inbox else None
 
-    def _take(self, message: StreamMessage) -> bool:
+    def _enqueue_message(self, message: StreamMessage) -> bool:
         if not self._has_room(len(self._inbox), message):
             if not self._broken:
                 self._broken = True
-                self.fell_behind()
+                self.on_inbox_overflow()
             return False
         self._inbox.append(message)
-        self._wake()
+        self._wake_reader()
         return True
 
     def _has_room(self, waiting: int, message: StreamMessage) -> bool:  # noqa: ARG002  # for subclasses
-        return waiting < INBOX
+        return waiting < INBOX_SIZE
 
-    def fell_behind(self) -> None:
+    def on_inbox_overflow(self) -> None:
         self._log.warning("informer fell behind and resumes its watch")
 
-    def _wake(self) -> None:
+    def _wake_reader(self) -> None:
         if self._reader is not None and not self._reader.done():
             self._reader.set_result(None)
 
@@ -231,11 +231,11 @@ class Informer(SharedInformer[T]):
         field_selector: Selector = "",
         indexes: Mapping[str, IndexFunction[T]] | None = None,
         clock: Clock | None = None,
-        chance: Chance | None = None,
+        chance: SeededRandom | None = None,
     ) -> None:
         if not hasattr(client, "transport"):
             raise TypeError(f"pass a Client, such as cluster.client, not {type(client).__name__}")
-        options = options_of(label_selector=label_selector, field_selector=field_selector)
+        options = build_options(label_selector=label_selector, field_selector=field_selector)
         self._scope = (namespace, options.label_selector, options.field_selector)
         self._discover: Callable[[], Awaitable[Resource]] | None = None
         """Resolves the kind through discovery. It is set only if the client does not know the kind's name yet."""
@@ -249,17 +249,17 @@ class Informer(SharedInformer[T]):
             client.transport,
             selection,
             clock=clock if clock is not None else SystemClock(),
-            chance=chance if chance is not None else Chance.system(),
+            chance=chance if chance is not None else SeededRandom.system(),
         )
         for name, function in (indexes or {}).items():
             self.add_index(name, function)
-        self._tasks = TaskOwner("informer", on_error=self._failed)
+        self._tasks = TaskOwner("informer", on_error=self._on_task_failed)
         self._failure: BaseException | None = None
         self._limit: ByteLimit[StreamMessage] = ByteLimit(lambda message: size_of(message.argument))
 
     def _has_room(self, waiting: int, message: StreamMessage) -> bool:
         """Also limits the queued bytes, because a user's listener may block indefinitely."""
-        return waiting < INBOX and not self._limit.is_exceeded(waiting, (message,))
+        return waiting < INBOX_SIZE and not self._limit.is_exceeded(waiting, (message,))
 
     def add_handler(
         self,
@@ -275,7 +275,7 @@ class Informer(SharedInformer[T]):
         update.
         """
 
-        def call_back(old: T | None, new: T | None) -> Coroutine[Any, Any, Any] | None:
+        def call_handler(old: T | None, new: T | None) -> Coroutine[Any, Any, Any] | None:
             result = None
             if old is not None and new is not None:
                 result = None if update is None else update(old, new)
@@ -287,26 +287,28 @@ class Informer(SharedInformer[T]):
                 result if inspect.iscoroutine(result) else None
             )  # don't await a task that the handler returns
 
-        async def catch_up(first: Awaitable[Any], rest: Iterable[T]) -> None:
+        async def replay_cached_objects(first: Awaitable[Any], rest: Iterable[T]) -> None:
             await first
             for obj in rest:
-                await self._tell(call_back, None, obj)
+                await self._call_listener(call_handler, None, obj)
 
-        async def after_backlog(old: T | None, new: T | None) -> None:
+        async def call_after_backlog(old: T | None, new: T | None) -> None:
             assert backlog is not None
             await backlog
-            await self._tell(call_back, old, new)
+            await self._call_listener(call_handler, old, new)
 
         def listener(old: T | None, new: T | None) -> Awaitable[None] | None:
-            return call_back(old, new) if backlog is None or backlog.done() else after_backlog(old, new)
+            return (
+                call_handler(old, new) if backlog is None or backlog.done() else call_after_backlog(old, new)
+            )
 
         backlog, cached = None, iter(self._indexer.list())
         for obj in cached:
-            if (first := call_back(None, obj)) is not None:
-                backlog = self._tasks.start(catch_up(first, cached), name="handler")
+            if (first := call_handler(None, obj)) is not None:
+                backlog = self._tasks.start(replay_cached_objects(first, cached), name="handler")
                 break
         self.listen(listener, replay=False)
-        return lambda: self.ignore(listener)
+        return lambda: self.remove_listener(listener)
 
     async def wait_synced(self) -> None:
         """Waits until the initial list is in the cache. Raises RuntimeError if the informer has not been
@@ -326,21 +328,21 @@ class Informer(SharedInformer[T]):
         )
 
     async def run(self) -> None:
-        await self._find_kind()
+        await self._discover_resource()
         await super().run()
 
-    async def _find_kind(self) -> None:
+    async def _discover_resource(self) -> None:
         if self._discover is not None:
-            self._select(Selection(await self._discover(), *self._scope))
+            self._set_selection(Selection(await self._discover(), *self._scope))
             self._discover = None
 
     async def aclose(self) -> None:
         """Stops watching. The cache keeps its content."""
         await self._tasks.aclose()
-        self._give_up(RuntimeError("the informer was closed before it was synced"))
+        self._fail_sync_waiters(RuntimeError("the informer was closed before it was synced"))
 
     async def __aenter__(self) -> Self:
-        await self._find_kind()
+        await self._discover_resource()
         self.start()
         return self
 
@@ -351,13 +353,13 @@ class Informer(SharedInformer[T]):
         if self._failure is not None and error is None:
             raise self._failure
 
-    def _failed(self, _: object, error: BaseException) -> None:
+    def _on_task_failed(self, _: object, error: BaseException) -> None:
         self._failure = error
         self.has_synced = False
         self._log.error("informer failed", exc_info=error)
-        self._give_up(error)
+        self._fail_sync_waiters(error)
 
-    def _give_up(self, error: BaseException) -> None:
+    def _fail_sync_waiters(self, error: BaseException) -> None:
         if self._synced is not None and not self._synced.done():
             self._synced.set_exception(error)
             self._synced.exception()  # asyncio would log an exception that is never retrieved

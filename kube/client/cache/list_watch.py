@@ -37,14 +37,14 @@ class Selection(msgspec.Struct, frozen=True):
 
 
 class StreamMessage(msgspec.Struct, frozen=True):
-    """The result of a request. The owner passes it to ``ListWatch.steps`` or ``receive``."""
+    """The result of a request. The owner passes it to ``ListWatch.process_by_event`` or ``receive``."""
 
-    attempt: "_Attempt"
+    attempt: "_RequestAttempt"
     act: Callable[[Any], Iterable[Sequence[Change[Any]]]]
     argument: Any
 
 
-class _Attempt:
+class _RequestAttempt:
     """A single list or watch request. Its results are ignored once the next request has started."""
 
     __slots__ = ("_stream",)
@@ -54,19 +54,19 @@ class _Attempt:
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         stream = self._stream
-        return stream.attempt is self and stream.tell(StreamMessage(self, stream.apply, events))
+        return stream.attempt is self and stream.tell(StreamMessage(self, stream.apply_events, events))
 
     def closed(self, error: ApiError | None) -> None:
-        self._stream.tell(StreamMessage(self, self._stream.after_close, error))
+        self._stream.tell(StreamMessage(self, self._stream.handle_watch_closed, error))
 
 
 class ListWatch(Generic[T]):
     """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
-    The ``tell`` callback passes each message to the owner, which must iterate over ``steps(message)`` or
-    ``receive(message)``. If ``tell`` returns False, the owner's queue is full, and the owner calls ``start``
-    when there is room again. A reflector can outlive its stream, in which case the next stream resumes from
-    the reflector's resource version.
+    The ``tell`` callback passes each message to the owner, which must iterate over
+    ``process_by_event(message)`` or ``receive(message)``. If ``tell`` returns False, the owner's queue is
+    full, and the owner calls ``start`` when there is room again. A reflector can outlive its stream, in which
+    case the next stream resumes from the reflector's resource version.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -87,7 +87,7 @@ class ListWatch(Generic[T]):
         self.tell = tell
         self._tasks = tasks
         self._clock = clock
-        self.attempt: _Attempt | None = None
+        self.attempt: _RequestAttempt | None = None
         self._handle: WatchHandle | None = None
 
     @property
@@ -97,7 +97,7 @@ class ListWatch(Generic[T]):
     def start(self) -> None:
         """Lists and then watches. If the cache is already complete, only watches from its resource version."""
         reflector = self.reflector
-        self._carry_out(reflector.watch(self._now()) if reflector.complete else reflector.start())
+        self._start_request(reflector.watch(self._now()) if reflector.is_complete else reflector.start())
 
     def stop(self) -> None:
         """Stops the stream. This method is idempotent."""
@@ -109,10 +109,10 @@ class ListWatch(Generic[T]):
     # Message handling, called by the stream's owner
 
     def receive(self, message: StreamMessage) -> Iterator[Change[T]]:
-        for changes in self.steps(message):
+        for changes in self.process_by_event(message):
             yield from changes
 
-    def steps(self, message: StreamMessage) -> Iterable[Sequence[Change[T]]]:
+    def process_by_event(self, message: StreamMessage) -> Iterable[Sequence[Change[T]]]:
         """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
         yielded.
 
@@ -121,8 +121,8 @@ class ListWatch(Generic[T]):
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()
 
-    def apply(self, events: Sequence[AnyWatchEvent]) -> Iterator[Sequence[Change[T]]]:
-        apply = self.reflector.event
+    def apply_events(self, events: Sequence[AnyWatchEvent]) -> Iterator[Sequence[Change[T]]]:
+        apply = self.reflector.apply_event
         current = CURRENT.get()
         for event in events:
             CURRENT.set(event.cause if event.cause is not None else current)
@@ -130,32 +130,32 @@ class ListWatch(Generic[T]):
                 yield changes
         CURRENT.set(current)
 
-    def after_close(self, error: ApiError | None) -> Iterable[Sequence[Change[T]]]:
-        self._carry_out(self.reflector.watch_closed(error, self._now()))
+    def handle_watch_closed(self, error: ApiError | None) -> Iterable[Sequence[Change[T]]]:
+        self._start_request(self.reflector.on_watch_closed(error, self._now()))
         return ()
 
-    def _after_refusal(self, error: ApiError) -> Iterable[Sequence[Change[T]]]:
-        self._carry_out(self.reflector.watch_failed(error, self._now()))
+    def _handle_watch_failed(self, error: ApiError) -> Iterable[Sequence[Change[T]]]:
+        self._start_request(self.reflector.on_watch_failed(error, self._now()))
         return ()
 
-    def _listed(self, result: ObjectList[T]) -> Iterator[Sequence[Change[T]]]:
-        for change in self.reflector.listed(result.items, result.resource_version):
+    def _handle_list_result(self, result: ObjectList[T]) -> Iterator[Sequence[Change[T]]]:
+        for change in self.reflector.apply_list(result.items, result.resource_version):
             yield (change,)
-        self._carry_out(self.reflector.watch(self._now()))
+        self._start_request(self.reflector.watch(self._now()))
 
-    def _not_listed(self, error: ApiError) -> Iterator[Sequence[Change[T]]]:
-        for change in self.reflector.list_refused(error):
+    def _handle_list_failed(self, error: ApiError) -> Iterator[Sequence[Change[T]]]:
+        for change in self.reflector.apply_list_error(error):
             yield (change,)
-        self._carry_out(self.reflector.list_failed(error, self._now()))
+        self._start_request(self.reflector.on_list_failed(error, self._now()))
 
     # Requests
 
-    def _carry_out(self, instruction: Instruction) -> None:
+    def _start_request(self, instruction: Instruction) -> None:
         self.stop()
-        attempt = self.attempt = _Attempt(self)
-        self._tasks.start(self._ask(attempt, instruction), name=type(instruction).__name__)
+        attempt = self.attempt = _RequestAttempt(self)
+        self._tasks.start(self._send_request(attempt, instruction), name=type(instruction).__name__)
 
-    async def _ask(self, attempt: _Attempt, instruction: Instruction) -> None:
+    async def _send_request(self, attempt: _RequestAttempt, instruction: Instruction) -> None:
         if instruction.after:
             await self._clock.sleep(instruction.after)
         if attempt is not self.attempt:
@@ -177,16 +177,22 @@ class ListWatch(Generic[T]):
         )
         try:
             if lists:
-                self.tell(StreamMessage(attempt, self._listed, await self._transport.call(request)))
+                self.tell(
+                    StreamMessage(attempt, self._handle_list_result, await self._transport.call(request))
+                )
             else:
-                self._watching(attempt, await self._transport.watch(request, attempt))
+                self._store_watch_handle(attempt, await self._transport.watch(request, attempt))
         except Exception as error:  # noqa: BLE001  # retried like any other failure
             if not isinstance(error, ApiError):
                 _LOG.exception("list or watch failed", resource=selection.resource.group_resource)
                 error = ApiError(500, INTERNAL_ERROR, str(error))
-            self.tell(StreamMessage(attempt, self._not_listed if lists else self._after_refusal, error))
+            self.tell(
+                StreamMessage(
+                    attempt, self._handle_list_failed if lists else self._handle_watch_failed, error
+                )
+            )
 
-    def _watching(self, attempt: _Attempt, handle: WatchHandle) -> None:
+    def _store_watch_handle(self, attempt: _RequestAttempt, handle: WatchHandle) -> None:
         if attempt is self.attempt:
             self._handle = handle
         else:

@@ -30,18 +30,18 @@ class Lister(Generic[T]):
     Cluster-scoped objects have the namespace ``""``. Objects are never copied. Lists are in insertion order.
     """
 
-    __slots__ = ("_indexes", "_namespaces", "_number", "_waiting", "resource_version")
+    __slots__ = ("_indexes", "_namespaces", "_version_waiters", "_waiter_sequence", "resource_version")
 
     def __init__(self) -> None:
         self._namespaces: dict[str, dict[str, T]] = {}
         self._indexes: Mapping[str, dict[str, dict[Key, T]]] = NO_ENTRIES
         self.resource_version = ""
         """The resource version up to which the cache is current. It is empty before the first list."""
-        self._waiting: list[tuple[int, int, Callable[[], object]]] = []
+        self._version_waiters: list[tuple[int, int, Callable[[], object]]] = []
         """A heap of (awaited resource version, sequence number, callback). The sequence number keeps
         callbacks in order.
         """
-        self._number = 0
+        self._waiter_sequence = 0
 
     def reached(self, resource_version: str | int) -> bool:
         """Returns whether the cache has caught up to a resource version, such as one returned by a write.
@@ -59,14 +59,14 @@ class Lister(Generic[T]):
         if self.reached(resource_version):
             call()
             return
-        self._number += 1
-        heapq.heappush(self._waiting, (int(resource_version), self._number, call))
+        self._waiter_sequence += 1
+        heapq.heappush(self._version_waiters, (int(resource_version), self._waiter_sequence, call))
 
     def get(self, namespace: str, name: str) -> T | None:
         objects = self._namespaces.get(namespace)
         return None if objects is None else objects.get(name)
 
-    def of_namespace(self, namespace: str) -> Mapping[str, T]:
+    def objects_in_namespace(self, namespace: str) -> Mapping[str, T]:
         """Returns a live view of a namespace's objects by name. It is only valid until the caller awaits."""
         return self._namespaces.get(namespace, {})
 
@@ -80,7 +80,7 @@ class Lister(Generic[T]):
         if namespace is None:
             found = tuple(chain.from_iterable([objects.values() for objects in self._namespaces.values()]))
         else:
-            found = tuple(self.of_namespace(namespace).values())
+            found = tuple(self.objects_in_namespace(namespace).values())
         if selector is None:
             return found
         matches = selector.matches

@@ -45,20 +45,20 @@ class MutationDetector:
         """Records an object that enters a cache, or verifies it if it is already known. Raises CacheMutatedError."""
         known = self._seen.get(id(obj))
         if known is not None:
-            self._check(*known)
+            self._check_digest(*known)
             return
         if len(self._seen) >= self._capacity:
             oldest = next(iter(self._seen))
-            self._check(*self._seen.pop(oldest))
+            self._check_digest(*self._seen.pop(oldest))
         self._seen[id(obj)] = (obj, _digest(serializer.encode(obj)))
 
     def verify(self) -> None:
         """Raises CacheMutatedError for the first object that has changed."""
         for obj, digest in self._seen.values():
-            self._check(obj, digest)
+            self._check_digest(obj, digest)
 
     @staticmethod
-    def _check(obj: Any, digest: bytes) -> None:
+    def _check_digest(obj: Any, digest: bytes) -> None:
         encoded = serializer.encode(obj)
         if _digest(encoded) != digest:
             raise CacheMutatedError(obj, encoded)

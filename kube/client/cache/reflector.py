@@ -27,7 +27,7 @@ T = TypeVar("T", bound=HasMetadata)
 
 MIN_WATCH_SECONDS: Final = 300
 BACKOFF: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
-BACKOFF_FORGOTTEN_AFTER: Final = 120.0
+BACKOFF_RESET_SECONDS: Final = 120.0
 SHORT_WATCH_SECONDS: Final = 1.0
 """A watch that closes sooner than this without any event is treated as a failure instead of a timeout."""
 
@@ -64,34 +64,34 @@ class Reflector(Generic[T]):
         self.resource_version = ""
         """The last resource version seen, from which a watch resumes."""
         self.synced = False
-        self._chance = chance
+        self._rng = chance
         self._latest = latest
         """Whether the next list must return the server's latest state."""
         self._attempts = 0
-        self._backed_off = 0.0
+        self._last_backoff_at = 0.0
         self._watching_since = 0.0
-        self._seen = False
-        self._whole = False
+        self._has_seen_event = False
+        self._list_applied = False
 
     @property
-    def complete(self) -> bool:
+    def is_complete(self) -> bool:
         """Whether the cache exactly matches ``resource_version``, so that a watch can resume from that version."""
-        return self._whole and self.resource_version != ""
+        return self._list_applied and self.resource_version != ""
 
     def start(self) -> ListObjects:
         return ListObjects(self._list_version())
 
-    def listed(self, objects: Iterable[T], resource_version: str) -> Iterator[Change[T]]:
+    def apply_list(self, objects: Iterable[T], resource_version: str) -> Iterator[Change[T]]:
         """Lazily replaces the cache's content with a list result (see ``Indexer.replace``). Call ``watch``
         next.
 
         If the caller does not exhaust the iterator, ``start`` lists again at this resource version or newer.
         """
         self.resource_version = resource_version
-        self._whole = False
+        self._list_applied = False
         yield from self.indexer.replace(objects)
-        self.indexer.advance(resource_version)
-        self._whole = True
+        self.indexer.advance_version(resource_version)
+        self._list_applied = True
         self._latest = False
         self.synced = True
 
@@ -101,45 +101,45 @@ class Reflector(Generic[T]):
         """
         return self._watch(now)
 
-    def list_refused(self, error: errors.ApiError) -> Iterator[Change[T]]:
+    def apply_list_error(self, error: errors.ApiError) -> Iterator[Change[T]]:
         """Yields the changes after a failed list. If the resource is not served, the cache becomes empty and
         counts as synced.
         """
         if errors.is_not_found(error):
-            yield from self.listed((), "")
+            yield from self.apply_list((), "")
 
-    def list_failed(self, error: errors.ApiError, now: float) -> ListObjects:
-        if _version_unavailable(error) and not self._latest:
+    def on_list_failed(self, error: errors.ApiError, now: float) -> ListObjects:
+        if _is_version_unavailable(error) and not self._latest:
             self._latest = True
             return ListObjects("")
-        return ListObjects(self._list_version(), self._delay(error, now))
+        return ListObjects(self._list_version(), self._next_backoff(error, now))
 
-    def event(self, event: WatchEvent[T]) -> Sequence[Change[T]]:
+    def apply_event(self, event: WatchEvent[T]) -> Sequence[Change[T]]:
         obj = event.object
-        self._seen = True
+        self._has_seen_event = True
         self.resource_version = version = obj.metadata.resource_version
         if event.type == DELETED:
             changes = self.indexer.remove(obj)
         else:
             changes = () if event.type == BOOKMARK else self.indexer.put(obj)
-        self.indexer.advance(version)
+        self.indexer.advance_version(version)
         return changes
 
-    def watch_failed(self, error: errors.ApiError, now: float) -> Instruction:
+    def on_watch_failed(self, error: errors.ApiError, now: float) -> Instruction:
         """Returns the next request after the server has rejected a watch."""
         if errors.is_too_many_requests(error) or (isinstance(error, ConnectionFailedError) and error.refused):
-            return self._watch(now, self._delay(error, now))
+            return self._watch(now, self._next_backoff(error, now))
         return self._relist(error, now)
 
-    def watch_closed(self, error: errors.ApiError | None, now: float) -> Instruction:
+    def on_watch_closed(self, error: errors.ApiError | None, now: float) -> Instruction:
         """Returns the next request after a watch has ended. ``error`` is None if it timed out."""
         if error is None:
-            if self._seen or now - self._watching_since >= SHORT_WATCH_SECONDS:
+            if self._has_seen_event or now - self._watching_since >= SHORT_WATCH_SECONDS:
                 return self._watch(now)
-            return ListObjects(self._list_version(), self._delay(None, now))
+            return ListObjects(self._list_version(), self._next_backoff(None, now))
         if errors.is_too_many_requests(error):
-            return self._watch(now, self._delay(error, now))
-        if errors.is_internal_error(error) and self._seen:
+            return self._watch(now, self._next_backoff(error, now))
+        if errors.is_internal_error(error) and self._has_seen_event:
             return self._watch(now)
         return self._relist(error, now)
 
@@ -147,7 +147,7 @@ class Reflector(Generic[T]):
         """Returns a new list request. The first relist after a compaction is not delayed, because the server
         is healthy.
         """
-        delay = self._delay(error, now)
+        delay = self._next_backoff(error, now)
         first = errors.is_resource_version_too_old(error) and self._attempts == 1
         return ListObjects(self._list_version(), 0.0 if first else delay)
 
@@ -156,20 +156,20 @@ class Reflector(Generic[T]):
 
     def _watch(self, now: float, after: float = 0.0) -> WatchObjects:
         self._watching_since = now + after
-        self._seen = False
-        seconds = int(MIN_WATCH_SECONDS * (1 + self._chance.random()))
+        self._has_seen_event = False
+        seconds = int(MIN_WATCH_SECONDS * (1 + self._rng.random()))
         return WatchObjects(self.resource_version, seconds, after)
 
-    def _delay(self, error: errors.ApiError | None, now: float) -> float:
-        if now - self._backed_off > BACKOFF_FORGOTTEN_AFTER:
+    def _next_backoff(self, error: errors.ApiError | None, now: float) -> float:
+        if now - self._last_backoff_at > BACKOFF_RESET_SECONDS:
             self._attempts = 0
-        self._backed_off = now
-        delay = BACKOFF.delay(self._attempts, self._chance)
+        self._last_backoff_at = now
+        delay = BACKOFF.delay(self._attempts, self._rng)
         self._attempts += 1
         return max(delay, error.retry_after_seconds if error is not None else 0)
 
 
-def _version_unavailable(error: errors.ApiError) -> bool:
+def _is_version_unavailable(error: errors.ApiError) -> bool:
     """Returns whether the requested version has been compacted or is newer than the server's."""
     return errors.is_resource_version_too_old(error) or error.has_cause(
         errors.CAUSE_RESOURCE_VERSION_TOO_LARGE

@@ -15,7 +15,7 @@ from kube.apimachinery.labels import EQUALS, IN, Selector
 from kube.base.callbacks import require_sync
 from kube.base.logging import get_logger
 from kube.client.cache.lister import NO_ENTRIES, LabelMatcher, Lister
-from kube.client.keys import HasMetadata, Key, key_of, meta_namespace_key
+from kube.client.keys import HasMetadata, Key, meta_namespace_key, object_key
 
 T = TypeVar("T", bound=HasMetadata)
 
@@ -29,12 +29,12 @@ same UID, and ``(old, None)`` a deletion.
 
 
 _LOG: Final = get_logger(__name__)
-_LARGE: Final = 500
-_MOST_INDEXES: Final = 12
+_LARGE_NAMESPACE_SIZE: Final = 500
+_MAX_INDEXES: Final = 12
 """No more label indexes are added beyond this number of indexes, because every index slows down each change."""
 
 
-def _label_of(key: str, obj: HasMetadata) -> tuple[str, ...]:
+def _label_index_values(key: str, obj: HasMetadata) -> tuple[str, ...]:
     value = obj.metadata.labels.get(key)
     return () if value is None else (f"{obj.metadata.namespace}/{value}",)
 
@@ -69,7 +69,7 @@ class Indexer(Lister[T]):
         buckets: dict[str, dict[Key, T]] = {}
         for obj in self:
             key = meta_namespace_key(obj)
-            for value in self._values(name, function, obj, key):
+            for value in self._compute_index_values(name, function, obj, key):
                 buckets.setdefault(value, {})[key] = obj
         self._functions = {**self._functions, name: function}
         self._indexes = {**self._indexes, name: buckets}
@@ -84,16 +84,16 @@ class Indexer(Lister[T]):
         if (
             not isinstance(selector, Selector)
             or namespace is None
-            or len(self.of_namespace(namespace)) < _LARGE
+            or len(self.objects_in_namespace(namespace)) < _LARGE_NAMESPACE_SIZE
         ):
             return super().list(selector, namespace=namespace)
         buckets = []
         for term in selector.requirements:
             name = f"label {term.key}"
-            has_index = name in self._functions or len(self._functions) < _MOST_INDEXES
+            has_index = name in self._functions or len(self._functions) < _MAX_INDEXES
             if term.operator in (EQUALS, IN) and len(term.values) == 1 and has_index:
                 if name not in self._functions:
-                    self.add_index(name, partial(_label_of, term.key))
+                    self.add_index(name, partial(_label_index_values, term.key))
                 buckets.append(self._indexes[name].get(f"{namespace}/{term.values[0]}", {}))
         if not buckets:
             return super().list(selector, namespace=namespace)
@@ -125,7 +125,7 @@ class Indexer(Lister[T]):
         not cached.
         """
         metadata = obj.metadata
-        known = self._drop(metadata.namespace, metadata.name)
+        known = self._remove_by_name(metadata.namespace, metadata.name)
         if known is None:
             return ()
         return ((obj if known.metadata.uid == metadata.uid else known, None),)
@@ -139,28 +139,28 @@ class Indexer(Lister[T]):
         incoming = {(obj.metadata.namespace, obj.metadata.name): obj for obj in objects}
         for obj in tuple(self):
             place = (obj.metadata.namespace, obj.metadata.name)
-            if place not in incoming and self._drop(*place) is not None:
+            if place not in incoming and self._remove_by_name(*place) is not None:
                 yield obj, None
         for place, obj in incoming.items():
             known = self.get(*place)
             if known is not None and known.metadata.uid != obj.metadata.uid:
-                self._drop(*place)
+                self._remove_by_name(*place)
                 yield known, None
             yield from self.put(obj)
 
-    def advance(self, resource_version: str) -> None:
+    def advance_version(self, resource_version: str) -> None:
         """Records that the cache is current up to this resource version, and runs the callbacks that wait for it."""
         before, self.resource_version = self.resource_version, resource_version
-        if self._waiting:
+        if self._version_waiters:
             began_anew = not self.reached(before or "0")
             limit = math.inf if began_anew else int(resource_version)
             due = []
-            while self._waiting and self._waiting[0][0] <= limit:
-                due.append(heapq.heappop(self._waiting)[2])
+            while self._version_waiters and self._version_waiters[0][0] <= limit:
+                due.append(heapq.heappop(self._version_waiters)[2])
             for call in due:  # a callback may register further callbacks
                 call()
 
-    def _drop(self, namespace: str, name: str) -> T | None:
+    def _remove_by_name(self, namespace: str, name: str) -> T | None:
         objects = self._namespaces.get(namespace)
         if objects is None:
             return None
@@ -170,12 +170,12 @@ class Indexer(Lister[T]):
         if not objects:
             del self._namespaces[namespace]
         if self._functions:
-            key = key_of(namespace, name)
+            key = object_key(namespace, name)
             for index, function in self._functions.items():
                 try:
-                    self._leave(self._indexes[index], function(old), key)
+                    self._remove_from_buckets(self._indexes[index], function(old), key)
                 except Exception:  # noqa: BLE001  # the object's old index values are unknown
-                    self._leave(self._indexes[index], tuple(self._indexes[index]), key)
+                    self._remove_from_buckets(self._indexes[index], tuple(self._indexes[index]), key)
         return old
 
     def _reindex(self, old: T | None, new: T) -> None:
@@ -185,10 +185,12 @@ class Indexer(Lister[T]):
             try:
                 values = tuple(function(new))
                 if old is not None and (before := tuple(function(old))) != values:
-                    self._leave(buckets, (value for value in before if value not in values), key)
+                    self._remove_from_buckets(
+                        buckets, (value for value in before if value not in values), key
+                    )
             except Exception:  # noqa: BLE001  # logged below if the new object caused it
-                self._leave(buckets, tuple(buckets), key)
-                values = self._values(index, function, new, key)
+                self._remove_from_buckets(buckets, tuple(buckets), key)
+                values = self._compute_index_values(index, function, new, key)
             for value in values:
                 bucket = buckets.get(value)
                 if bucket is None:
@@ -196,7 +198,9 @@ class Indexer(Lister[T]):
                 else:
                     bucket[key] = new
 
-    def _values(self, index: str, function: IndexFunction[T], obj: T, key: Key) -> tuple[str, ...]:
+    def _compute_index_values(
+        self, index: str, function: IndexFunction[T], obj: T, key: Key
+    ) -> tuple[str, ...]:
         try:
             return tuple(function(obj))
         except Exception:  # noqa: BLE001  # the object is still cached
@@ -206,7 +210,7 @@ class Indexer(Lister[T]):
             return ()
 
     @staticmethod
-    def _leave(buckets: dict[str, dict[Key, T]], values: Iterable[str], key: Key) -> None:
+    def _remove_from_buckets(buckets: dict[str, dict[Key, T]], values: Iterable[str], key: Key) -> None:
         for value in values:
             bucket = buckets.get(value)
             if bucket is not None and bucket.pop(key, None) is not None and not bucket:

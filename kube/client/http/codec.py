@@ -9,11 +9,11 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.apimachinery import errors, serializer
 from kube.apimachinery.errors import INTERNAL_ERROR, ApiError
 from kube.apimachinery.meta.v1 import ListMeta, Status
-from kube.apimachinery.names import path_segment_name
+from kube.apimachinery.names import check_path_segment_name
 from kube.apimachinery.watch import ERROR, AnyWatchEvent, WatchEvent
 from kube.base.cause import Tracer
 from kube.client.interface import NO_OPTIONS, ObjectList, Patch, Request
@@ -83,22 +83,22 @@ class HTTPRequest(msgspec.Struct, frozen=True):
 def encode_request(request: Request) -> HTTPRequest:
     """Raises ValueError for a name or namespace that cannot be part of a path."""
     for what, segment in (("resource name", request.name), ("namespace", request.namespace)):
-        complaints = path_segment_name(segment)
+        complaints = check_path_segment_name(segment)
         if complaints:
             raise ValueError(f'invalid {what} "{segment}": {list(complaints)}')
     # A new object's name is sent in the body. Only a subresource is posted to a path with a name.
     name = "" if request.verb == "create" and not request.subresource else request.name
-    body, content_type = _body(request)
+    body, content_type = _encode_body(request)
     return HTTPRequest(
         method=METHODS[request.verb],
         path=request.resource.path(request.namespace, name, request.subresource),
-        query=tuple(query_of(request)),
+        query=tuple(encode_query(request)),
         body=body,
         content_type=content_type,
     )
 
 
-def _body(request: Request) -> tuple[bytes, str]:
+def _encode_body(request: Request) -> tuple[bytes, str]:
     body = request.body
     if isinstance(body, Patch):
         return body.data, body.type
@@ -111,7 +111,7 @@ def _body(request: Request) -> tuple[bytes, str]:
     return (b"", "") if body is None else (serializer.encode(body), JSON)
 
 
-def query_of(request: Request) -> Iterator[tuple[str, str]]:
+def encode_query(request: Request) -> Iterator[tuple[str, str]]:
     if request.verb == "watch":
         yield "watch", "true"
     if request.options.dry_run:
@@ -122,17 +122,17 @@ def query_of(request: Request) -> Iterator[tuple[str, str]]:
             yield name, str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def decode_answer(request: Request, data: bytes) -> Any:
+def decode_response(request: Request, data: bytes) -> Any:
     """Decodes a successful response to an object, list or Status. Raises ApiError if it cannot be decoded."""
     resource = request.resource
     try:
         if request.verb == "list":
-            return _list(resource.objects, data)
+            return _decode_list(resource.objects, data)
         if request.verb in ("get", "update", "patch") and not request.subresource:
             return resource.objects.decode(data)
-        kind = serializer.peek(data).kind
+        kind = serializer.peek_type_meta(data).kind
         if request.verb == "deletecollection":
-            return ObjectList((), "") if kind == "Status" else _list(resource.objects, data)
+            return ObjectList((), "") if kind == "Status" else _decode_list(resource.objects, data)
         if kind == "Status" and resource.kind != "Status":
             return serializer.decode(Status, data)
         subresource = resource.subresource(request.subresource) if request.subresource else None
@@ -142,7 +142,7 @@ def decode_answer(request: Request, data: bytes) -> Any:
         raise ApiError(500, INTERNAL_ERROR, message) from None
 
 
-def _list(objects: Objects, data: bytes) -> ObjectList[Any]:
+def _decode_list(objects: ObjectHandler, data: bytes) -> ObjectList[Any]:
     body = _LISTS.decode(data)
     metadata = serializer.decode(ListMeta, bytes(body.metadata))
     items = tuple(objects.decode(bytes(item)) for item in body.items or ())
@@ -153,12 +153,12 @@ def decode_error(request: Request, code: int, data: bytes, *, is_json: bool, ret
     """Returns the error for a failed response, built from its Status body or else from its HTTP status code."""
     if is_json:
         try:
-            if serializer.peek(data).kind == "Status":
+            if serializer.peek_type_meta(data).kind == "Status":
                 return errors.from_status(serializer.decode(Status, data))
         except serializer.DecodeError:
             pass  # an invalid JSON body is reported verbatim below
     text = data[:2048].decode("utf-8", "replace").strip()
-    return errors.generic(
+    return errors.generic_server_response(
         code,
         METHODS[request.verb],
         request.resource.group_resource,
@@ -174,7 +174,7 @@ class EventReader:
 
     __slots__ = ("_buffer", "_objects", "_scanned", "_tracer", "error")
 
-    def __init__(self, objects: Objects, tracer: Tracer | None = None) -> None:
+    def __init__(self, objects: ObjectHandler, tracer: Tracer | None = None) -> None:
         self._objects = objects
         self._tracer = tracer
         self._buffer = bytearray()
@@ -208,7 +208,7 @@ class EventReader:
                     return
                 cause = None
                 if event.traceparent and self._tracer is not None:
-                    cause = self._tracer.cause(asdict(event))
+                    cause = self._tracer.cause_from_headers(asdict(event))
                 yield WatchEvent(event.type, self._objects.decode(bytes(event.object)), cause)
         except (serializer.DecodeError, msgspec.MsgspecError) as error:
             self.error = ApiError(500, INTERNAL_ERROR, f"a watch event cannot be decoded: {error}")

@@ -4,7 +4,7 @@ import asyncio
 
 from msgspec.structs import replace
 
-from kube.api.remote_resources import remote_rows
+from kube.api.remote_resources import resources_from_discovery
 from kube.api.resources import ResourceTable
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
@@ -12,7 +12,9 @@ from kube.apimachinery.meta.v1 import APIGroupList, APIResourceList
 from kube.client.http.transport import HTTPTransport
 
 
-async def discover(transport: HTTPTransport, table: ResourceTable, *, built_in: bool = False) -> list[str]:
+async def discover_resources(
+    transport: HTTPTransport, table: ResourceTable, *, built_in: bool = False
+) -> list[str]:
     """Adds missing resources to the table. ``built_in`` selects between the built-in group versions and all
     others.
 
@@ -20,14 +22,14 @@ async def discover(transport: HTTPTransport, table: ResourceTable, *, built_in: 
     """
     failures: list[str] = []
 
-    async def learn(group: str, version: str) -> None:
+    async def add_group_version(group: str, version: str) -> None:
         path = f"/apis/{group}/{version}" if group else f"/api/{version}"
         try:
             found = serializer.decode(APIResourceList, await transport.get_raw(path))
         except ApiError as error:  # an unavailable extension server must not hide other groups
             failures.append(f"{group}/{version} could not be read: {error}")
             return
-        for row in remote_rows(group, version, found):
+        for row in resources_from_discovery(group, version, found):
             if row.gvr not in table:
                 # Only Scale needs its own type. Other subresources are decoded as the parent resource.
                 scales = (each for each in row.subresources if each.kind == "Scale")
@@ -37,5 +39,5 @@ async def discover(transport: HTTPTransport, table: ResourceTable, *, built_in: 
     known = {row.group_version for row in table if table.is_builtin(row)}
     groups = serializer.decode(APIGroupList, await transport.get_raw("/apis")).groups
     served = [("", "v1"), *((group.name, each.version) for group in groups for each in group.versions)]
-    await asyncio.gather(*(learn(*each) for each in served if (each in known) is built_in))
+    await asyncio.gather(*(add_group_version(*each) for each in served if (each in known) is built_in))
     return failures

@@ -17,22 +17,24 @@ TOKEN_FILE_SECONDS: Final = 60.0
 Headers = list[tuple[str, str]]
 
 
-class Identity:
+class AuthHeaders:
     def __init__(self, connection: Connection, clock: Clock) -> None:
         self._clock = clock
-        self._given = connection.token
+        self._static_token = connection.token
         self._path = Path(connection.token_file) if connection.token_file else None
         self._token = ""
         self._read_at = -TOKEN_FILE_SECONDS
-        self._login = basic(connection.username, connection.password) if connection.username else ""
-        self._impersonation = _impersonation(connection)
+        self._basic_auth = (
+            basic_auth_header(connection.username, connection.password) if connection.username else ""
+        )
+        self._impersonation = _impersonation_headers(connection)
 
     def headers(self, plugins_token: str = "") -> Headers:
         """Returns the authentication headers. ``plugins_token`` comes from an exec plugin. Raises
         KubeconfigError if the token file has no token.
         """
         token = plugins_token or self._current_token()
-        authorization = f"Bearer {token}" if token else self._login
+        authorization = f"Bearer {token}" if token else self._basic_auth
         if not authorization:
             return self._impersonation
         return [("Authorization", authorization), *self._impersonation]
@@ -40,38 +42,38 @@ class Identity:
     def _current_token(self) -> str:
         now = self._clock.monotonic()
         if self._path is not None and now - self._read_at >= TOKEN_FILE_SECONDS:
-            self._token = self._read(self._path) or self._token
+            self._token = self._read_token_file(self._path) or self._token
             self._read_at = now
-        return self._token or self._given
+        return self._token or self._static_token
 
-    def _read(self, path: Path) -> str:
+    def _read_token_file(self, path: Path) -> str:
         """Returns the token in the file, or an empty string if the file is unusable but another token is available."""
         try:
             found = text.decode(path.read_bytes()).strip()
-            why = _fault(found)
+            why = _validate_token(found)
         except OSError as error:
             found, why = "", error.strerror or str(error)
         except text.EncodingError as error:
             found, why = "", str(error)
-        if why and not (self._token or self._given):
+        if why and not (self._token or self._static_token):
             raise KubeconfigError(f"unable to read token file {path}: {why}", path)
         if why:
             get_logger(__name__).warning("unable to rotate token", path=str(path), why=why)
         return "" if why else found
 
 
-def _fault(token: str) -> str:
+def _validate_token(token: str) -> str:
     if not token:
         return "it is empty"
     return "the token has spaces or line breaks in it" if len(token.split()) > 1 else ""
 
 
-def basic(user: str, password: str) -> str:
+def basic_auth_header(user: str, password: str) -> str:
     """Returns the Authorization header value for HTTP basic authentication."""
     return f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"
 
 
-def _impersonation(connection: Connection) -> Headers:
+def _impersonation_headers(connection: Connection) -> Headers:
     if not connection.impersonate_user:
         return []
     headers = [("Impersonate-User", connection.impersonate_user)]

@@ -7,10 +7,10 @@ from typing import Final
 
 from kube.base.metrics import Metrics
 
-_SECONDS: Final = (0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 15.0, 30.0, 60.0)
+_DURATION_BUCKETS: Final = (0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 15.0, 30.0, 60.0)
 
 
-class Attempt:
+class RequestOutcome:
     """An outgoing request. ``code`` is the HTTP status, or ``<error>`` if there was no response."""
 
     __slots__ = ("code",)
@@ -28,13 +28,13 @@ class RestMetrics:
             "rest_client_request_duration_seconds",
             "Latency of requests to other servers.",
             ("verb", "host"),
-            _SECONDS,
+            _DURATION_BUCKETS,
         )
 
     @contextmanager
-    def measured(self, method: str, host: str) -> Iterator[Attempt]:
+    def measure_request(self, method: str, host: str) -> Iterator[RequestOutcome]:
         """Counts a request and measures the time until its response begins."""
-        attempt, began = Attempt(), perf_counter()
+        attempt, began = RequestOutcome(), perf_counter()
         try:
             yield attempt
         finally:

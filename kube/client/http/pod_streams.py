@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kube.apimachinery import errors, serializer
 from kube.apimachinery.meta.v1 import Status
 from kube.base.streams import write_and_drain
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport
@@ -28,7 +28,7 @@ _V5: Final = "v5.channel.k8s.io"
 _END_OF_INPUT: Final = b"\xff\x00"
 _STDOUT, _STDERR, _STATUS = 1, 2, 3
 _DATA, _ERROR = 0, 1
-_PIECE: Final = 32 * 1024
+_CHUNK_SIZE: Final = 32 * 1024
 _LINGER_SECONDS: Final = 5.0
 """The protocol cannot signal a close or half-close to the pod. After the local peer stops sending, the
 connection is therefore closed once the pod has been silent for this long.
@@ -42,29 +42,31 @@ class HTTPPodStreams:
         self._transport = transport
 
     def logs(self, request: Request) -> AsyncGenerator[bytes, None]:
-        return self._transport.stream(_encode(request), request)
+        return self._transport.stream(_encode_stream_request(request), request)
 
     async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
         received = {channel: bytearray() for channel in (_STDOUT, _STDERR, _STATUS)}
-        socket = await self._transport.websocket(_encode(request), request, (_V5,) if stdin else (_V5, _V4))
+        socket = await self._transport.open_websocket(
+            _encode_stream_request(request), request, (_V5,) if stdin else (_V5, _V4)
+        )
         async with socket, TaskOwner("exec") as tasks:
             if stdin:
                 tasks.start(_send_input(socket, stdin), name="stdin")
             async for message in socket:
                 if isinstance(message.data, bytes) and message.data[:1] and message.data[0] in received:
                     received[message.data[0]] += message.data[1:]
-        return _exit_code(bytes(received[_STATUS])), bytes(received[_STDOUT]), bytes(received[_STDERR])
+        return _parse_exit_code(bytes(received[_STATUS])), bytes(received[_STDOUT]), bytes(received[_STDERR])
 
     async def forward(
         self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        socket = await self._transport.websocket(_encode(request), request, (_V4,))
+        socket = await self._transport.open_websocket(_encode_stream_request(request), request, (_V4,))
         skipped = {_DATA: 2, _ERROR: 2}  # each channel starts with the two-byte port number
         refusal, count = b"", 0
 
         async def send() -> None:
             with suppress(OSError):
-                while piece := await reader.read(_PIECE):
+                while piece := await reader.read(_CHUNK_SIZE):
                     await socket.send_bytes(bytes((_DATA,)) + piece)
             before = None
             while before != count or writer.transport.get_write_buffer_size():
@@ -89,17 +91,17 @@ class HTTPPodStreams:
         async with socket, TaskOwner("port-forward") as tasks:
             receiving = tasks.start(receive(), name="receive")
             tasks.start(send(), name="send")
-            await ended(receiving)
+            await wait_for_task(receiving)
         if refusal:
             raise errors.service_unavailable(refusal.decode(errors="replace"))
 
 
-def _encode(request: Request) -> HTTPRequest:
+def _encode_stream_request(request: Request) -> HTTPRequest:
     path = request.resource.path(request.namespace, request.name, request.subresource)
-    return HTTPRequest("GET", path, tuple(_query(request.body)), b"", "")
+    return HTTPRequest("GET", path, tuple(_encode_query(request.body)), b"", "")
 
 
-def _query(options: Any) -> Iterator[tuple[str, str]]:
+def _encode_query(options: Any) -> Iterator[tuple[str, str]]:
     for field, name in zip(options.__struct_fields__, options.__struct_encode_fields__, strict=True):
         value = getattr(options, field)
         if name not in ("kind", "apiVersion") and value is not False and value not in (None, ""):
@@ -109,12 +111,12 @@ def _query(options: Any) -> Iterator[tuple[str, str]]:
 
 async def _send_input(socket: "ClientWebSocketResponse", data: bytes) -> None:
     with suppress(OSError):  # the command may exit without reading all input
-        for start in range(0, len(data), _PIECE):
-            await socket.send_bytes(b"\x00" + data[start : start + _PIECE])
+        for start in range(0, len(data), _CHUNK_SIZE):
+            await socket.send_bytes(b"\x00" + data[start : start + _CHUNK_SIZE])
         await socket.send_bytes(_END_OF_INPUT)
 
 
-def _exit_code(data: bytes) -> int:
+def _parse_exit_code(data: bytes) -> int:
     """Returns the exit code from a command's final Status. Raises ApiError if the command did not complete."""
     try:
         status = serializer.decode(Status, data)

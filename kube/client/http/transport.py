@@ -27,14 +27,14 @@ from kube.client.http.codec import (
     TRACED_EVENTS,
     EventReader,
     HTTPRequest,
-    decode_answer,
     decode_error,
+    decode_response,
     encode_request,
 )
-from kube.client.http.identity import Headers, Identity
+from kube.client.http.identity import AuthHeaders, Headers
 from kube.client.http.metrics import RestMetrics
 from kube.client.interface import Request, WatchSink
-from kube.client.kubeconfig.connection import Connection, server_url
+from kube.client.kubeconfig.connection import Connection, normalize_server_url
 from kube.client.kubeconfig.exec_credential import Credential, ExecPlugin
 from kube.client.tls import tls_context
 
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     import aiohttp
     import yarl
 
-    from kube.base.outgoing.connections import Connections
+    from kube.base.outgoing.connections import ConnectionPool
 
 T = TypeVar("T")
 
@@ -64,17 +64,17 @@ MAX_RATIO: Final = 100
 that, the read is retried without compression, so memory use is bounded by what the server actually sends.
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
-_ENDLESS: Final = Request(verb="watch", resource=BUILTIN[0])
+_NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])
 """A placeholder watch request, passed as ``watch_of`` to disable the timeout."""
 
 
-class Credentials(Protocol):
+class CredentialProvider(Protocol):
     """A source of credentials that can change during the transport's lifetime."""
 
     async def credential(self) -> Credential:
         """Returns the current credential, as the same object until it changes. Raises KubeconfigError."""
 
-    def forget(self, refused: Credential) -> None:
+    def invalidate(self, refused: Credential) -> None:
         """Invalidates a credential that the server has rejected with 401."""
 
 
@@ -91,7 +91,7 @@ class HTTPTransport:
         connection: Connection,
         *,
         clock: Clock | None = None,
-        credentials: Credentials | None = None,
+        credentials: CredentialProvider | None = None,
         tracer: Tracer | None = None,
         metrics: Metrics | None = None,
     ) -> None:
@@ -102,31 +102,31 @@ class HTTPTransport:
         self.tracer = tracer
         self._metrics = RestMetrics(metrics or Metrics())
         self.connection = connection
-        self._server = server_url(connection.server)
+        self._server = normalize_server_url(connection.server)
         self._host = urlsplit(self._server).netloc.rpartition("@")[2]
         self._clock: Clock = clock if clock is not None else SystemClock()
-        self._connections: Connections | None = None
+        self._connections: ConnectionPool | None = None
         self._tls: ssl.SSLContext | None = None
-        self._tls_of: Credential | None = None
+        self._tls_credential: Credential | None = None
         self._plugin = credentials
         if credentials is None and connection.exec is not None and not connection.has_credentials:
             self._plugin = ExecPlugin(connection, connection.exec, self._clock)
-        self._identity = Identity(connection, self._clock)
-        self._headers_of_all = [("Accept", JSON), ("User-Agent", USER_AGENT)]
+        self._identity = AuthHeaders(connection, self._clock)
+        self._common_headers = [("Accept", JSON), ("User-Agent", USER_AGENT)]
         if tracer is not None:
-            self._headers_of_all.append((TRACED_EVENTS, "true"))
-        self._takes_gzip = not connection.disable_compression
+            self._common_headers.append((TRACED_EVENTS, "true"))
+        self._accepts_gzip = not connection.disable_compression
         self._proxy = ""
         self._failures: tuple[type[Exception], ...] = (OSError, TimeoutError)
         """The exceptions that the HTTP libraries raise if a server is unreachable."""
         self._watches = TaskOwner("watches")
         self._is_closed = False
-        self._streams: dict[_Stream, None] = {}
+        self._streams: dict[_WatchStream, None] = {}
         self._log = get_logger(__name__).bind(server=connection.server)
 
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError."""
-        return decode_answer(request, await self._retrying(self._fetch, request))
+        return decode_response(request, await self._send_with_retries(self._fetch, request))
 
     async def get_raw(self, path: str, query: tuple[tuple[str, str], ...] = ()) -> bytes:
         """Returns the response body for a GET of any path, such as ``/version``, ``/readyz`` or ``/metrics``.
@@ -134,7 +134,7 @@ class HTTPTransport:
         """
         response = await self._send(HTTPRequest("GET", path, query, b"", ""))
         async with response:
-            data = await self._read(response)
+            data = await self._read_body(response)
             if response.status >= 400:
                 text = data.decode("utf-8", "replace").strip()
                 raise ApiError(response.status, "", text or f"{path}: {response.status}")
@@ -142,18 +142,18 @@ class HTTPTransport:
 
     async def send_raw(self, outgoing: HTTPRequest) -> tuple[int, bytes]:
         """Sends a request without a timeout, and returns the status and body. Raises ConnectionFailedError."""
-        async with await self._send(outgoing, watch_of=_ENDLESS) as response:
-            return response.status, await self._read(response)
+        async with await self._send(outgoing, watch_of=_NO_TIMEOUT) as response:
+            return response.status, await self._read_body(response)
 
-    async def watch(self, request: Request, sink: WatchSink) -> "_Stream":
+    async def watch(self, request: Request, sink: WatchSink) -> "_WatchStream":
         """See ``Transport.watch``. Raises ApiError."""
         if self._is_closed:
             await asyncio.sleep(0)  # a tight retry loop must not starve other tasks
             raise ClientClosedError
         if not request.options.timeout_seconds:
             request = replace(request, options=replace(request.options, timeout_seconds=WATCH_TIMEOUT))
-        response = await self._retrying(self._open_watch, request)
-        stream = _Stream(response, sink, request, self)
+        response = await self._send_with_retries(self._open_watch, request)
+        stream = _WatchStream(response, sink, request, self)
         self._streams[stream] = None
         stream.task = self._watches.start(stream.run(), name=f"watch {request.resource.group_resource}")
         return stream
@@ -162,25 +162,25 @@ class HTTPTransport:
         """Yields the response body in chunks, without an overall timeout. Raises ApiError."""
         async with await self._send(outgoing, watch_of=request) as response:
             if not 200 <= response.status < 300:
-                raise await self._error(request, response)
-            async for piece in self._pieces(response):
+                raise await self._read_error(request, response)
+            async for piece in self._iter_body_chunks(response):
                 yield piece
 
-    async def websocket(
+    async def open_websocket(
         self, outgoing: HTTPRequest, request: Request, protocols: Sequence[str]
     ) -> "aiohttp.ClientWebSocketResponse":
         """Opens a WebSocket. Raises ApiError."""
-        credential = await self._credential()
-        connections, url, route = self._route(credential, outgoing)
-        headers = self._headers(credential, "", request)
+        credential = await self._get_credential()
+        connections, url, route = self._prepare_request(credential, outgoing)
+        headers = self._build_headers(credential, "", request)
         try:
-            return await connections.websocket(url, protocols=protocols, headers=headers, **route)
+            return await connections.open_websocket(url, protocols=protocols, headers=headers, **route)
         except _UpgradeRefusedError as refused:
             if refused.code == 401 and self._plugin is not None and credential is not None:
-                self._plugin.forget(credential)
+                self._plugin.invalidate(credential)
             raise decode_error(request, refused.code, refused.body, is_json=True, retry_after=0) from None
         except self._failures as error:
-            raise self._unreachable(error) from error
+            raise self._to_connection_error(error) from error
 
     async def aclose(self) -> None:
         """Stops every watch, calls ``closed`` on each sink, and closes the connections. No watch can be
@@ -195,10 +195,12 @@ class HTTPTransport:
         if connections is not None:
             await connections.aclose()
 
-    def forget(self, stream: "_Stream") -> None:
+    def unregister_stream(self, stream: "_WatchStream") -> None:
         self._streams.pop(stream, None)
 
-    async def _retrying(self, send: Callable[[HTTPRequest, Request], Awaitable[T]], request: Request) -> T:
+    async def _send_with_retries(
+        self, send: Callable[[HTTPRequest, Request], Awaitable[T]], request: Request
+    ) -> T:
         outgoing = encode_request(request)
         for attempt in count(1):
             try:
@@ -219,8 +221,8 @@ class HTTPTransport:
         async with await self._send(outgoing) as response:
             await self._raise_for_status(request, response)
             if request.warnings is not None:
-                request.warnings.extend(_warnings(response.headers.getall("Warning", ())))
-            return await self._read(response)
+                request.warnings.extend(_parse_warning_headers(response.headers.getall("Warning", ())))
+            return await self._read_body(response)
 
     async def _open_watch(self, outgoing: HTTPRequest, request: Request) -> "aiohttp.ClientResponse":
         response = await self._send(outgoing, watch_of=request)
@@ -231,7 +233,7 @@ class HTTPTransport:
         if 200 <= response.status < 300:
             return
         async with response:
-            error, delay = await self._error(request, response), _retry_after(response.headers)
+            error, delay = await self._read_error(request, response), _parse_retry_after(response.headers)
         if delay is not None and (
             response.status == 429 or (response.status >= 500 and response.method == "GET")
         ):
@@ -242,41 +244,41 @@ class HTTPTransport:
         """Returns the response with its body unread. After a 401, retries once with a new credential from the
         exec plugin.
         """
-        credential = await self._credential()
-        response = await self._send_as(credential, outgoing, watch_of)
+        credential = await self._get_credential()
+        response = await self._send_with_credential(credential, outgoing, watch_of)
         if response.status == 401 and self._plugin is not None and credential is not None:
             response.release()
-            self._plugin.forget(credential)
-            response = await self._send_as(await self._credential(), outgoing, watch_of)
+            self._plugin.invalidate(credential)
+            response = await self._send_with_credential(await self._get_credential(), outgoing, watch_of)
         return response
 
-    async def _send_as(
+    async def _send_with_credential(
         self, credential: Credential | None, outgoing: HTTPRequest, watch_of: Request | None
     ) -> "aiohttp.ClientResponse":
-        connections, url, route = self._route(credential, outgoing)
+        connections, url, route = self._prepare_request(credential, outgoing)
         try:
-            with self._metrics.measured(outgoing.method, self._host) as attempt:
+            with self._metrics.measure_request(outgoing.method, self._host) as attempt:
                 response = await connections.request(
                     outgoing.method,
                     url,
                     data=outgoing.body or None,
-                    headers=self._headers(credential, outgoing.content_type, watch_of),
-                    timeout=self._timeout(watch_of),
+                    headers=self._build_headers(credential, outgoing.content_type, watch_of),
+                    timeout=self._build_timeout(watch_of),
                     **route,
                 )
                 attempt.code = response.status
             return response
         except self._failures as error:
-            raise self._unreachable(error) from error
+            raise self._to_connection_error(error) from error
 
-    def _route(
+    def _prepare_request(
         self, credential: Credential | None, outgoing: HTTPRequest
-    ) -> "tuple[Connections, yarl.URL, dict[str, Any]]":
+    ) -> "tuple[ConnectionPool, yarl.URL, dict[str, Any]]":
         """Returns the connection pool, the URL, and the proxy and TLS arguments for a request."""
         import yarl  # noqa: PLC0415  # importing yarl and aiohttp takes 0.2 s
 
         if self._connections is None:
-            self._connections = self._open()
+            self._connections = self._create_connection_pool()
         connection = self.connection
         url = f"{self._server}{quote(outgoing.path, safe='/:@!$&()*+,;=~')}"
         if outgoing.query:
@@ -288,33 +290,33 @@ class HTTPTransport:
                 route["server_hostname"] = connection.tls_server_name
         return self._connections, yarl.URL(url, encoded=True), route
 
-    def _open(self) -> "Connections":
+    def _create_connection_pool(self) -> "ConnectionPool":
         """Creates the connection pool, and selects the proxy from the kubeconfig or environment. Raises
         KubeconfigError.
         """
-        from kube.base.outgoing.connections import FAILURES, Connections  # noqa: PLC0415  # imports aiohttp
+        from kube.base.outgoing.connections import FAILURES, ConnectionPool  # noqa: PLC0415  # imports aiohttp
 
         self._failures = FAILURES
         try:
             self._proxy = self.connection.proxy_url or proxy.from_environment(self._server, os.environ)
         except proxy.ProxyError as error:
             raise KubeconfigError(str(error)) from None
-        return Connections(raise_for_status=self._check_upgrade)
+        return ConnectionPool(raise_for_status=self._check_upgrade)
 
-    async def _read(self, response: "aiohttp.ClientResponse") -> bytes:
-        return b"".join([piece async for piece in self._pieces(response)])
+    async def _read_body(self, response: "aiohttp.ClientResponse") -> bytes:
+        return b"".join([piece async for piece in self._iter_body_chunks(response)])
 
-    async def _pieces(self, response: "aiohttp.ClientResponse") -> AsyncGenerator[bytes, None]:
+    async def _iter_body_chunks(self, response: "aiohttp.ClientResponse") -> AsyncGenerator[bytes, None]:
         content = response.content
         try:
             async for piece in content.iter_any():
                 if content.total_bytes > MAX_INFLATED + MAX_RATIO * content.total_raw_bytes:
-                    self._takes_gzip = False
+                    self._accepts_gzip = False
                     what = f"the response inflates to more than {MAX_RATIO} times its size"
                     raise ConnectionFailedError(f"{self._server}: {what}", broken=True)
                 yield piece
         except self._failures as error:
-            raise self._unreachable(error) from error
+            raise self._to_connection_error(error) from error
 
     async def _check_upgrade(self, response: "aiohttp.ClientResponse") -> None:
         """Raises an error with the server's reason for rejecting a WebSocket upgrade, which aiohttp's own
@@ -322,19 +324,19 @@ class HTTPTransport:
         """
         if response.status >= 400 and "Upgrade" in response.request_info.headers:
             async with response:
-                raise _UpgradeRefusedError(response.status, await self._read(response))
+                raise _UpgradeRefusedError(response.status, await self._read_body(response))
 
-    async def _error(self, request: Request, response: "aiohttp.ClientResponse") -> ApiError:
-        data = await self._read(response)
+    async def _read_error(self, request: Request, response: "aiohttp.ClientResponse") -> ApiError:
+        data = await self._read_body(response)
         return decode_error(
             request,
             response.status,
             data,
             is_json=response.content_type == JSON,
-            retry_after=_retry_after(response.headers) or 0,
+            retry_after=_parse_retry_after(response.headers) or 0,
         )
 
-    def _unreachable(self, error: BaseException) -> ConnectionFailedError:
+    def _to_connection_error(self, error: BaseException) -> ConnectionFailedError:
         cause = error.__cause__ if isinstance(error.__cause__, OSError) else error
         refused = (
             isinstance(cause, ConnectionRefusedError) or getattr(error, "error_code", 0) == SOCKS_REFUSED
@@ -346,10 +348,10 @@ class HTTPTransport:
             what = "the connection was closed immediately"
         via = f" through the proxy {urlsplit(self._proxy).netloc.rpartition('@')[2]}" if self._proxy else ""
         return ConnectionFailedError(
-            f"{self._server}{via}: {what}", refused=refused, broken=_is_broken(error)
+            f"{self._server}{via}: {what}", refused=refused, broken=_is_connection_broken(error)
         )
 
-    def _timeout(self, watch_of: Request | None) -> "aiohttp.ClientTimeout":
+    def _build_timeout(self, watch_of: Request | None) -> "aiohttp.ClientTimeout":
         import aiohttp  # noqa: PLC0415  # already imported at this point
 
         if watch_of is None:
@@ -360,37 +362,39 @@ class HTTPTransport:
 
     # Credentials
 
-    async def _credential(self) -> Credential | None:
+    async def _get_credential(self) -> Credential | None:
         return await self._plugin.credential() if self._plugin is not None else None
 
-    def _headers(self, credential: Credential | None, content_type: str, watch_of: Request | None) -> Headers:
-        headers = [*self._headers_of_all]
+    def _build_headers(
+        self, credential: Credential | None, content_type: str, watch_of: Request | None
+    ) -> Headers:
+        headers = [*self._common_headers]
         # A gzipped watch consists of many gzip members, and older aiohttp versions decode only the first.
-        if watch_of is not None or not self._takes_gzip:
+        if watch_of is not None or not self._accepts_gzip:
             headers.append(("Accept-Encoding", "identity"))
         if self.tracer is not None:
-            headers += self.tracer.headers(CURRENT.get()).items()
+            headers += self.tracer.to_headers(CURRENT.get()).items()
         if content_type:
             headers.append(("Content-Type", content_type))
         return headers + self._identity.headers(credential.token if credential is not None else "")
 
     def _tls_context(self, credential: Credential | None) -> ssl.SSLContext:
         """Returns the TLS context, which all connections share until the plugin returns a new certificate."""
-        if self._tls is None or self._tls_of is not credential:
+        if self._tls is None or self._tls_credential is not credential:
             pair = (
                 (credential.client_certificate_data, credential.client_key_data) if credential else ("", "")
             )
             self._tls = tls_context(self.connection, *(part.encode() for part in pair))
-            self._tls_of = credential
+            self._tls_credential = credential
         return self._tls
 
 
-class _Stream:
+class _WatchStream:
     """A running watch. It reads the response in its own task, and delivers all events that have arrived as
     one batch.
     """
 
-    __slots__ = ("_objects", "_over", "_response", "_transport", "sink", "task")
+    __slots__ = ("_is_cancelled", "_objects", "_response", "_transport", "sink", "task")
 
     def __init__(
         self, response: "aiohttp.ClientResponse", sink: WatchSink, request: Request, transport: HTTPTransport
@@ -400,26 +404,26 @@ class _Stream:
         self._response = response
         self._objects = request.resource.objects
         self._transport = transport
-        self._over = False
+        self._is_cancelled = False
 
     def cancel(self) -> None:
         """See ``WatchHandle.cancel``."""
-        self._over = True
+        self._is_cancelled = True
         self._response.close()
-        self._transport.forget(self)
+        self._transport.unregister_stream(self)
         if self.task is not None:
             self.task.cancel()
 
     async def run(self) -> None:
         try:
-            ended, error = await self._pump()
+            ended, error = await self._deliver_events()
         finally:
             self._response.close()
-            self._transport.forget(self)
-        if ended and not self._over:
+            self._transport.unregister_stream(self)
+        if ended and not self._is_cancelled:
             self.sink.closed(error)
 
-    async def _pump(self) -> tuple[bool, ApiError | None]:
+    async def _deliver_events(self) -> tuple[bool, ApiError | None]:
         """Delivers events until the stream ends. Returns whether the server, rather than the sink, ended it,
         and any error.
         """
@@ -444,7 +448,7 @@ class _RetryAfterError(Exception):
         self.seconds = seconds
 
 
-def _is_broken(error: BaseException) -> bool:
+def _is_connection_broken(error: BaseException) -> bool:
     """Returns whether an established connection was closed or reset before the response was complete."""
     import aiohttp  # noqa: PLC0415  # already imported at this point
 
@@ -461,7 +465,7 @@ class _UpgradeRefusedError(Exception):
         self.body = body
 
 
-def _warnings(headers: Iterable[str]) -> list[str]:
+def _parse_warning_headers(headers: Iterable[str]) -> list[str]:
     """Returns the messages from Warning headers of the form ``299 - "text"``. A proxy may have joined several
     with commas.
     """
@@ -469,7 +473,7 @@ def _warnings(headers: Iterable[str]) -> list[str]:
     return [re.sub(r"\\(.)", r"\1", text) for text in texts]
 
 
-def _retry_after(headers: Mapping[str, str]) -> int | None:
+def _parse_retry_after(headers: Mapping[str, str]) -> int | None:
     """Returns the Retry-After header in seconds, or None if it is missing or a date."""
     text = headers.get("Retry-After", "").strip()
     return int(text) if text.isascii() and text.isdecimal() else None

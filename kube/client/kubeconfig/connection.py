@@ -114,7 +114,7 @@ class Connection(Struct, frozen=True):
         return f"Connection(server={self.server!r}, namespace={self.namespace!r})"
 
 
-def typed(kind: type[S], entry: Mapping[str, Any], what: str) -> S:
+def decode_entry(kind: type[S], entry: Mapping[str, Any], what: str) -> S:
     """Converts a kubeconfig entry to the given type. Raises KubeconfigError."""
     present = {
         name: "".join(value.split()) if name.endswith("-data") and isinstance(value, str) else value
@@ -124,10 +124,10 @@ def typed(kind: type[S], entry: Mapping[str, Any], what: str) -> S:
     try:
         return msgspec.convert(present, kind)
     except msgspec.ValidationError as error:
-        raise KubeconfigError(f"{what}: {error}{_remedy(str(error), entry)}") from None
+        raise KubeconfigError(f"{what}: {error}{_suggest_fix(str(error), entry)}") from None
 
 
-def _remedy(problem: str, entry: Mapping[str, Any]) -> str:
+def _suggest_fix(problem: str, entry: Mapping[str, Any]) -> str:
     if problem.startswith("Expected `str`, got"):
         return ": write the value in quotes"
     if "base64" in problem and any("-----BEGIN" in str(value) for value in entry.values()):
@@ -135,31 +135,31 @@ def _remedy(problem: str, entry: Mapping[str, Any]) -> str:
     return ""
 
 
-def connect(context: Context, cluster: Cluster, user: User) -> Connection:
+def build_connection(context: Context, cluster: Cluster, user: User) -> Connection:
     """Builds the connection, reading the files that the entries refer to. Raises a single EntryError that
     lists all problems and is located at the first.
     """
     in_cluster, in_user = ("clusters", context.cluster), ("users", context.user)
     problems = {
-        **{why: (*in_cluster, name) for name, why in _cluster_problems(context.cluster, cluster)},
-        **{why: (*in_user, name) for name, why in _user_problems(context.user, user)},
+        **{why: (*in_cluster, name) for name, why in _validate_cluster(context.cluster, cluster)},
+        **{why: (*in_user, name) for name, why in _validate_user(context.user, user)},
     }
     if problems:
         raise EntryError("; ".join(problems), at=next(iter(problems.values())))
-    with _at(*in_cluster, "server"):
-        server = server_url(cluster.server)
-    with _at(*in_cluster, "proxy-url"):
-        proxy_url = cluster.proxy_url and proxy.checked(cluster.proxy_url, "proxy-url")
-    with _at(*in_cluster, "certificate-authority"):
-        ca = cluster.certificate_authority_data or _read(
+    with _locate_errors(*in_cluster, "server"):
+        server = normalize_server_url(cluster.server)
+    with _locate_errors(*in_cluster, "proxy-url"):
+        proxy_url = cluster.proxy_url and proxy.validate_proxy_url(cluster.proxy_url, "proxy-url")
+    with _locate_errors(*in_cluster, "certificate-authority"):
+        ca = cluster.certificate_authority_data or _read_referenced_file(
             cluster.certificate_authority, "certificate-authority", context.cluster
         )
-    with _at(*in_user, "client-certificate"):
-        certificate = user.client_certificate_data or _read(
+    with _locate_errors(*in_user, "client-certificate"):
+        certificate = user.client_certificate_data or _read_referenced_file(
             user.client_certificate, "client-cert", context.user
         )
-    with _at(*in_user, "client-key"):
-        key = user.client_key_data or _read(user.client_key, "client-key", context.user)
+    with _locate_errors(*in_user, "client-key"):
+        key = user.client_key_data or _read_referenced_file(user.client_key, "client-key", context.user)
     extensions = {each.name: each.extension for each in cluster.extensions or ()}
     return Connection(
         server=server,
@@ -185,7 +185,7 @@ def connect(context: Context, cluster: Cluster, user: User) -> Connection:
 
 
 @contextmanager
-def _at(*place: str) -> Iterator[None]:
+def _locate_errors(*place: str) -> Iterator[None]:
     try:
         yield
     except KubeconfigError as error:
@@ -194,7 +194,7 @@ def _at(*place: str) -> Iterator[None]:
         raise EntryError(str(error), None, at=place) from None
 
 
-def server_url(server: str) -> str:
+def normalize_server_url(server: str) -> str:
     """Normalizes a server URL as client-go does. The scheme defaults to HTTP, and the query, fragment and
     trailing slashes are removed.
 
@@ -211,7 +211,7 @@ def server_url(server: str) -> str:
     return urlunsplit((parts.scheme, parts.netloc, parts.path.rstrip("/"), "", ""))
 
 
-def _cluster_problems(name: str, cluster: Cluster) -> Iterator[tuple[str, str]]:
+def _validate_cluster(name: str, cluster: Cluster) -> Iterator[tuple[str, str]]:
     """Yields a (field name, error message) pair for each invalid field of the cluster entry."""
     if not cluster.server:
         yield "server", f'no server found for cluster "{name}"'
@@ -224,7 +224,7 @@ def _cluster_problems(name: str, cluster: Cluster) -> Iterator[tuple[str, str]]:
         )
 
 
-def _user_problems(name: str, user: User) -> Iterator[tuple[str, str]]:
+def _validate_user(name: str, user: User) -> Iterator[tuple[str, str]]:
     if user.auth_provider is not None:
         yield "auth-provider", f'user "{name}": auth-provider is not supported, use exec'
     if (user.client_certificate or user.client_certificate_data) and not (
@@ -254,7 +254,7 @@ def _user_problems(name: str, user: User) -> Iterator[tuple[str, str]]:
                 yield "exec", f"{field_name} must be specified for {name} to use exec authentication plugin"
 
 
-def _read(path: str, what: str, owner: str) -> bytes:
+def _read_referenced_file(path: str, what: str, owner: str) -> bytes:
     if not path:
         return b""
     try:

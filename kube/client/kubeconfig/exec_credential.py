@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from kube.apimachinery.yaml import yaml_to_json
-from kube.base.child_process import output_of
+from kube.base.child_process import communicate_or_kill
 from kube.base.clock import Clock
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.connection import Connection, ExecConfig
@@ -36,7 +36,7 @@ class Credential(msgspec.Struct, frozen=True, rename="camel"):
     expiration_timestamp: datetime | None = None
 
 
-class _Answer(msgspec.Struct, frozen=True, rename="camel"):
+class _ExecCredentialOutput(msgspec.Struct, frozen=True, rename="camel"):
     api_version: str = ""
     kind: str = ""
     status: Credential | None = None
@@ -58,16 +58,16 @@ class ExecPlugin:
         """Returns the cached credential, running the plugin if it is missing or expired. Raises ExecError."""
         async with self._lock:
             current = self._credential
-            if current is None or self._expired(current):
+            if current is None or self._is_expired(current):
                 current = self._credential = await self._run()
             return current
 
-    def forget(self, refused: Credential) -> None:
+    def invalidate(self, refused: Credential) -> None:
         """Discards a credential that the server rejected, so that the next request runs the plugin again."""
         if self._credential is refused:
             self._credential = None
 
-    def _expired(self, credential: Credential) -> bool:
+    def _is_expired(self, credential: Credential) -> bool:
         expires = credential.expiration_timestamp
         return expires is not None and expires.timestamp() <= self._clock.now()
 
@@ -79,7 +79,7 @@ class ExecPlugin:
         if config.interactive_mode == "Always" and not interactive:
             raise ExecError("exec plugin cannot support interactive mode: standard input is not a terminal")
         environment["KUBERNETES_EXEC_INFO"] = msgspec.json.encode(
-            self._info(interactive=interactive)
+            self._build_exec_info(interactive=interactive)
         ).decode()
         try:
             process = await asyncio.create_subprocess_exec(
@@ -93,12 +93,12 @@ class ExecPlugin:
             hint = f"\n\n{config.install_hint}" if config.install_hint else ""
             what = "not found" if isinstance(error, FileNotFoundError) else f"failed: {error.strerror}"
             raise ExecError(f"exec: executable {config.command} {what}{hint}") from error
-        output, _ = await output_of(process)
+        output, _ = await communicate_or_kill(process)
         if process.returncode:
             raise ExecError(f"exec: executable {config.command} failed with exit code {process.returncode}")
-        return self._read(output)
+        return self._decode_credential(output)
 
-    def _info(self, *, interactive: bool) -> Mapping[str, object]:
+    def _build_exec_info(self, *, interactive: bool) -> Mapping[str, object]:
         """Returns the content of the plugin's ``KUBERNETES_EXEC_INFO`` environment variable."""
         spec: dict[str, object] = {"interactive": interactive}
         if self._config.provide_cluster_info:
@@ -117,9 +117,9 @@ class ExecPlugin:
             }
         return {"apiVersion": self._config.api_version, "kind": "ExecCredential", "spec": spec}
 
-    def _read(self, output: bytes) -> Credential:
+    def _decode_credential(self, output: bytes) -> Credential:
         try:
-            answer = msgspec.convert(_parse(output), _Answer)
+            answer = msgspec.convert(_parse_output(output), _ExecCredentialOutput)
         except (msgspec.MsgspecError, ValueError) as error:
             raise ExecError(f"decoding stdout: {error}") from None
         if answer.api_version != self._config.api_version:
@@ -137,7 +137,7 @@ class ExecPlugin:
         return status
 
 
-def _parse(output: bytes) -> object:
+def _parse_output(output: bytes) -> object:
     """Parses the plugin's output as JSON or YAML. As in client-go, null fields are treated as absent."""
     try:
         tree = msgspec.json.decode(output)

@@ -19,17 +19,24 @@ from msgspec.structs import astuple
 
 from kube.apimachinery import config_files
 from kube.base.logging import get_logger
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.base.wire import pem
 from kube.client.errors import ConfigNotFoundError, ContextNotFoundError, EntryError, KubeconfigError
 from kube.client.kubeconfig import in_cluster
-from kube.client.kubeconfig.connection import Cluster, Connection, Context, User, connect, typed
-from kube.client.kubeconfig.writer import locked, write_tree
+from kube.client.kubeconfig.connection import (
+    Cluster,
+    Connection,
+    Context,
+    User,
+    build_connection,
+    decode_entry,
+)
+from kube.client.kubeconfig.writer import lock_kubeconfig, write_yaml
 
 if TYPE_CHECKING:
     from kube.client import documents
 else:
-    documents = OnDemand("kube.client.documents")
+    documents = LazyModule("kube.client.documents")
 
 Entries = Mapping[str, Mapping[str, Any]]
 Tree = dict[str, Any]
@@ -90,14 +97,14 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
             if not name:
                 why = "no context chosen: the kubeconfig has no current-context"
             raise ContextNotFoundError(
-                _located(self.files, ("contexts" if context else "current-context",), why + there)
+                _add_error_location(self.files, ("contexts" if context else "current-context",), why + there)
             )
         try:
-            return self._connect(name)
+            return self._build_connection(name)
         except KubeconfigError as error:
             at = error.at if isinstance(error, EntryError) else ()
             raise KubeconfigError(
-                _located(self.files, at, f"invalid configuration: {error}"), error.path
+                _add_error_location(self.files, at, f"invalid configuration: {error}"), error.path
             ) from None
 
     def checked_connection(self, context: str | None = None) -> Connection:
@@ -106,8 +113,8 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         entry = self.contexts[context or self.current_context]
         load_key = partial(pem.load_chain, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), made.client_certificate)
         for convert, data, kind, key in (
-            (pem.certificates, made.ca, "cluster", "certificate-authority"),
-            (pem.certificates, made.client_certificate, "user", "client-certificate"),
+            (pem.normalize_certificates, made.ca, "cluster", "certificate-authority"),
+            (pem.normalize_certificates, made.client_certificate, "user", "client-certificate"),
             (load_key, made.client_certificate and made.client_key, "user", "client-key"),
         ):
             try:
@@ -116,15 +123,17 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
             except pem.PEMError as error:
                 given = (self.clusters if kind == "cluster" else self.users)[entry[kind]]
                 at = (f"{kind}s", entry[kind], f"{key}-data" if given.get(f"{key}-data") else key)
-                raise KubeconfigError(_located(self.files, at, f"invalid {key}: {error}")) from None
+                raise KubeconfigError(
+                    _add_error_location(self.files, at, f"invalid {key}: {error}")
+                ) from None
         return made
 
     def is_empty(self) -> bool:
         """Returns whether the kubeconfig has no cluster, user, context or current context."""
         return not (self.clusters or self.users or self.contexts or self.current_context)
 
-    def _connect(self, name: str) -> Connection:
-        chosen = typed(Context, self.contexts[name], f"context {name!r}")
+    def _build_connection(self, name: str) -> Connection:
+        chosen = decode_entry(Context, self.contexts[name], f"context {name!r}")
         missing = {
             kind: f'{kind} "{wanted}" was not found for context "{name}"'
             for kind, wanted, there in (
@@ -137,22 +146,24 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
             missing["cluster"] = f'cluster was not specified for context "{name}"'
         if missing:
             raise EntryError("; ".join(missing.values()), at=("contexts", name, next(iter(missing))))
-        cluster = typed(Cluster, self.clusters[chosen.cluster], f"cluster {chosen.cluster!r}")
-        return connect(chosen, cluster, typed(User, self.users.get(chosen.user, {}), f"user {chosen.user!r}"))
+        cluster = decode_entry(Cluster, self.clusters[chosen.cluster], f"cluster {chosen.cluster!r}")
+        return build_connection(
+            chosen, cluster, decode_entry(User, self.users.get(chosen.user, {}), f"user {chosen.user!r}")
+        )
 
     def to_tree(self) -> Tree:
         """Returns the kubeconfig as a dict in the layout of the file."""
         return {
             "apiVersion": "v1",
             "kind": "Config",
-            "clusters": _named(self.clusters, "cluster"),
-            "users": _named(self.users, "user"),
-            "contexts": _named(self.contexts, "context"),
+            "clusters": _to_named_list(self.clusters, "cluster"),
+            "users": _to_named_list(self.users, "user"),
+            "contexts": _to_named_list(self.contexts, "context"),
             "current-context": self.current_context,
         }
 
 
-def for_cluster(
+def build_kubeconfig(
     name: str,
     server: str,
     *,
@@ -167,12 +178,12 @@ def for_cluster(
     user = user or f"{name}-admin"
     credentials: Tree = {}
     if client_certificate:
-        credentials["client-certificate-data"] = _base64(client_certificate)
-        credentials["client-key-data"] = _base64(client_key)
+        credentials["client-certificate-data"] = _encode_base64(client_certificate)
+        credentials["client-key-data"] = _encode_base64(client_key)
     if token:
         credentials["token"] = token
     context = {"cluster": name, "user": user} | ({"namespace": namespace} if namespace else {})
-    cluster = {"server": server, "certificate-authority-data": _base64(ca)}
+    cluster = {"server": server, "certificate-authority-data": _encode_base64(ca)}
     return Kubeconfig({name: cluster}, {user: credentials}, {name: context}, name)
 
 
@@ -205,7 +216,7 @@ def load(
     config = Kubeconfig()
     for each in found:
         config = config.merged_with(each)
-    account = in_cluster.entries(environ) if config.is_empty() else None
+    account = in_cluster.build_entries(environ) if config.is_empty() else None
     if account is not None:
         cluster, user, context = ({in_cluster.NAME: entry} for entry in account)
         return Kubeconfig(cluster, user, context, in_cluster.NAME)
@@ -216,7 +227,7 @@ def load(
 
 def write(path: str | os.PathLike[str], config: Kubeconfig) -> None:
     """Writes a new file atomically, readable only by its owner. Raises KubeconfigError."""
-    write_tree(Path(path), config.to_tree())
+    write_yaml(Path(path), config.to_tree())
 
 
 def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current: bool = True) -> None:
@@ -225,9 +236,9 @@ def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current
     Raises KubeconfigError.
     """
     path = Path(path)
-    with locked(path):
+    with lock_kubeconfig(path):
         try:
-            tree, _ = _read(path, alone=True)  # an unreadable file is not overwritten
+            tree, _ = _read_kubeconfig_file(path, alone=True)  # an unreadable file is not overwritten
         except ConfigNotFoundError:
             tree = Kubeconfig().to_tree()
         for section, kind, entries in (
@@ -236,71 +247,71 @@ def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current
             ("contexts", "context", config.contexts),
         ):
             kept = [entry for entry in tree.get(section) or [] if entry.get("name") not in entries]
-            tree[section] = kept + _named(entries, kind)
+            tree[section] = kept + _to_named_list(entries, kind)
         if make_current or not tree.get("current-context"):
             tree["current-context"] = config.current_context
-        write_tree(path, tree)
+        write_yaml(path, tree)
 
 
-def remove_from(path: Path, name: str) -> None:
+def remove_entries(path: Path, name: str) -> None:
     """Removes the cluster, user and context with this name from a file, if present. Raises KubeconfigError."""
     if not path.exists():
         return
-    with locked(path):
-        tree, config = _read(path, alone=True)
+    with lock_kubeconfig(path):
+        tree, config = _read_kubeconfig_file(path, alone=True)
         if name in (*config.clusters, *config.users, *config.contexts):
             for section in ("clusters", "users", "contexts"):
                 tree[section] = [entry for entry in tree.get(section) or [] if entry["name"] != name]
             if config.current_context == name:
                 tree["current-context"] = ""
-            write_tree(path, tree)
+            write_yaml(path, tree)
 
 
 # Reading
 
 
-class _ValueFaultError(Exception):
+class _InvalidValueError(Exception):
     """An invalid kubeconfig value. The arguments are the message, followed by the keys and indexes of the
     value's path.
     """
 
 
 def _load_file(path: Path) -> Kubeconfig:
-    return _read(path)[1]
+    return _read_kubeconfig_file(path)[1]
 
 
-def _parse(tree: Tree, path: Path) -> Kubeconfig:
+def _parse_kubeconfig(tree: Tree, path: Path) -> Kubeconfig:
     for name, expected in (("kind", "Config"), ("apiVersion", "v1")):
         if (tree.get(name) or expected) != expected:
-            raise _ValueFaultError(f"its {name} is {tree[name]!r}, not {expected!r}", name)
+            raise _InvalidValueError(f"its {name} is {tree[name]!r}, not {expected!r}", name)
     current = tree.get("current-context") or ""
     if not isinstance(current, str):
-        raise _ValueFaultError("current-context is not a string", "current-context")
+        raise _InvalidValueError("current-context is not a string", "current-context")
     return Kubeconfig(
-        _entries(tree, "clusters", "cluster", path),
-        _entries(tree, "users", "user", path),
-        _entries(tree, "contexts", "context", path),
+        _parse_section(tree, "clusters", "cluster", path),
+        _parse_section(tree, "users", "user", path),
+        _parse_section(tree, "contexts", "context", path),
         current,
         (path,),
     )
 
 
-def _located(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
+def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) -> str:
     """Prefixes the message with the file, line and field for ``EntryError.at``. The first file that has the
     entry is used.
     """
     for path in files if at else ():
         with contextlib.suppress(KubeconfigError, OSError):  # the file may have changed since it was loaded
-            section, steps = _read(path)[0].get(at[0]), cast("config_files.Path", at)
+            section, steps = _read_kubeconfig_file(path)[0].get(at[0]), cast("config_files.Path", at)
             if len(at) > 1:
                 indexes = [index for index, entry in enumerate(section or ()) if entry["name"] == at[1]]
                 section, steps = indexes, (at[0], *indexes, at[0].removesuffix("s"), at[2])
             if section:
-                return str(config_files.fault(path.read_bytes(), str(path), steps, why))
-    return config_files.located(", ".join(map(str, files)), 0, "", why)
+                return str(config_files.error_at(path.read_bytes(), str(path), steps, why))
+    return config_files.format_with_location(", ".join(map(str, files)), 0, "", why)
 
 
-def _read(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
+def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
     """Reads a kubeconfig file. With ``alone``, additional documents, which kubectl would ignore, are an error."""
     try:
         data = path.read_bytes()
@@ -310,74 +321,76 @@ def _read(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
         raise KubeconfigError(f"error loading config file {path}: {error.strerror}", path) from error
     repeated: list[str] = []
     try:
-        found = list(documents.documents(data, repeated))
+        found = list(documents.parse_documents(data, repeated))
     except documents.DocumentError as error:
-        raise _malformed(path, " ".join(str(error).split())) from None
+        raise _malformed_file_error(path, " ".join(str(error).split())) from None
     if len(found) > 1:
         why = f"line {found[1].line} begins a second document, but a kubeconfig has only one"
         if alone:
-            raise _malformed(path, why)
+            raise _malformed_file_error(path, why)
         repeated.append(why)
     for complaint in repeated:
         get_logger(__name__).warning("kubeconfig is ambiguous", path=str(path), why=complaint)
     try:
         tree = msgspec.json.decode(found[0].json) if found else {}
     except (msgspec.DecodeError, RecursionError) as error:
-        raise _malformed(path, str(error)) from None
+        raise _malformed_file_error(path, str(error)) from None
     if not isinstance(tree, dict):
-        raise _malformed(path, "its top level is not a mapping")
+        raise _malformed_file_error(path, "its top level is not a mapping")
     try:
-        return tree, _parse(tree, path)
-    except _ValueFaultError as error:
-        line = config_files.line_of(data, error.args[1:])
-        raise _malformed(path, f"line {line}: {error.args[0]}" if line else error.args[0]) from None
+        return tree, _parse_kubeconfig(tree, path)
+    except _InvalidValueError as error:
+        line = config_files.find_line(data, error.args[1:])
+        raise _malformed_file_error(
+            path, f"line {line}: {error.args[0]}" if line else error.args[0]
+        ) from None
 
 
-def _entries(tree: Tree, section: str, kind: str, path: Path) -> dict[str, Tree]:
+def _parse_section(tree: Tree, section: str, kind: str, path: Path) -> dict[str, Tree]:
     listed = tree.get(section) or []
     found: dict[str, Tree] = {}
     for index, entry in enumerate(listed if isinstance(listed, list) else [None]):
         if not isinstance(entry, dict) or entry.get("name") is None:
-            raise _ValueFaultError(f"{section} is not a list of named entries", section, index)
+            raise _InvalidValueError(f"{section} is not a list of named entries", section, index)
         if not isinstance(entry["name"], str):
-            raise _ValueFaultError(
+            raise _InvalidValueError(
                 f"{section} has the name {entry['name']!r}: write it in quotes", section, index
             )
         name, content = entry["name"], entry.get(kind) or {}
         if not isinstance(content, dict):
-            raise _ValueFaultError(f"{kind} {name!r} is not a mapping", section, index)
+            raise _InvalidValueError(f"{kind} {name!r} is not a mapping", section, index)
         if name in found:
-            raise _ValueFaultError(f"{section} has {name!r} twice: remove or rename one", section, index)
+            raise _InvalidValueError(f"{section} has {name!r} twice: remove or rename one", section, index)
         try:
-            typed(_TYPES[kind], content, f"{kind} {name!r}")
+            decode_entry(_TYPES[kind], content, f"{kind} {name!r}")
         except KubeconfigError as error:
-            steps = config_files.path(str(error).partition("`$")[2].partition("`")[0])
-            raise _ValueFaultError(str(error), section, index, kind, *steps) from None
-        found[name] = _absolute(content, kind, path.parent)
+            steps = config_files.parse_path(str(error).partition("`$")[2].partition("`")[0])
+            raise _InvalidValueError(str(error), section, index, kind, *steps) from None
+        found[name] = _make_paths_absolute(content, kind, path.parent)
     return found
 
 
-def _absolute(entry: Tree, kind: str, folder: Path) -> Tree:
+def _make_paths_absolute(entry: Tree, kind: str, folder: Path) -> Tree:
     base = os.path.abspath(folder)  # noqa: PTH100  # pathlib cannot normalize ".." without resolving symlinks
 
-    def resolved(value: str) -> str:
+    def resolve_path(value: str) -> str:
         return os.path.normpath(os.path.join(base, value))  # noqa: PTH118  # pathlib would resolve symlinks
 
-    entry = {**entry, **{name: resolved(entry[name]) for name in _PATHS[kind] if entry.get(name)}}
+    entry = {**entry, **{name: resolve_path(entry[name]) for name in _PATHS[kind] if entry.get(name)}}
     plugin = entry.get("exec")
     if kind == "user" and plugin and os.sep in (plugin.get("command") or ""):
-        entry["exec"] = {**plugin, "command": resolved(plugin["command"])}
+        entry["exec"] = {**plugin, "command": resolve_path(plugin["command"])}
     return entry
 
 
-def _malformed(path: Path, why: str) -> KubeconfigError:
+def _malformed_file_error(path: Path, why: str) -> KubeconfigError:
     return KubeconfigError(f"error loading config file {path}: {why}", path)
 
 
-def _named(entries: Entries, kind: str) -> list[Tree]:
+def _to_named_list(entries: Entries, kind: str) -> list[Tree]:
     return [{"name": name, kind: dict(entry)} for name, entry in entries.items()]
 
 
-def _base64(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     text: str = msgspec.to_builtins(data)
     return text

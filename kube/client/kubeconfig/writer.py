@@ -18,7 +18,7 @@ LOCK_SECONDS: Final = 10.0
 _RETRY_SECONDS: Final = 0.02
 
 
-def write_tree(path: Path, tree: Mapping[str, Any]) -> None:
+def write_yaml(path: Path, tree: Mapping[str, Any]) -> None:
     """Writes the dict as YAML, atomically and readable only by the owner. Raises KubeconfigError."""
     import yaml  # noqa: PLC0415  # the import takes 10 ms and is rarely needed
 
@@ -43,7 +43,7 @@ def write_text(path: Path, text: str) -> None:
 
 
 @contextlib.contextmanager
-def locked(path: Path) -> Iterator[None]:
+def lock_kubeconfig(path: Path) -> Iterator[None]:
     """Holds the same lock as kubectl, an exclusively created ``.lock`` file. Blocks while another process
     holds it.
 

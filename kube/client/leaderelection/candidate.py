@@ -64,16 +64,16 @@ class Candidate:
         return self.leader == self.identity
 
     @property
-    def runs_out_at(self) -> float:
+    def expires_at(self) -> float:
         """The monotonic time at which the Lease expires unless it is renewed."""
         duration = (self.lease.spec.lease_duration_seconds or 0) if self.lease is not None else 0
         return self._seen_at + duration
 
-    def holds(self, elapsed: float) -> bool:
+    def is_lease_valid(self, elapsed: float) -> bool:
         """Returns whether the Lease is still valid, as far as this candidate knows."""
-        return self.runs_out_at > elapsed
+        return self.expires_at > elapsed
 
-    def read(self, lease: Lease, elapsed: float) -> None:
+    def record_read(self, lease: Lease, elapsed: float) -> None:
         """Records a Lease that was read from the server. If it has changed, its duration restarts now."""
         if self.lease is None or self.lease.spec != lease.spec:
             self._seen_at = elapsed
@@ -81,7 +81,7 @@ class Candidate:
         if not self.is_leader:
             self.leads_until = 0.0
 
-    def wrote(self, lease: Lease, began: float) -> None:
+    def record_write(self, lease: Lease, began: float) -> None:
         """Records a successful write of the Lease. Its duration counts from ``began``, the start of the
         request, because no other candidate can have seen it earlier.
         """
@@ -89,13 +89,16 @@ class Candidate:
         self._seen_at = began
         self.leads_until = began + self._config.renew_deadline if self.is_leader else 0.0
 
-    def may_take(self, elapsed: float) -> bool:
+    def can_acquire(self, elapsed: float) -> bool:
         leader = self.leader
         return (
-            not leader or leader == self.identity or leader in self._predecessors or not self.holds(elapsed)
+            not leader
+            or leader == self.identity
+            or leader in self._predecessors
+            or not self.is_lease_valid(elapsed)
         )
 
-    def claim(self, now: float) -> LeaseSpec:
+    def build_acquire_spec(self, now: float) -> LeaseSpec:
         """Returns the spec that acquires or renews the Lease. A renewal keeps the acquire time, and a
         takeover increments the transition count.
         """
@@ -114,7 +117,7 @@ class Candidate:
             lease_transitions=transitions,
         )
 
-    def resignation(self, now: float) -> LeaseSpec:
+    def build_release_spec(self, now: float) -> LeaseSpec:
         """Returns the spec that releases the Lease, so that another candidate can acquire it immediately."""
         moment = micro_from_seconds(now)
         seen = self.lease.spec if self.lease is not None else LeaseSpec()

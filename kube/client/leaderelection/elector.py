@@ -16,10 +16,10 @@ from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.watch import BOOKMARK, DELETED, AnyWatchEvent
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.base.timers import Timers
 from kube.client.events import NORMAL, EventRecorder
 from kube.client.interface import Options, Request, Transport, WatchHandle, WatchSink
@@ -28,7 +28,7 @@ from kube.client.typed import TypedClient
 
 RELEASE_SECONDS: Final = 1.0
 """How long a stopping leader tries to release the Lease before leaving it to expire."""
-LOST: Final = "the lease for leader election is lost"
+LEASE_LOST_MESSAGE: Final = "the lease for leader election is lost"
 _READS: Final = frozenset(("get", "list"))
 
 
@@ -39,7 +39,7 @@ class LeaderElector:
         self,
         client: TypedClient,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
         *,
         name: str,
         identity: str,
@@ -59,7 +59,7 @@ class LeaderElector:
         self._client = client
         self._clock = clock
         self._elapsed = elapsed if elapsed is not None else clock.monotonic
-        self._chance = chance
+        self._rng = chance
         self._name = name
         self._namespace = namespace
         self._recorder = recorder
@@ -92,15 +92,15 @@ class LeaderElector:
         return self._candidate.is_leader
 
     @property
-    def may_act(self) -> bool:
+    def holds_valid_lease(self) -> bool:
         """Whether this candidate is certain to be the only leader right now."""
         return self._elapsed() < self._candidate.leads_until
 
-    async def until_leading(self) -> None:
-        while not self.may_act:  # usually ends by cancellation
+    async def wait_until_leader(self) -> None:
+        while not self.holds_valid_lease:  # usually ends by cancellation
             await self._clock.sleep(self._config.retry_period)
 
-    def deposed(self) -> None:
+    def mark_lease_lost(self) -> None:
         """Records that another candidate holds the Lease, without waiting for the next renewal to fail."""
         self._candidate.leads_until = 0.0
 
@@ -114,40 +114,40 @@ class LeaderElector:
         async with TaskOwner(f"election {self._name}", on_error=lambda *_: None) as tasks:
             timers = Timers(self._clock, tasks)
             await self._acquire(timers, tasks)
-            self._say("became leader")
+            self._log_and_record_event("became leader")
             leading = tasks.start(lead(), name="lead")
-            renewing = tasks.start(self._renew(timers, tasks), name="renew")
+            renewing = tasks.start(self._renew_until_lost(timers, tasks), name="renew")
             over = asyncio.Event()
             for task in (leading, renewing):
                 task.add_done_callback(lambda _: over.set())
             try:
                 await over.wait()
             finally:
-                await _completed(
-                    tasks.start(self._stand_down(leading, renewing, timers, tasks), name="stand down")
+                await _wait_uninterruptibly(
+                    tasks.start(self._step_down(leading, renewing, timers, tasks), name="stand down")
                 )
             for task in (leading, renewing):
                 if not task.cancelled():
                     task.result()
 
     async def _acquire(self, timers: Timers, tasks: TaskOwner) -> None:
-        while not await self._try(timers, tasks, self._config.renew_deadline):
-            if not await self._vacancy(timers, tasks):
-                await self._clock.sleep(self._config.retry_period * (1 + self._chance.random() * JITTER))
+        while not await self._try_acquire_or_renew(timers, tasks, self._config.renew_deadline):
+            if not await self._wait_for_vacancy(timers, tasks):
+                await self._clock.sleep(self._config.retry_period * (1 + self._rng.random() * JITTER))
 
-    async def _vacancy(self, timers: Timers, tasks: TaskOwner) -> bool:
+    async def _wait_for_vacancy(self, timers: Timers, tasks: TaskOwner) -> bool:
         """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first."""
-        if self._candidate.may_take(self._elapsed()):
+        if self._candidate.can_acquire(self._elapsed()):
             return False  # the attempt failed for another reason
-        follower = _Follower(self._candidate, self._elapsed, timers)
-        watching = tasks.start(self._watch(follower), name="watch")
+        follower = _LeaseWatcher(self._candidate, self._elapsed, timers)
+        watching = tasks.start(self._watch_lease(follower), name="watch")
         try:
             return await follower.vacant
         finally:
             follower.close()
-            await _end(watching)
+            await _cancel_and_wait(watching)
 
-    async def _watch(self, follower: "_Follower") -> None:
+    async def _watch_lease(self, follower: "_LeaseWatcher") -> None:
         lease = self._candidate.lease
         assert lease is not None
         options = Options(
@@ -157,18 +157,18 @@ class LeaderElector:
             verb="watch", resource=self._client.resource(Lease), namespace=self._namespace, options=options
         )
         try:
-            follower.follows(await self._client.transport.watch(request, follower))
+            follower.set_watch_handle(await self._client.transport.watch(request, follower))
         except ApiError as error:
             follower.closed(error)
 
-    async def _renew(self, timers: Timers, tasks: TaskOwner) -> None:
+    async def _renew_until_lost(self, timers: Timers, tasks: TaskOwner) -> None:
         """Keeps renewing the Lease. Returns when another candidate holds it or a renewal misses the deadline."""
         candidate, retry = self._candidate, self._config.retry_period
         pause = retry
         while True:
             await self._clock.sleep(pause)
             left = candidate.leads_until - self._elapsed()
-            if left > 0 and await self._try(timers, tasks, left):
+            if left > 0 and await self._try_acquire_or_renew(timers, tasks, left):
                 pause = retry
                 continue
             left = candidate.leads_until - self._elapsed()
@@ -177,21 +177,25 @@ class LeaderElector:
                 return
             pause = min(retry, left)
 
-    async def _try(self, timers: Timers, tasks: TaskOwner, seconds: float) -> bool:
+    async def _try_acquire_or_renew(self, timers: Timers, tasks: TaskOwner, seconds: float) -> bool:
         """Makes one attempt to acquire or renew the Lease, with a timeout of ``seconds``."""
         attempt = tasks.start(self._acquire_or_renew(), name="try")
-        timer = timers.after(seconds, attempt.cancel)
+        timer = timers.call_later(seconds, attempt.cancel)
         try:
             await asyncio.gather(attempt, return_exceptions=True)
         finally:
             timer.cancel()
-        self._report()
+        self._report_leader_change()
         return False if attempt.cancelled() else attempt.result()
 
     async def _acquire_or_renew(self) -> bool:
         candidate = self._candidate
         try:
-            if candidate.lease is not None and candidate.may_take(self._elapsed()) and await self._claim():
+            if (
+                candidate.lease is not None
+                and candidate.can_acquire(self._elapsed())
+                and await self._claim_lease()
+            ):
                 return True
             try:
                 lease = await self._client.get(Lease, self._name, namespace=self._namespace)
@@ -199,64 +203,64 @@ class LeaderElector:
                 if not is_not_found(error):
                     raise
                 # The Lease was deleted. Its holder recreates it at the next renewal.
-                return candidate.may_take(self._elapsed()) and await self._create()
-            candidate.read(lease, self._elapsed())
-            return candidate.may_take(self._elapsed()) and await self._claim()
+                return candidate.can_acquire(self._elapsed()) and await self._create_lease()
+            candidate.record_read(lease, self._elapsed())
+            return candidate.can_acquire(self._elapsed()) and await self._claim_lease()
         except ApiError as error:
             self._log.info("lease could not be acquired or renewed", error=str(error))
             return False
 
-    async def _create(self) -> bool:
+    async def _create_lease(self) -> bool:
         self._candidate.lease = None
         began = self._elapsed()
         lease = Lease(
             metadata=ObjectMeta(name=self._name, namespace=self._namespace),
-            spec=self._candidate.claim(self._clock.now()),
+            spec=self._candidate.build_acquire_spec(self._clock.now()),
         )
-        self._candidate.wrote(await self._client.create(lease), began)
+        self._candidate.record_write(await self._client.create(lease), began)
         return True
 
-    async def _claim(self) -> bool:
+    async def _claim_lease(self) -> bool:
         """Updates the Lease with this candidate as its holder. Returns False on failure, such as a conflict."""
         try:
-            await self._write(self._candidate.claim(self._clock.now()))
+            await self._update_lease(self._candidate.build_acquire_spec(self._clock.now()))
         except ApiError as error:
             self._log.info("lease could not be updated", error=str(error))
             return False
         return True
 
-    async def _write(self, spec: LeaseSpec) -> None:
+    async def _update_lease(self, spec: LeaseSpec) -> None:
         """Updates the Lease. Raises ApiError (Conflict) if it has changed since it was last seen."""
         seen, began = self._candidate.lease, self._elapsed()
         assert seen is not None
-        self._candidate.wrote(await self._client.update(replace(seen, spec=spec)), began)
+        self._candidate.record_write(await self._client.update(replace(seen, spec=spec)), began)
 
-    async def _stand_down(
+    async def _step_down(
         self, leading: "asyncio.Task[None]", renewing: "asyncio.Task[None]", timers: Timers, tasks: TaskOwner
     ) -> None:
-        await _end(leading)
-        await _end(renewing)
-        self._say("stopped leading")
+        await _cancel_and_wait(leading)
+        await _cancel_and_wait(renewing)
+        self._log_and_record_event("stopped leading")
         if self._config.release_on_cancel and self._candidate.is_leader:
-            release = tasks.start(self._release(), name="release")
-            timer = timers.after(RELEASE_SECONDS, release.cancel)
-            await ended(release)
+            release = tasks.start(self._release_lease(), name="release")
+            timer = timers.call_later(RELEASE_SECONDS, release.cancel)
+            await wait_for_task(release)
             timer.cancel()
-            self._report()
+            self._report_leader_change()
 
-    async def _release(self) -> None:
+    async def _release_lease(self) -> None:
         candidate = self._candidate
         try:
             # A cancelled renewal may still have been stored, so the last seen version may be stale.
-            candidate.read(
+            candidate.record_read(
                 await self._client.get(Lease, self._name, namespace=self._namespace), self._elapsed()
             )
             if candidate.is_leader:
-                await self._write(candidate.resignation(self._clock.now()))
+                await self._update_lease(candidate.build_release_spec(self._clock.now()))
         except ApiError as error:
             self._log.warning("lease could not be released", error=str(error))
 
-    def _report(self) -> None:
+    def _report_leader_change(self) -> None:
         leader = self._candidate.leader
         if leader != self._reported:
             self._reported = leader
@@ -264,14 +268,14 @@ class LeaderElector:
             if self._on_new_leader is not None:
                 self._on_new_leader(leader)
 
-    def _say(self, what: str) -> None:
+    def _log_and_record_event(self, what: str) -> None:
         self._log.info(what)
         if self._recorder is not None and self._candidate.lease is not None:
             message = f"{self._candidate.identity} {what}"
             self._recorder.event(self._candidate.lease, NORMAL, "LeaderElection", message)
 
 
-class _Follower:
+class _LeaseWatcher:
     """Watches a Lease that another candidate holds. ``vacant`` resolves to True when the Lease can be taken,
     or False if the watch breaks.
     """
@@ -282,20 +286,20 @@ class _Follower:
         self._elapsed = elapsed
         self._timers = timers
         self._handle: WatchHandle | None = None
-        self._arm()
+        self._arm_expiry_timer()
 
-    def _arm(self) -> None:
+    def _arm_expiry_timer(self) -> None:
         """Sets a timer for the currently known expiry. The frequent renewals do not reset the timer."""
-        left = self._candidate.runs_out_at - self._elapsed()
-        self._timer = self._timers.after(max(left, 0.001), self._look)
+        left = self._candidate.expires_at - self._elapsed()
+        self._timer = self._timers.call_later(max(left, 0.001), self._check_expiry)
 
-    def _look(self) -> None:
-        if self._candidate.may_take(self._elapsed()):
-            self._end(vacant=True)
+    def _check_expiry(self) -> None:
+        if self._candidate.can_acquire(self._elapsed()):
+            self._set_result(vacant=True)
         else:
-            self._arm()
+            self._arm_expiry_timer()
 
-    def follows(self, handle: WatchHandle) -> None:
+    def set_watch_handle(self, handle: WatchHandle) -> None:
         self._handle = handle
         if self.vacant.done():
             handle.cancel()
@@ -305,16 +309,16 @@ class _Follower:
             # A deleted Lease is still honoured, because its holder only notices the deletion at the next
             # renewal.
             if event.type not in (BOOKMARK, DELETED):
-                self._candidate.read(event.object, self._elapsed())
-        if self._candidate.may_take(self._elapsed()):
-            self._end(vacant=True)
+                self._candidate.record_read(event.object, self._elapsed())
+        if self._candidate.can_acquire(self._elapsed()):
+            self._set_result(vacant=True)
         return not self.vacant.done()
 
     def closed(self, error: ApiError | None) -> None:
         """Ends the wait. After a watch timeout, the Lease is read again immediately."""
-        self._end(vacant=error is None)
+        self._set_result(vacant=error is None)
 
-    def _end(self, *, vacant: bool) -> None:
+    def _set_result(self, *, vacant: bool) -> None:
         if not self.vacant.done():
             self.vacant.set_result(vacant)
 
@@ -336,7 +340,7 @@ class LeaderTransport:
         self._transport = transport
         self._elector = elector
 
-    def over(self, transport: Transport) -> "LeaderTransport":
+    def wrap_transport(self, transport: Transport) -> "LeaderTransport":
         """Wraps another transport so that it is fenced by the same elector."""
         return LeaderTransport(transport, self._elector)
 
@@ -344,17 +348,17 @@ class LeaderTransport:
         if request.verb in _READS:
             return await self._transport.call(request)
         while True:
-            if not self._elector.may_act:
-                await self._elector.until_leading()
-            before = _ACTING.set((asyncio.current_task(), self._elector))
+            if not self._elector.holds_valid_lease:
+                await self._elector.wait_until_leader()
+            before = _CURRENT_WRITER.set((asyncio.current_task(), self._elector))
             try:
                 return await self._transport.call(request)
             except ApiError as error:
-                if error.message != LOST:
+                if error.message != LEASE_LOST_MESSAGE:
                     raise
-                self._elector.deposed()
+                self._elector.mark_lease_lost()
             finally:
-                _ACTING.reset(before)
+                _CURRENT_WRITER.reset(before)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         return await self._transport.watch(request, sink)
@@ -363,7 +367,7 @@ class LeaderTransport:
         await self._transport.aclose()
 
 
-_ACTING: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
+_CURRENT_WRITER: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
     "acting", default=None
 )
 """The task that is currently writing, and its elector. Tasks started during a write inherit this context
@@ -371,25 +375,25 @@ variable, so readers must compare the task.
 """
 
 
-def acting_leader() -> LeaderElector | None:
+def current_elector() -> LeaderElector | None:
     """Returns the elector of the component that is writing in the current task, or None if it does not use
     leader election.
     """
-    acting = _ACTING.get()
+    acting = _CURRENT_WRITER.get()
     return acting[1] if acting is not None and acting[0] is asyncio.current_task() else None
 
 
-async def _end(task: "asyncio.Task[Any]") -> None:
+async def _cancel_and_wait(task: "asyncio.Task[Any]") -> None:
     task.cancel()
-    await ended(task)
+    await wait_for_task(task)
 
 
-async def _completed(task: "asyncio.Task[None]") -> None:
+async def _wait_uninterruptibly(task: "asyncio.Task[None]") -> None:
     """Waits for a task to finish, deferring any cancellation of the caller until then."""
     cancelled = False
     while not task.done():
         try:
-            await ended(task)
+            await wait_for_task(task)
         except asyncio.CancelledError:
             cancelled = True
     if cancelled:

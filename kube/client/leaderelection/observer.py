@@ -29,7 +29,9 @@ class LeaseObserver:
         self._namespace = namespace
         self._config = config
 
-    async def until(self, name: str, *, held: bool, meanwhile: Callable[[], None] = lambda: None) -> None:
+    async def wait_for_state(
+        self, name: str, *, held: bool, meanwhile: Callable[[], None] = lambda: None
+    ) -> None:
         """Waits until a Lease is held or free, depending on ``held``. Calls ``meanwhile`` after each
         unsuccessful check.
 
@@ -42,13 +44,13 @@ class LeaseObserver:
 
     async def _is_held(self, name: str, seen: Candidate) -> bool:
         try:
-            seen.read(await self._client.get(Lease, name, namespace=self._namespace), self._elapsed())
+            seen.record_read(await self._client.get(Lease, name, namespace=self._namespace), self._elapsed())
         except ApiError as error:
             if is_not_found(error):
                 return False
-        return not seen.may_take(self._elapsed())
+        return not seen.can_acquire(self._elapsed())
 
-    async def names(self, prefix: str) -> list[str]:
+    async def list_lease_names(self, prefix: str) -> list[str]:
         """Returns the names of the Leases that start with ``prefix``. Raises ApiError."""
         found = await self._client.list(Lease, namespace=self._namespace)
         return [name for lease in found.items if (name := lease.metadata.name).startswith(prefix)]

@@ -5,17 +5,17 @@ from typing import Any, Final, cast
 
 from msgspec import Struct
 
-from kube.api.apiextensions.objects import CustomObjects
-from kube.api.resources import Objects, builtin_table
+from kube.api.apiextensions.objects import CustomObjectHandler
+from kube.api.resources import ObjectHandler, builtin_table
 from kube.api.resources.objects import StructType
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.json.text import parse
-from kube.apimachinery.meta.struct import given_fields
+from kube.apimachinery.meta.struct import non_default_fields
 from kube.client.interface import ObjectList
-from kube.client.kinds import T, row_of_object
-from kube.client.mistakes import refusal
+from kube.client.kinds import T, resource_for_kind
+from kube.client.mistakes import explain_invalid_object
 
 _ANY_FIELDS: Final = JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True)
 
@@ -31,7 +31,7 @@ def to_dict(obj: Struct) -> dict[str, Any]:
     try:
         return cast("dict[str, Any]", parse(serializer.encode(obj)))
     except TypeError as error:
-        raise refusal(obj, type(obj)) or error from None
+        raise explain_invalid_object(obj, type(obj)) or error from None
 
 
 def to_yaml(obj: Struct | Iterable[Struct]) -> str:
@@ -60,17 +60,17 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
     if not isinstance(cast("object", kind), type | None):
         raise TypeError(f"kind is a type such as Pod, not {kind!r}: leave it out if the dict names its kind")
     if kind is not None:
-        objects = Objects(cast("StructType", kind))
+        objects = ObjectHandler(cast("StructType", kind))
     else:
-        table, (api_version, name) = builtin_table(), type_of(data)
+        table, (api_version, name) = builtin_table(), get_type_meta(data)
         if table.has_builtin_group(api_version.rpartition("/")[0]):
-            objects = row_of_object(table, api_version, name).objects
+            objects = resource_for_kind(table, api_version, name).objects
         else:
-            objects = CustomObjects(api_version, name, _ANY_FIELDS)
-    return cast("T", decode(data, objects))
+            objects = CustomObjectHandler(api_version, name, _ANY_FIELDS)
+    return cast("T", decode_dict(data, objects))
 
 
-def type_of(data: Mapping[str, Any]) -> tuple[str, str]:
+def get_type_meta(data: Mapping[str, Any]) -> tuple[str, str]:
     """Returns the apiVersion and kind. Raises ApiError (400) if either is missing."""
     api_version, kind = data.get("apiVersion"), data.get("kind")
     if not (isinstance(api_version, str) and isinstance(kind, str) and api_version and kind):
@@ -78,30 +78,30 @@ def type_of(data: Mapping[str, Any]) -> tuple[str, str]:
     return api_version, kind
 
 
-def decode(data: Mapping[str, Any], objects: Objects) -> Any:
+def decode_dict(data: Mapping[str, Any], objects: ObjectHandler) -> Any:
     """Decodes a dict strictly. Raises ApiError (400) for unknown fields and invalid values."""
     try:
         decoded = objects.decode_strict(serializer.encode(data), serializer.STRICT, encoded=True)
         if not decoded.problems:
             return decoded.object
-        why = serializer.strict_failure(decoded.problems)
+        why = serializer.strict_decoding_message(decoded.problems)
     except (TypeError, serializer.DecodeError) as error:
         why = str(error)
-    if isinstance(objects, CustomObjects):  # only the metadata of a custom resource is typed
+    if isinstance(objects, CustomObjectHandler):  # only the metadata of a custom resource is typed
         data = {name: data[name] for name in ("kind", "metadata") if name in data}
-    raise refusal(data, objects.type) or bad_request(why)
+    raise explain_invalid_object(data, objects.type) or bad_request(why)
 
 
-def configuration(obj: Any) -> dict[str, Any]:
+def to_apply_configuration(obj: Any) -> dict[str, Any]:
     """Returns the server-side apply configuration for a typed object, which has only the fields that were
     set. The normal encoder also writes unset fields such as ``selector: null``, which an apply would take
     over from their managers.
     """
-    return {"apiVersion": obj.api_version, "kind": obj.kind, **_given(obj)}
+    return {"apiVersion": obj.api_version, "kind": obj.kind, **_keep_set_fields(obj)}
 
 
-def _given(value: Any) -> Any:
+def _keep_set_fields(value: Any) -> Any:
     if isinstance(value, Struct):
         names = dict(zip(value.__struct_fields__, value.__struct_encode_fields__, strict=True))
-        return {names[name]: _given(item) for name, item in given_fields(value)}
-    return [_given(item) for item in value] if isinstance(value, list | tuple) else value
+        return {names[name]: _keep_set_fields(item) for name, item in non_default_fields(value)}
+    return [_keep_set_fields(item) for item in value] if isinstance(value, list | tuple) else value

@@ -17,19 +17,19 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.struct import ApiStruct
 from kube.client import manifest, models
-from kube.client.documents import Document, DocumentError, documents
-from kube.client.kinds import row_of_object
-from kube.client.mistakes import refusal, warn_of_base64
+from kube.client.documents import Document, DocumentError, parse_documents
+from kube.client.kinds import resource_for_kind
+from kube.client.mistakes import explain_invalid_object, warn_of_base64
 from kube.client.objects import convert
 
-FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
+KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
 """The kinds that are applied first, because other objects depend on them."""
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
 _CONTENT: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
 """Distinguishes the content of a manifest from a file path."""
 
 
-class Place(NamedTuple):
+class SourceLocation(NamedTuple):
     """The location of an object in the manifest called ``name``. ``steps`` is the path to an item within a list."""
 
     name: str
@@ -37,24 +37,24 @@ class Place(NamedTuple):
     steps: tuple[str | int, ...] = ()
 
 
-class Item(NamedTuple):
+class ManifestItem(NamedTuple):
     """An object as a dict with Kubernetes field names. ``place`` is set if it was parsed from a manifest."""
 
     tree: Mapping[str, Any]
-    place: Place | None = None
+    place: SourceLocation | None = None
 
     @property
     def type(self) -> tuple[str, str]:
         """The apiVersion and kind. Raises ApiError (400)."""
-        with _decoding(self.place):
-            return convert.type_of(self.tree)
+        with _locate_decode_errors(self.place):
+            return convert.get_type_meta(self.tree)
 
     def decode(self, resources: ResourceTable) -> Any:
         """Returns the typed object. Raises ApiError (400)."""
-        with _decoding(self.place):
+        with _locate_decode_errors(self.place):
             if self.place:  # manifests get different error hints than Python values
                 return manifest.decode(serializer.encode(self.tree), resources)[0]
-            return convert.decode(self.tree, row_of_object(resources, *self.type).objects)
+            return convert.decode_dict(self.tree, resource_for_kind(resources, *self.type).objects)
 
     def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
         """Returns the typed object with unknown fields dropped, and the error that ``decode`` would raise for them."""
@@ -64,58 +64,58 @@ class Item(NamedTuple):
             if "unknown field" not in error.message:
                 raise
             try:
-                return row_of_object(resources, *self.type).objects.decode(
+                return resource_for_kind(resources, *self.type).objects.decode(
                     serializer.encode(self.tree)
                 ), error
             except (LookupError, TypeError, serializer.DecodeError):
                 raise error from None
 
 
-def read(source: Any, name: str = "the manifest") -> Iterator[Item]:
+def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestItem]:
     """Yields the objects in a source. ``name`` identifies the source in error messages. Raises ApiError
     (400), OSError or TypeError.
     """
     if isinstance(source, os.PathLike) or (isinstance(source, str) and not _CONTENT.search(source)):
-        for file in _files(Path(source).expanduser()):
-            yield from _of_text(file.read_bytes(), str(file))
+        for file in _list_manifest_files(Path(source).expanduser()):
+            yield from _parse_manifest(file.read_bytes(), str(file))
     elif isinstance(source, str | bytes):
-        yield from _of_text(source, name)
+        yield from _parse_manifest(source, name)
     elif isinstance(source, bytearray | memoryview):
-        yield from _of_text(bytes(source), name)
+        yield from _parse_manifest(bytes(source), name)
     elif callable(getattr(source, "read", None)):  # NamedTemporaryFile is not an IOBase
-        yield from _of_file(source, str(getattr(source, "name", name)))
-    elif isinstance(source, Item):
+        yield from _read_file(source, str(getattr(source, "name", name)))
+    elif isinstance(source, ManifestItem):
         yield source
     elif isinstance(source, Mapping):
-        yield from _of_tree(source, None)
+        yield from _flatten_lists(source, None)
     elif models.is_model(source):
-        yield from _of_tree(models.manifest(source), None)
+        yield from _flatten_lists(models.to_manifest(source), None)
     elif isinstance(source, ApiStruct) and hasattr(source, "kind"):
         try:
             serializer.decode(type(source), serializer.encode(source))
         except (TypeError, serializer.DecodeError) as error:
-            raise refusal(source, type(source)) or bad_request(str(error)) from None
+            raise explain_invalid_object(source, type(source)) or bad_request(str(error)) from None
         warn_of_base64(source)
-        yield from _of_tree(convert.configuration(source), None)
+        yield from _flatten_lists(convert.to_apply_configuration(source), None)
     elif isinstance(source, Iterable):
         for each in source:
-            yield from read(each, name)
+            yield from read_objects(each, name)
     else:
         raise TypeError(
             f"pass a dict, an object such as a Pod, YAML or JSON text, a path or a list of these, not {source!r}"
         )
 
 
-def _of_file(file: Any, name: str) -> Iterator[Item]:
+def _read_file(file: Any, name: str) -> Iterator[ManifestItem]:
     if inspect.iscoroutinefunction(file.read):
         raise TypeError(f"{name} is an asynchronous file: pass its path, or `await file.read()`")
     text = file.read()
     if not text and getattr(file, "seekable", bool)() and file.tell():
         raise bad_request(f"the file {name} is at EOF, so it has no objects: call its seek(0) first")
-    return _of_text(text, name)
+    return _parse_manifest(text, name)
 
 
-def _files(path: Path) -> list[Path]:
+def _list_manifest_files(path: Path) -> list[Path]:
     """Returns the file itself, or the manifest files in a directory. As in kubectl, subdirectories are skipped."""
     if not path.is_dir():
         return [path]
@@ -125,40 +125,40 @@ def _files(path: Path) -> list[Path]:
     return files
 
 
-def _of_text(text: str | bytes, name: str) -> Iterator[Item]:
+def _parse_manifest(text: str | bytes, name: str) -> Iterator[ManifestItem]:
     try:
-        for document in documents(text):
-            place = Place(name, document)
-            with _decoding(place):
+        for document in parse_documents(text):
+            place = SourceLocation(name, document)
+            with _locate_decode_errors(place):
                 decoded = serializer.decode_tree(document.json, serializer.STRICT)
                 if decoded.problems:
-                    raise bad_request(serializer.strict_failure(decoded.problems))
-            yield from _of_tree(decoded.object, place)
+                    raise bad_request(serializer.strict_decoding_message(decoded.problems))
+            yield from _flatten_lists(decoded.object, place)
     except DocumentError as error:
         raise bad_request(f"error parsing {name}: {error}") from None
 
 
-def _of_tree(tree: Any, place: Place | None) -> Iterator[Item]:
+def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[ManifestItem]:
     """Yields the object, or the items of a list. The items of a typed list such as ``ConfigMapList`` may omit
     their kind.
     """
-    with _decoding(place):
+    with _locate_decode_errors(place):
         if not isinstance(tree, Mapping):
             raise bad_request(
                 f"this is not a Kubernetes object: {serializer.encode(tree)[:40].decode(errors='replace')}"
             )
-        api_version, kind = convert.type_of(tree)
+        api_version, kind = convert.get_type_meta(tree)
     if not (kind.endswith("List") and isinstance(tree.get("items", 0), list | tuple | None)):
-        yield Item(tree, place)
+        yield ManifestItem(tree, place)
         return
     element = {"apiVersion": api_version, "kind": kind.removesuffix("List")}
     for index, item in enumerate(tree["items"] or ()):  # kubectl cluster-info dump writes null
         inner = place._replace(steps=(*place.steps, "items", index)) if place else None
-        yield from _of_tree({**element, **item} if isinstance(item, Mapping) else item, inner)
+        yield from _flatten_lists({**element, **item} if isinstance(item, Mapping) else item, inner)
 
 
 @contextmanager
-def _decoding(place: Place | None) -> Iterator[None]:
+def _locate_decode_errors(place: SourceLocation | None) -> Iterator[None]:
     """Converts errors in the block to ApiError (400) with the location in the manifest."""
     try:
         yield
@@ -166,5 +166,5 @@ def _decoding(place: Place | None) -> Iterator[None]:
         if place is None:
             raise bad_request(str(error)) from None
         steps = error.steps if isinstance(error, manifest.WrongFieldError) else ()
-        line = place.document.line_of((*place.steps, *steps))
+        line = place.document.find_line((*place.steps, *steps))
         raise bad_request(f"error decoding {place.name}: line {line}: {error}") from None

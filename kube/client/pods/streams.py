@@ -33,7 +33,7 @@ class PodStreams(Protocol):
         """Forwards one connection to a pod's port until it closes. May also raise OSError."""
 
 
-async def run(
+async def run_command(
     streams: PodStreams, request: Request, stdin: str | bytes, *, check: bool
 ) -> CompletedProcess[str]:
     """See ``Client.exec``."""
@@ -46,7 +46,7 @@ async def run(
     return CompletedProcess(request.body.command, code, stdout, stderr)
 
 
-async def lines(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[str, None]:
+async def iter_lines(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[str, None]:
     """Splits a stream of byte chunks into lines without line breaks."""
     decode, rest = codecs.getincrementaldecoder("utf-8")("replace").decode, ""
     async with aclosing(pieces):
@@ -59,7 +59,7 @@ async def lines(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[str, None
 
 
 @asynccontextmanager
-async def listening(streams: PodStreams, request: Request, port: int) -> AsyncIterator[int]:
+async def forward_local_port(streams: PodStreams, request: Request, port: int) -> AsyncIterator[int]:
     """Forwards connections from a loopback port to the pod. Yields the local port number.
 
     A connection that cannot be forwarded is closed, with no way to report the reason to the peer. The reason
@@ -67,7 +67,7 @@ async def listening(streams: PodStreams, request: Request, port: int) -> AsyncIt
     """
     failure = ""
 
-    async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def forward_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         nonlocal failure
         try:
             with suppress(OSError):  # one side has disconnected
@@ -77,7 +77,9 @@ async def listening(streams: PodStreams, request: Request, port: int) -> AsyncIt
             get_logger(__name__).warning("port-forward failed", pod=request.name, error=str(error))
 
     def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        tasks.start(carry(reader, writer), name=request.name).add_done_callback(lambda _: writer.close())
+        tasks.start(forward_connection(reader, writer), name=request.name).add_done_callback(
+            lambda _: writer.close()
+        )
 
     async with TaskOwner("port-forward") as tasks:
         acceptor = Acceptor(lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader(), accept))

@@ -19,16 +19,16 @@ from kube.client.typed import TypedClient
 _DEFAULT_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
 
 
-async def request(client: TypedClient, obj: Any, subresource: str, wish: Any) -> Request:
+async def build_pod_request(client: TypedClient, obj: Any, subresource: str, wish: Any) -> Request:
     """Builds the request for a pod subresource. ``wish`` is the port for ``portforward``, and the options
     object otherwise. Raises ApiError.
     """
-    pod = await _pod_of(client, obj)
+    pod = await _select_pod(client, obj)
     if subresource != "portforward":
         default = pod.metadata.annotations.get(_DEFAULT_CONTAINER) or pod.spec.containers[0].name
         options = replace(wish, container=wish.container or default)
     elif pod.status.phase == "Running":
-        options = PodPortForwardOptions(ports=(_port_of(obj, pod, wish),))
+        options = PodPortForwardOptions(ports=(_resolve_port(obj, pod, wish),))
     else:
         raise bad_request(f"pod {pod.metadata.name} is {pod.status.phase}: wait until it is running")
     return Request(
@@ -41,7 +41,7 @@ async def request(client: TypedClient, obj: Any, subresource: str, wish: Any) ->
     )
 
 
-async def _pod_of(client: TypedClient, obj: Any) -> Pod:
+async def _select_pod(client: TypedClient, obj: Any) -> Pod:
     """Returns the object if it is a pod, and otherwise one of the pods it selects, preferring a ready one.
     Raises ApiError.
     """
@@ -58,7 +58,7 @@ async def _pod_of(client: TypedClient, obj: Any) -> Pod:
     return max(pods, key=lambda pod: (is_pod_active(pod), is_pod_ready(pod), pod.status.phase != "Pending"))
 
 
-def _port_of(obj: Any, pod: Pod, port: int | str) -> int:
+def _resolve_port(obj: Any, pod: Pod, port: int | str) -> int:
     """Resolves a port number or name to a container port number. For a Service, ``port`` refers to a Service
     port. Raises ApiError.
     """

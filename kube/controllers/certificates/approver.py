@@ -11,11 +11,11 @@ from kube.api.types.certificates_v1 import CertificateSigningRequest, Certificat
 from kube.base.wire import certificate_request
 from kube.base.wire.certificate_request import CertificateRequest
 from kube.client.workqueue import NotYetError
-from kube.controllers.certificates.rules import APPROVED, DENIED, KUBELET_CLIENT, kubelet_client_fault
+from kube.controllers.certificates.rules import APPROVED, DENIED, KUBELET_CLIENT, validate_kubelet_client_csr
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 
-_OWN: Final = "Auto approving self kubelet client certificate after SubjectAccessReview."
-_ANY: Final = "Auto approving kubelet client certificate after SubjectAccessReview."
+_SELF_NODE_CLIENT_MESSAGE: Final = "Auto approving self kubelet client certificate after SubjectAccessReview."
+_NODE_CLIENT_MESSAGE: Final = "Auto approving kubelet client certificate after SubjectAccessReview."
 
 
 class Approver(ABC):
@@ -41,7 +41,7 @@ class Approver(ABC):
             return Result()
         if any(condition.type in (APPROVED, DENIED) for condition in found.status.conditions):
             return Result()
-        message = await self._approval(found, certificate_request.parse(found.spec.request))
+        message = await self._get_approval_message(found, certificate_request.parse(found.spec.request))
         if message:
             approved = CertificateSigningRequestCondition(
                 type=APPROVED, status="True", reason="AutoApproved", message=message
@@ -51,10 +51,12 @@ class Approver(ABC):
         return Result()
 
     @abstractmethod
-    async def _approval(self, found: CertificateSigningRequest, asked: CertificateRequest) -> str:
+    async def _get_approval_message(self, found: CertificateSigningRequest, asked: CertificateRequest) -> str:
         """Returns the approval message, or "" to leave the decision to an administrator."""
 
-    async def _may(self, request: CertificateSigningRequest, what: ResourceAttributes) -> bool:
+    async def _is_requester_authorized(
+        self, request: CertificateSigningRequest, what: ResourceAttributes
+    ) -> bool:
         """Returns whether the CSR's requester is authorized for the given attributes."""
         spec = request.spec
         review = SubjectAccessReview(
@@ -73,11 +75,13 @@ class CSRApprovingController(Approver):
     name = "csrapproving"
     signer = KUBELET_CLIENT
 
-    async def _approval(self, found: CertificateSigningRequest, asked: CertificateRequest) -> str:
-        if kubelet_client_fault(asked, found.spec.usages):
+    async def _get_approval_message(self, found: CertificateSigningRequest, asked: CertificateRequest) -> str:
+        if validate_kubelet_client_csr(asked, found.spec.usages):
             return ""
-        own = {"selfnodeclient": _OWN} if found.spec.username == asked.common_name else {}
-        rights = {**own, "nodeclient": _ANY}
+        own = (
+            {"selfnodeclient": _SELF_NODE_CLIENT_MESSAGE} if found.spec.username == asked.common_name else {}
+        )
+        rights = {**own, "nodeclient": _NODE_CLIENT_MESSAGE}
         for right, message in rights.items():
             attributes = ResourceAttributes(
                 group="certificates.k8s.io",
@@ -86,7 +90,7 @@ class CSRApprovingController(Approver):
                 subresource=right,
                 verb="create",
             )
-            if await self._may(found, attributes):
+            if await self._is_requester_authorized(found, attributes):
                 return message
         raise NotYetError(
             f'recognized csr "{found.metadata.name}" as [{" ".join(rights)}] but subject access review was not approved'

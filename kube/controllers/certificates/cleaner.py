@@ -14,7 +14,7 @@ HOUR: Final = 3600.0
 DAY: Final = 24 * HOUR
 
 
-def ends_at(request: CertificateSigningRequest) -> float:
+def deletion_time(request: CertificateSigningRequest) -> float:
     """Returns when to delete a CSR. That is a day after the last change if it is pending or unsigned, an hour
     after it otherwise, and no later than the certificate's expiry.
     """
@@ -55,7 +55,7 @@ class CSRCleanerController:
         found = self._requests.get("", key)
         if found is None:
             return Result()
-        left = ends_at(found) - self._now()
+        left = deletion_time(found) - self._now()
         if left > 0:
             return Result(requeue_after=left) if left < float("inf") else Result()
         await delete(self._client, found)

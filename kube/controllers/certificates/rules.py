@@ -30,9 +30,9 @@ def is_approved(status: CertificateSigningRequestStatus) -> bool:
     return APPROVED in types and DENIED not in types
 
 
-def kubelet_client_fault(request: CertificateRequest, usages: Sequence[str]) -> str:
+def validate_kubelet_client_csr(request: CertificateRequest, usages: Sequence[str]) -> str:
     """Returns the reason to reject a request for a kubelet client certificate, or an empty string."""
-    return _first(
+    return _first_failed_check(
         {
             _NOT_NODES: request.organizations != _NODES,
             "DNS subjectAltNames are not allowed": request.dns_names,
@@ -40,26 +40,26 @@ def kubelet_client_fault(request: CertificateRequest, usages: Sequence[str]) -> 
             "IP subjectAltNames are not allowed": request.addresses,
             _NO_URIS: request.uris,
             _NO_NODE: not request.common_name.startswith(_NODE),
-            **_usages_fault(usages, "client auth"),
+            **_check_usages(usages, "client auth"),
         }
     )
 
 
-def kubelet_serving_fault(request: CertificateRequest, usages: Sequence[str]) -> str:
+def validate_kubelet_serving_csr(request: CertificateRequest, usages: Sequence[str]) -> str:
     """Returns the reason to reject a request for a kubelet serving certificate, or an empty string."""
-    return _first(
+    return _first_failed_check(
         {
             _NOT_NODES: request.organizations != _NODES,
             "DNS or IP subjectAltName is required": not (request.dns_names or request.addresses),
             _NO_EMAILS: request.emails,
             _NO_URIS: request.uris,
-            **_usages_fault(usages, "server auth"),
+            **_check_usages(usages, "server auth"),
             _NO_NODE: not request.common_name.startswith(_NODE),
         }
     )
 
 
-def _usages_fault(usages: Sequence[str], purpose: str) -> dict[str, object]:
+def _check_usages(usages: Sequence[str], purpose: str) -> dict[str, object]:
     """Maps the error message for wrong usages to whether it applies. Key encipherment is optional, because
     only RSA keys need it.
     """
@@ -68,12 +68,12 @@ def _usages_fault(usages: Sequence[str], purpose: str) -> dict[str, object]:
     return {f"usages did not match [{' '.join(sorted(required))}]": not fits}
 
 
-def _first(faults: Mapping[str, object]) -> str:
+def _first_failed_check(faults: Mapping[str, object]) -> str:
     """Returns the first message whose condition is true, or an empty string."""
     return next((fault for fault, is_so in faults.items() if is_so), "")
 
 
-def client_fault(_: CertificateRequest, usages: Sequence[str]) -> str:
+def validate_client_csr(_: CertificateRequest, usages: Sequence[str]) -> str:
     for usage in usages:
         if usage not in ("digital signature", "key encipherment", "client auth"):
             return f"invalid usage for client certificate: {usage}"
@@ -81,9 +81,9 @@ def client_fault(_: CertificateRequest, usages: Sequence[str]) -> str:
 
 
 SIGNERS: Final[Mapping[str, Callable[[CertificateRequest, Sequence[str]], str]]] = {
-    CLIENT: client_fault,
-    KUBELET_CLIENT: kubelet_client_fault,
-    KUBELET_SERVING: kubelet_serving_fault,
+    CLIENT: validate_client_csr,
+    KUBELET_CLIENT: validate_kubelet_client_csr,
+    KUBELET_SERVING: validate_kubelet_serving_csr,
     LEGACY: lambda *_: "",
 }
 """Maps each signer name to a function that returns the reason to reject a request."""

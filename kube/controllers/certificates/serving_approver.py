@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Node
 from kube.apimachinery.errors import ignoring, is_not_found
 from kube.base.wire.certificate_request import CertificateRequest
 from kube.controllers.certificates.approver import Approver
-from kube.controllers.certificates.rules import KUBELET_SERVING, kubelet_serving_fault
+from kube.controllers.certificates.rules import KUBELET_SERVING, validate_kubelet_serving_csr
 
 _NODE: Final = "system:node:"
 _APPROVE: Final = ResourceAttributes(
@@ -27,13 +27,17 @@ class KubeletServingApprover(Approver):
     name = "kubelet-serving-approver"
     signer = KUBELET_SERVING
 
-    async def _approval(self, found: CertificateSigningRequest, asked: CertificateRequest) -> str:
-        if kubelet_serving_fault(asked, found.spec.usages) or not await self._has_addresses(asked):
+    async def _get_approval_message(self, found: CertificateSigningRequest, asked: CertificateRequest) -> str:
+        if validate_kubelet_serving_csr(asked, found.spec.usages) or not await self._node_has_addresses(
+            asked
+        ):
             return ""
-        is_allowed = found.spec.username == asked.common_name or await self._may(found, _APPROVE)
+        is_allowed = found.spec.username == asked.common_name or await self._is_requester_authorized(
+            found, _APPROVE
+        )
         return _MESSAGE if is_allowed else ""
 
-    async def _has_addresses(self, asked: CertificateRequest) -> bool:
+    async def _node_has_addresses(self, asked: CertificateRequest) -> bool:
         """Returns whether the Node has all requested addresses. It bypasses the cache, because the Node is
         often as new as the CSR.
         """

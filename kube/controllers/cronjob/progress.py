@@ -16,7 +16,7 @@ SCHEDULED_AT: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 """The annotation that holds a Job's scheduled time."""
 
 
-class Progress(Struct):
+class MutableCronJobStatus(Struct):
     """A mutable CronJob status. ``active`` maps the UID of each running Job to its reference."""
 
     active: dict[str, ObjectReference]
@@ -24,31 +24,31 @@ class Progress(Struct):
     last_success: Time | None
 
     @classmethod
-    def of(cls, status: CronJobStatus) -> Self:
+    def from_status(cls, status: CronJobStatus) -> Self:
         active = {reference.uid: reference for reference in status.active}
         return cls(active, status.last_schedule_time, status.last_successful_time)
 
-    def status(self) -> CronJobStatus:
+    def to_status(self) -> CronJobStatus:
         return CronJobStatus(
             active=tuple(self.active.values()),
             last_schedule_time=self.last_schedule,
             last_successful_time=self.last_success,
         )
 
-    def recall(self, jobs: Iterable[Job], now: datetime) -> None:
+    def recover_from_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
         """Recovers start times from the Jobs' annotations. If the status update after a start failed, the Job
         could otherwise be started twice, or another Job could run concurrently.
         """
         known = self.last_schedule or ""
         for job in jobs:
-            started = _started(job, now)
+            started = _get_scheduled_time(job, now)
             if started is not None and started > known:
                 self.last_schedule = max(self.last_schedule or started, started)
                 if not is_finished(job):
                     self.active.setdefault(job.metadata.uid, reference_to(job))
 
 
-def _started(job: Job, now: datetime) -> Time | None:
+def _get_scheduled_time(job: Job, now: datetime) -> Time | None:
     """Returns the Job's scheduled time, or None if a user created the Job or the clock has since been set back."""
     try:
         due = datetime.fromisoformat(job.metadata.annotations.get(SCHEDULED_AT, ""))

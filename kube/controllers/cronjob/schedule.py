@@ -5,18 +5,18 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.api.helpers.cron import CronError, Schedule, location, parse
+from kube.api.helpers.cron import CronError, Schedule, load_time_zone, parse
 from kube.api.types.batch_v1 import CronJob
 from kube.apimachinery.time import Time, to_seconds
 
-MANY: Final = 100
+MAX_MISSED_STARTS: Final = 100
 """A CronJob that has missed more start times than this gets a warning event."""
-DELTA: Final = 0.1
+NEXT_SCHEDULE_DELTA: Final = 0.1
 """The controller wakes up this many seconds after a scheduled time, to be sure that the clock has reached it."""
 TOO_CLOSE: Final = "time difference between two schedules is less than 1 second"
 
 
-class Recent(Struct, frozen=True):
+class MostRecentSchedule(Struct, frozen=True):
     """``earliest`` is the start of the period considered, ``time`` is the latest scheduled time in it, and
     ``missed`` estimates how many scheduled times it contains.
     """
@@ -31,31 +31,35 @@ _LAST: Final = datetime(9990, 1, 1, tzinfo=UTC)
 """Times are clamped to this range, because datetime only supports the years 1 to 9999."""
 
 
-def moment(time: Time | float) -> datetime:
+def to_datetime(time: Time | float) -> datetime:
     found = datetime.fromtimestamp(to_seconds(time) if isinstance(time, str) else time, UTC)
     return min(max(found, _FIRST), _LAST)
 
 
-def has_own_zone(cron_job: CronJob) -> bool:
+def has_inline_time_zone(cron_job: CronJob) -> bool:
     """Returns whether the schedule string names a time zone, which works but is officially unsupported."""
     return "TZ" in cron_job.spec.schedule
 
 
-def schedule_of(cron_job: CronJob) -> Schedule:
+def parse_schedule(cron_job: CronJob) -> Schedule:
     """Parses the CronJob's schedule in its time zone. Raises CronError."""
     spec = cron_job.spec
-    zone = UTC if spec.time_zone is None or has_own_zone(cron_job) else location(spec.time_zone)
+    zone = UTC if spec.time_zone is None or has_inline_time_zone(cron_job) else load_time_zone(spec.time_zone)
     return parse(spec.schedule, zone)
 
 
-def most_recent(cron_job: CronJob, schedule: Schedule, now: datetime, *, with_deadline: bool) -> Recent:
+def most_recent_schedule_time(
+    cron_job: CronJob, schedule: Schedule, now: datetime, *, with_deadline: bool
+) -> MostRecentSchedule:
     """Finds the latest scheduled time since the last Job. ``with_deadline`` excludes times that are past the
     starting deadline.
 
     Raises CronError for a schedule that never fires.
     """
     metadata, spec = cron_job.metadata, cron_job.spec
-    earliest = moment(cron_job.status.last_schedule_time or metadata.creation_timestamp or now.timestamp())
+    earliest = to_datetime(
+        cron_job.status.last_schedule_time or metadata.creation_timestamp or now.timestamp()
+    )
     if with_deadline and spec.starting_deadline_seconds is not None:
         earliest = max(earliest, now - timedelta(seconds=min(spec.starting_deadline_seconds, 10**9)))
     first = schedule.next(earliest)
@@ -63,9 +67,9 @@ def most_recent(cron_job: CronJob, schedule: Schedule, now: datetime, *, with_de
     if first is None or second is None:
         raise CronError(TOO_CLOSE)
     if now < first:
-        return Recent(earliest)
+        return MostRecentSchedule(earliest)
     if now < second:
-        return Recent(earliest, first, 1)
+        return MostRecentSchedule(earliest, first, 1)
     interval = round((second - first).total_seconds())
     if interval < 1:
         raise CronError(TOO_CLOSE)
@@ -74,15 +78,15 @@ def most_recent(cron_job: CronJob, schedule: Schedule, now: datetime, *, with_de
     found = schedule.next(first + timedelta(seconds=(missed - 2) * interval))
     while found is not None and found <= now:
         latest, found = found, schedule.next(found)
-    return Recent(earliest, latest, missed)
+    return MostRecentSchedule(earliest, latest, missed)
 
 
-def wait(cron_job: CronJob, schedule: Schedule, now: datetime) -> float | None:
+def seconds_until_next_run(cron_job: CronJob, schedule: Schedule, now: datetime) -> float | None:
     """Returns the seconds until the next scheduled time, or None if the schedule never matches again."""
     try:
-        recent = most_recent(cron_job, schedule, now, with_deadline=False)
+        recent = most_recent_schedule_time(cron_job, schedule, now, with_deadline=False)
         after = recent.time or (now if recent.missed else recent.earliest)
     except CronError:
         after = now
     following = schedule.next(after)
-    return None if following is None else (following - now).total_seconds() + DELTA
+    return None if following is None else (following - now).total_seconds() + NEXT_SCHEDULE_DELTA

@@ -10,24 +10,36 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.base.backoff import Backoff
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
-from kube.controllers.daemonset.placement import bound_to, pods_by_node, should_run, tolerations
+from kube.controllers.daemonset.placement import (
+    daemon_pod_tolerations,
+    node_should_run_daemon_pod,
+    pin_to_node,
+    pods_by_node,
+)
 from kube.controllers.daemonset.plan import (
     GENERATION_LABEL,
     ON_DELETE,
     TEMPLATE_GENERATION,
-    Plan,
-    View,
-    manage,
-    rolling_update,
+    DaemonSetPlan,
+    DaemonSetSnapshot,
+    plan_node_coverage,
+    plan_rolling_update,
 )
-from kube.controllers.daemonset.status import new_status
+from kube.controllers.daemonset.status import calculate_status
 from kube.controllers.framework import history
 from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
-from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, selector_of
-from kube.controllers.framework.pacing import Pacing
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    describe_stale_keys,
+    own_key,
+)
+from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, parse_owner_selector
+from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
-from kube.controllers.framework.replacement import Replacements, soonest
+from kube.controllers.framework.replacement import ReplacementBackoff, shortest_delay
 
 FAILED_BACKOFF: Final = Backoff(initial=1.0, cap=900.0)
 """The backoff between deletions of failed pods on one node, whose kubelet may be rejecting every new pod."""
@@ -48,33 +60,33 @@ class DaemonSetController:
         self._refs = RefManager(environment.client, environment.gather)
         revisions = environment.listers.lister(ControllerRevision)
         self._history = history.RevisionHistory(environment.client, self._refs, revisions)
-        self._pacing = Pacing(environment.monotonic)
-        self._replacements = Replacements(environment.monotonic, FAILED_BACKOFF)
+        self._pacing = ReconcileThrottle(environment.monotonic)
+        self._replacements = ReplacementBackoff(environment.monotonic, FAILED_BACKOFF)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        pods = DependentObserver("DaemonSet", "apps", self._sets, selector_of)
-        revisions = DependentObserver("DaemonSet", "apps", self._sets, selector_of)
+        pods = DependentObserver("DaemonSet", "apps", self._sets, parse_owner_selector)
+        revisions = DependentObserver("DaemonSet", "apps", self._sets, parse_owner_selector)
         return (
             Watch(DaemonSet, own_key, OWNER_INDEXES),
             Watch(Pod, pods, INDEXES),
-            Watch(ControllerRevision, history.revision_keys(revisions), INDEXES),
-            Watch(Node, self._node_keys),
+            Watch(ControllerRevision, history.make_revision_key_func(revisions), INDEXES),
+            Watch(Node, self._keys_for_node),
         )
 
-    def _node_keys(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
         """Returns the DaemonSets for which the node's eligibility has changed. Heartbeats are ignored."""
-        if old is not None and new is not None and _same_for_daemons(old, new):
+        if old is not None and new is not None and _has_same_labels_and_taints(old, new):
             return ()
         none = (False, False)
         return [
             meta_namespace_key(each)
             for each in self._sets.list()
-            if (none if old is None else should_run(each, old))
-            != (none if new is None else should_run(each, new))
+            if (none if old is None else node_should_run_daemon_pod(each, old))
+            != (none if new is None else node_should_run_daemon_pod(each, new))
         ]
 
     def differences(self) -> Iterable[str]:
-        return left_behind((*self._pacing, *self._replacements), self._sets)
+        return describe_stale_keys((*self._pacing, *self._replacements), self._sets)
 
     async def reconcile(self, key: str) -> Result:
         daemon_set = self._sets.get_by_key(key)
@@ -82,7 +94,7 @@ class DaemonSetController:
             self._pacing.forget(key)
             self._replacements.forget(key)
             return Result()
-        selector = selector_of(daemon_set)
+        selector = parse_owner_selector(daemon_set)
         if selector.empty:
             message = "This daemon set is selecting all pods. A non-empty selector is required."
             self._environment.recorder.event(daemon_set, WARNING, "SelectingAll", message)
@@ -90,41 +102,45 @@ class DaemonSetController:
         if daemon_set.metadata.deletion_timestamp is not None:
             return Result()
         check_selector(daemon_set, selector)
-        if (early := self._pacing.pause(key, daemon_set.metadata.generation)) is not None:
+        if (early := self._pacing.defer_if_throttled(key, daemon_set.metadata.generation)) is not None:
             return early
         return Result(await self._sync(key, daemon_set))
 
     async def _sync(self, key: str, daemon_set: DaemonSet) -> float | None:
         """Syncs one DaemonSet, and returns the seconds until it is requeued."""
-        current, surplus, old = await self._history.of(daemon_set)
-        await self._replace_duplicates(daemon_set, current, surplus)
-        pods = await self._refs.claim(daemon_set, selector_of(daemon_set), self._pods, Pod)
+        current, surplus, old = await self._history.sync_revisions(daemon_set)
+        await self._deduplicate_revisions(daemon_set, current, surplus)
+        pods = await self._refs.claim(daemon_set, parse_owner_selector(daemon_set), self._pods, Pod)
         nodes = {node.metadata.name: node for node in self._nodes.list()}
         revision_hash = current.metadata.labels.get(history.HASH_LABEL, "")
-        view = View(daemon_set, nodes, pods_by_node(pods), revision_hash, self._environment.now())
-        plan = manage(view)
+        view = DaemonSetSnapshot(
+            daemon_set, nodes, pods_by_node(pods), revision_hash, self._environment.now()
+        )
+        plan = plan_node_coverage(view)
         more = max(len(plan.create), len(plan.delete)) > BURST
-        wait = self._limit_failed(key, daemon_set, plan)
-        error = await self._carry_out(view, plan)
+        wait = self._plan_terminated_pod_deletions(key, daemon_set, plan)
+        error = await self._apply_plan(view, plan)
         rolls = daemon_set.spec.update_strategy.type != ON_DELETE
         if rolls and not plan.create and not plan.delete:
-            error = await self._carry_out(view, rolling_update(view))
+            error = await self._apply_plan(view, plan_rolling_update(view))
         live = {pod.metadata.labels.get(history.HASH_LABEL, "") for pod in pods}
-        await self._delete_revisions(history.to_delete(daemon_set, old, live))
-        self._pacing.walked(key, daemon_set.metadata.generation, max(len(pods), len(nodes)), more=more)
-        status = new_status(view)
+        await self._delete_revisions(history.find_revisions_to_delete(daemon_set, old, live))
+        self._pacing.record_scan(key, daemon_set.metadata.generation, max(len(pods), len(nodes)), more=more)
+        status = calculate_status(view)
         if status != daemon_set.status:
             await self._environment.client.update_status(replace(daemon_set, status=status))
         if error is not None:
             raise error
         seconds = daemon_set.spec.min_ready_seconds
         if seconds > 0 and status.number_ready != status.number_available:
-            wait = soonest(wait, seconds)
+            wait = shortest_delay(wait, seconds)
         return wait
 
     # Pods
 
-    def _limit_failed(self, key: str, daemon_set: DaemonSet, plan: Plan) -> float | None:
+    def _plan_terminated_pod_deletions(
+        self, key: str, daemon_set: DaemonSet, plan: DaemonSetPlan
+    ) -> float | None:
         """Adds terminated pods to the plan's deletions, with backoff for failed pods. Returns the seconds
         until the DaemonSet is requeued.
         """
@@ -137,36 +153,36 @@ class DaemonSetController:
                 self._environment.recorder.event(daemon_set, NORMAL, "SucceededDaemonPod", message)
                 plan.delete.append(pod)
                 continue
-            left = self._replacements.wait(key, node)
+            left = self._replacements.reserve_or_get_delay(key, node)
             if left > 0:
-                wait = soonest(wait, left)
+                wait = shortest_delay(wait, left)
                 continue
             message = f"Found failed daemon pod {name} on node {node}, will try to kill it"
             self._environment.recorder.event(daemon_set, WARNING, "FailedDaemonPod", message)
             plan.delete.append(pod)
         return wait
 
-    async def _carry_out(self, view: View, plan: Plan) -> Exception | None:
+    async def _apply_plan(self, view: DaemonSetSnapshot, plan: DaemonSetPlan) -> Exception | None:
         """Creates and deletes the planned pods, and returns the first error."""
-        create = [self._new_pod(view, node) for node in plan.create[:BURST]]
+        create = [self._build_pod(view, node) for node in plan.create[:BURST]]
         made = await self._control.create(view.daemon_set, create)
         gone = await self._control.delete(view.daemon_set, plan.delete[:BURST])
         return made.error or gone.error
 
-    def _new_pod(self, view: View, node: str) -> Pod:
+    def _build_pod(self, view: DaemonSetSnapshot, node: str) -> Pod:
         daemon_set = view.daemon_set
         template = daemon_set.spec.template
         labels = {**template.metadata.labels, history.HASH_LABEL: view.hash}
         generation = daemon_set.metadata.annotations.get(TEMPLATE_GENERATION)
         if generation is not None:
             labels[GENERATION_LABEL] = generation
-        spec = replace(bound_to(template.spec, node), tolerations=tolerations(template.spec))
+        spec = replace(pin_to_node(template.spec, node), tolerations=daemon_pod_tolerations(template.spec))
         metadata = replace(template.metadata, labels=labels)
         return pod_from_template(replace(template, metadata=metadata, spec=spec), daemon_set)
 
     # Revisions
 
-    async def _replace_duplicates(
+    async def _deduplicate_revisions(
         self, daemon_set: DaemonSet, kept: ControllerRevision, surplus: Sequence[ControllerRevision]
     ) -> None:
         """Relabels the pods of duplicate revisions with the kept revision's hash, and deletes the duplicates."""
@@ -175,7 +191,7 @@ class DaemonSetController:
         label = kept.metadata.labels.get(history.HASH_LABEL, "")
         patch = {"metadata": {"labels": {history.HASH_LABEL: label}}}
         hashes = {each.metadata.labels.get(history.HASH_LABEL) for each in surplus}
-        for pod in await self._refs.claim(daemon_set, selector_of(daemon_set), self._pods, Pod):
+        for pod in await self._refs.claim(daemon_set, parse_owner_selector(daemon_set), self._pods, Pod):
             if pod.metadata.labels.get(history.HASH_LABEL) in hashes:
                 await self._environment.client.patch(
                     Pod, pod.metadata.name, patch, type="merge", namespace=pod.metadata.namespace
@@ -187,5 +203,5 @@ class DaemonSetController:
             await delete(self._environment.client, each)
 
 
-def _same_for_daemons(old: Node, new: Node) -> bool:
+def _has_same_labels_and_taints(old: Node, new: Node) -> bool:
     return old.metadata.labels == new.metadata.labels and old.spec.taints == new.spec.taints

@@ -42,7 +42,7 @@ HOST_NETWORK_TOLERATION: Final = Toleration(
 )
 
 
-def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
+def daemon_pod_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     """Returns the template's tolerations plus the default daemon tolerations."""
     found = spec.tolerations
     for each in (*TOLERATIONS, *((HOST_NETWORK_TOLERATION,) if spec.host_network else ())):
@@ -50,7 +50,7 @@ def tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     return found
 
 
-def should_run(daemon_set: DaemonSet, node: Node) -> tuple[bool, bool]:
+def node_should_run_daemon_pod(daemon_set: DaemonSet, node: Node) -> tuple[bool, bool]:
     """Returns whether the node should get a daemon pod, and whether an existing pod may keep running there."""
     spec = daemon_set.spec.template.spec
     if spec.node_name not in ("", node.metadata.name) or not matches_node(spec, node):
@@ -58,13 +58,13 @@ def should_run(daemon_set: DaemonSet, node: Node) -> tuple[bool, bool]:
     taints = node.spec.taints
     if not taints:
         return True, True
-    tolerated = tolerations(spec)
+    tolerated = daemon_pod_tolerations(spec)
     if find_untolerated_taint(taints, tolerated, (NO_SCHEDULE, NO_EXECUTE)) is None:
         return True, True
     return False, find_untolerated_taint(taints, tolerated, (NO_EXECUTE,)) is None
 
 
-def bound_to(spec: PodSpec, node_name: str) -> PodSpec:
+def pin_to_node(spec: PodSpec, node_name: str) -> PodSpec:
     """Returns the spec with its required node affinity replaced by one that matches only this node."""
     term = NodeSelectorTerm(
         match_fields=(NodeSelectorRequirement(key=NAME_FIELD, operator="In", values=(node_name,)),)

@@ -10,10 +10,10 @@ from msgspec import Struct, field
 from kube.api.helpers.pods import is_pod_available, is_pod_ready
 from kube.api.types.apps_v1 import DaemonSet
 from kube.api.types.core_v1 import Node, Pod
-from kube.controllers.daemonset.placement import should_run
+from kube.controllers.daemonset.placement import node_should_run_daemon_pod
 from kube.controllers.framework.history import HASH_LABEL
-from kube.controllers.framework.ownership import by_age
-from kube.controllers.framework.scaled import scaled_value
+from kube.controllers.framework.ownership import age_sort_key
+from kube.controllers.framework.scaled import resolve_int_or_percent
 
 TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
 """The DaemonSet annotation that holds the template generation."""
@@ -22,7 +22,7 @@ GENERATION_LABEL: Final = "pod-template-generation"
 ON_DELETE: Final = "OnDelete"
 
 
-class Plan(Struct):
+class DaemonSetPlan(Struct):
     """``create`` lists the nodes that need a pod. ``ended`` lists terminated pods, which are to be deleted."""
 
     create: list[str] = field(default_factory=list)
@@ -30,7 +30,7 @@ class Plan(Struct):
     ended: list[Pod] = field(default_factory=list)
 
 
-class View(Struct, frozen=True):
+class DaemonSetSnapshot(Struct, frozen=True):
     """The state from which the plan and the status are computed. ``hash`` is the current revision's hash."""
 
     daemon_set: DaemonSet
@@ -49,26 +49,28 @@ class View(Struct, frozen=True):
     def is_available(self, pod: Pod) -> bool:
         return is_pod_available(pod, self.daemon_set.spec.min_ready_seconds, self.now)
 
-    def wanted(self) -> list[str]:
-        return [name for name, node in self.nodes.items() if should_run(self.daemon_set, node)[0]]
+    def eligible_node_names(self) -> list[str]:
+        return [
+            name for name, node in self.nodes.items() if node_should_run_daemon_pod(self.daemon_set, node)[0]
+        ]
 
 
-def oldest_first(pods: Iterable[Pod]) -> list[Pod]:
+def sort_oldest_first(pods: Iterable[Pod]) -> list[Pod]:
     """Sorts scheduled pods first, and then by age."""
-    return sorted(pods, key=lambda pod: (not pod.spec.node_name, *by_age(pod)))
+    return sorted(pods, key=lambda pod: (not pod.spec.node_name, *age_sort_key(pod)))
 
 
-def budget(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
+def resolve_update_limits(daemon_set: DaemonSet, desired: int) -> tuple[int, int]:
     """Returns maxSurge and maxUnavailable as pod counts, rounded up. If both are 0, maxUnavailable becomes 1."""
     rolling = daemon_set.spec.update_strategy.rolling_update
     surge = 0 if rolling is None or rolling.max_surge is None else rolling.max_surge
     unavailable = 1 if rolling is None or rolling.max_unavailable is None else rolling.max_unavailable
-    more = scaled_value(surge, desired, round_up=True)
-    less = scaled_value(unavailable, desired, round_up=True)
+    more = resolve_int_or_percent(surge, desired, round_up=True)
+    less = resolve_int_or_percent(unavailable, desired, round_up=True)
     return (more, less) if more or less else (0, 1)
 
 
-def _surges(daemon_set: DaemonSet) -> bool:
+def _allows_surge(daemon_set: DaemonSet) -> bool:
     rolling = daemon_set.spec.update_strategy.rolling_update
     return (
         daemon_set.spec.update_strategy.type != ON_DELETE
@@ -77,17 +79,17 @@ def _surges(daemon_set: DaemonSet) -> bool:
     )
 
 
-def manage(view: View) -> Plan:
+def plan_node_coverage(view: DaemonSetSnapshot) -> DaemonSetPlan:
     """Plans one pod on every eligible node, and the removal of pods from other nodes."""
-    plan = Plan()
+    plan = DaemonSetPlan()
     for name, node in view.nodes.items():
-        run, stay = should_run(view.daemon_set, node)
+        run, stay = node_should_run_daemon_pod(view.daemon_set, node)
         pods = view.pods.get(name, ())
         if run and not pods:
             plan.create.append(name)
         elif stay:
-            _prune(view, pods, plan)
-            if run and _surges(view.daemon_set) and all(map(_is_leaving, pods)):
+            _plan_excess_pod_deletions(view, pods, plan)
+            if run and _allows_surge(view.daemon_set) and all(map(_is_terminating, pods)):
                 plan.create.append(name)
         elif pods:
             plan.delete.extend(pod for pod in pods if pod.metadata.deletion_timestamp is None)
@@ -98,11 +100,11 @@ def manage(view: View) -> Plan:
     return plan
 
 
-def _is_leaving(pod: Pod) -> bool:
+def _is_terminating(pod: Pod) -> bool:
     return pod.metadata.deletion_timestamp is not None
 
 
-def _prune(view: View, pods: Sequence[Pod], plan: Plan) -> None:
+def _plan_excess_pod_deletions(view: DaemonSetSnapshot, pods: Sequence[Pod], plan: DaemonSetPlan) -> None:
     """Plans the deletion of terminated and duplicate pods on one node. The oldest running pod is kept, or
     with surge the oldest old and the oldest updated pod.
     """
@@ -113,8 +115,8 @@ def _prune(view: View, pods: Sequence[Pod], plan: Plan) -> None:
         (plan.ended if pod.status.phase in ("Failed", "Succeeded") else running).append(pod)
     if len(running) <= 1:
         return
-    ordered = oldest_first(running)
-    if not _surges(view.daemon_set):
+    ordered = sort_oldest_first(running)
+    if not _allows_surge(view.daemon_set):
         plan.delete.extend(ordered[1:])
         return
     new = [pod for pod in ordered if view.is_updated(pod)]
@@ -124,7 +126,9 @@ def _prune(view: View, pods: Sequence[Pod], plan: Plan) -> None:
         plan.delete.append(old[0])
 
 
-def _new_and_old(view: View, pods: Sequence[Pod]) -> tuple[Pod | None, Pod | None] | None:
+def _find_new_and_old_pod(
+    view: DaemonSetSnapshot, pods: Sequence[Pod]
+) -> tuple[Pod | None, Pod | None] | None:
     """Returns a node's updated pod and old pod, or None if there is more than one of either."""
     live = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
     new = [pod for pod in live if view.is_updated(pod)]
@@ -134,20 +138,28 @@ def _new_and_old(view: View, pods: Sequence[Pod]) -> tuple[Pod | None, Pod | Non
     return (new[0] if new else None), (old[0] if old else None)
 
 
-def rolling_update(view: View) -> Plan:
-    wanted = view.wanted()
-    surge, unavailable = budget(view.daemon_set, len(wanted))
+def plan_rolling_update(view: DaemonSetSnapshot) -> DaemonSetPlan:
+    wanted = view.eligible_node_names()
+    surge, unavailable = resolve_update_limits(view.daemon_set, len(wanted))
     pods: dict[str, Sequence[Pod]] = {**dict.fromkeys(wanted, ()), **view.pods}
-    return _surge(view, pods, surge, len(wanted)) if surge else _replace(view, pods, unavailable)
+    return (
+        _plan_update_with_surge(view, pods, surge, len(wanted))
+        if surge
+        else _plan_update_without_surge(view, pods, unavailable)
+    )
 
 
-def _replace(view: View, pods: Mapping[str, Sequence[Pod]], allowed: int) -> Plan:
-    """Plans the deletion of old pods, unavailable ones first. ``manage`` creates their replacements later."""
-    plan = Plan()
+def _plan_update_without_surge(
+    view: DaemonSetSnapshot, pods: Mapping[str, Sequence[Pod]], allowed: int
+) -> DaemonSetPlan:
+    """Plans the deletion of old pods, unavailable ones first. ``plan_node_coverage`` creates their
+    replacements later.
+    """
+    plan = DaemonSetPlan()
     candidates: list[Pod] = []
     missing = 0
     for on_node in pods.values():
-        pair = _new_and_old(view, on_node)
+        pair = _find_new_and_old_pod(view, on_node)
         new, old = pair or (None, None)
         if new is None and old is not None:
             if view.is_available(old):
@@ -161,14 +173,16 @@ def _replace(view: View, pods: Mapping[str, Sequence[Pod]], allowed: int) -> Pla
     return plan
 
 
-def _surge(view: View, pods: Mapping[str, Sequence[Pod]], allowed: int, desired: int) -> Plan:
+def _plan_update_with_surge(
+    view: DaemonSetSnapshot, pods: Mapping[str, Sequence[Pod]], allowed: int, desired: int
+) -> DaemonSetPlan:
     """Plans new pods alongside the old ones, and deletes each old pod once its replacement is available."""
-    plan = Plan()
+    plan = DaemonSetPlan()
     candidates: list[str] = []
     leaving: list[Pod] = []
     surging = available = 0
     for name, on_node in pods.items():
-        pair = _new_and_old(view, on_node)
+        pair = _find_new_and_old_pod(view, on_node)
         if pair is None:
             surging += 1
             continue
@@ -184,7 +198,7 @@ def _surge(view: View, pods: Mapping[str, Sequence[Pod]], allowed: int, desired:
                 surging += 1
             continue
         node = view.nodes.get(name)
-        stays = node is not None and should_run(view.daemon_set, node)[0]
+        stays = node is not None and node_should_run_daemon_pod(view.daemon_set, node)[0]
         if view.is_available(old):
             if stays:
                 candidates.append(name)

@@ -4,23 +4,23 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.apps_v1 import DaemonSetStatus
-from kube.controllers.daemonset.placement import should_run
-from kube.controllers.daemonset.plan import View, oldest_first
+from kube.controllers.daemonset.placement import node_should_run_daemon_pod
+from kube.controllers.daemonset.plan import DaemonSetSnapshot, sort_oldest_first
 
 
-def new_status(view: View) -> DaemonSetStatus:
+def calculate_status(view: DaemonSetSnapshot) -> DaemonSetStatus:
     daemon_set = view.daemon_set
     desired = scheduled = misplaced = ready = updated = available = 0
     for name, node in view.nodes.items():
         pods = view.pods.get(name, ())
-        if not should_run(daemon_set, node)[0]:
+        if not node_should_run_daemon_pod(daemon_set, node)[0]:
             misplaced += bool(pods)
             continue
         desired += 1
         if not pods:
             continue
         scheduled += 1
-        pod = pods[0] if len(pods) == 1 else oldest_first(pods)[0]
+        pod = pods[0] if len(pods) == 1 else sort_oldest_first(pods)[0]
         updated += view.is_updated(pod)
         if is_pod_ready(pod):
             ready += 1

@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Pod
 from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.deployment import sync
-from kube.controllers.deployment.arithmetic import is_rolling
+from kube.controllers.deployment.arithmetic import is_rolling_update
 from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.ownership import (
@@ -19,8 +19,8 @@ from kube.controllers.framework.ownership import (
     INDEXES,
     RefManager,
     check_selector,
-    owner_of,
-    selector_of,
+    parse_owner_selector,
+    resolve_controller_ref,
 )
 
 
@@ -38,22 +38,24 @@ class DeploymentController:
         self._refs = RefManager(environment.client, environment.gather)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        observer = DependentObserver("Deployment", "apps", self._deployments, selector_of)
+        observer = DependentObserver("Deployment", "apps", self._deployments, parse_owner_selector)
         return (
             Watch(Deployment, own_key, OWNER_INDEXES),
             Watch(ReplicaSet, observer, INDEXES),
-            Watch(Pod, self._pod_keys, INDEXES),
+            Watch(Pod, self._keys_for_pod, INDEXES),
         )
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Requeues a Recreate Deployment when one of its pods terminates, because a ReplicaSet with 0
         replicas does not report that.
         """
         if old is None or (new is not None and not (is_pod_terminal(new) and not is_pod_terminal(old))):
             return ()
-        owner = owner_of(old, "ReplicaSet", "apps", self._sets)
-        deployment = None if owner is None else owner_of(owner, "Deployment", "apps", self._deployments)
-        if deployment is None or is_rolling(deployment):
+        owner = resolve_controller_ref(old, "ReplicaSet", "apps", self._sets)
+        deployment = (
+            None if owner is None else resolve_controller_ref(owner, "Deployment", "apps", self._deployments)
+        )
+        if deployment is None or is_rolling_update(deployment):
             return ()
         return (meta_namespace_key(deployment),)
 
@@ -61,18 +63,20 @@ class DeploymentController:
         deployment = self._deployments.get_by_key(key)
         if deployment is None:
             return Result()
-        selector = selector_of(deployment)
+        selector = parse_owner_selector(deployment)
         if selector.empty:
-            await self._refuse(deployment)
+            await self._reject_empty_selector(deployment)
             return Result()
         check_selector(deployment, selector)
         sets = await self._refs.claim(deployment, selector, self._sets, ReplicaSet)
-        return Result(await sync.DeploymentSync(self._environment, deployment, sets, self._pods_of).run())
+        return Result(
+            await sync.DeploymentSync(self._environment, deployment, sets, self._get_replica_set_pods).run()
+        )
 
-    def _pods_of(self, replica_set: ReplicaSet) -> Sequence[Pod]:
+    def _get_replica_set_pods(self, replica_set: ReplicaSet) -> Sequence[Pod]:
         return self._pods.by_index(BY_CONTROLLER, replica_set.metadata.uid)
 
-    async def _refuse(self, deployment: Deployment) -> None:
+    async def _reject_empty_selector(self, deployment: Deployment) -> None:
         self._environment.recorder.event(
             deployment,
             WARNING,

@@ -9,7 +9,13 @@ from kube.api.types.apps_v1 import Deployment, DeploymentCondition, DeploymentSt
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import find_condition, remove_condition
 from kube.apimachinery.time import from_seconds, to_seconds
-from kube.controllers.deployment.arithmetic import actual, available, max_unavailable, replicas_of, total
+from kube.controllers.deployment.arithmetic import (
+    max_unavailable,
+    spec_replicas,
+    sum_actual_replicas,
+    sum_available_replicas,
+    sum_spec_replicas,
+)
 from kube.controllers.deployment.revisions import UNLIMITED
 from kube.controllers.replicaset.status import REPLICA_FAILURE
 
@@ -28,7 +34,7 @@ RESUMED: Final = "DeploymentResumed"
 Conditions = tuple[DeploymentCondition, ...]
 
 
-def has_deadline(deployment: Deployment) -> bool:
+def has_progress_deadline(deployment: Deployment) -> bool:
     return deployment.spec.progress_deadline_seconds not in (None, UNLIMITED)
 
 
@@ -54,12 +60,12 @@ def with_condition(conditions: Conditions, condition: DeploymentCondition) -> Co
     return (*remove_condition(conditions, condition.type), condition)
 
 
-def paused_conditions(deployment: Deployment, now: float) -> Conditions:
+def update_paused_condition(deployment: Deployment, now: float) -> Conditions:
     """Returns the conditions after the Deployment was paused or resumed. The progress deadline does not run
     while it is paused.
     """
     conditions = deployment.status.conditions
-    if not has_deadline(deployment):
+    if not has_progress_deadline(deployment):
         return conditions
     current = find_condition(conditions, PROGRESSING)
     if current is not None and current.reason == TIMED_OUT:
@@ -78,9 +84,9 @@ def calculate_status(
     deployment: Deployment, sets: Sequence[ReplicaSet], new: ReplicaSet | None, now: float
 ) -> DeploymentStatus:
     """Computes the replica counts and the Available condition. The Progressing condition is left unchanged."""
-    there = available(sets)
+    there = sum_available_replicas(sets)
     terminating = [each.status.terminating_replicas for each in sets]
-    if there >= replicas_of(deployment) - max_unavailable(deployment):
+    if there >= spec_replicas(deployment) - max_unavailable(deployment):
         condition = new_condition(
             AVAILABLE, "True", "MinimumReplicasAvailable", "Deployment has minimum availability.", now
         )
@@ -94,11 +100,11 @@ def calculate_status(
         )
     return DeploymentStatus(
         observed_generation=deployment.metadata.generation,
-        replicas=actual(sets),
+        replicas=sum_actual_replicas(sets),
         updated_replicas=0 if new is None else new.status.replicas,
         ready_replicas=sum(each.status.ready_replicas for each in sets),
         available_replicas=there,
-        unavailable_replicas=max(total(sets) - there, 0),
+        unavailable_replicas=max(sum_spec_replicas(sets) - there, 0),
         terminating_replicas=None if None in terminating else sum(each or 0 for each in terminating),
         collision_count=deployment.status.collision_count,
         conditions=with_condition(deployment.status.conditions, condition),
@@ -106,7 +112,7 @@ def calculate_status(
 
 
 def is_complete(deployment: Deployment, status: DeploymentStatus) -> bool:
-    wanted = replicas_of(deployment)
+    wanted = spec_replicas(deployment)
     return (
         status.updated_replicas == wanted
         and status.replicas == wanted
@@ -128,7 +134,7 @@ def is_progressing(deployment: Deployment, status: DeploymentStatus) -> bool:
 
 def has_timed_out(deployment: Deployment, status: DeploymentStatus, now: float) -> bool:
     condition = find_condition(status.conditions, PROGRESSING)
-    if not has_deadline(deployment) or condition is None or condition.reason == NEW_AVAILABLE:
+    if not has_progress_deadline(deployment) or condition is None or condition.reason == NEW_AVAILABLE:
         return False
     if condition.reason == TIMED_OUT:
         return True
@@ -137,17 +143,17 @@ def has_timed_out(deployment: Deployment, status: DeploymentStatus, now: float) 
     return since is not None and to_seconds(since) + deadline < now
 
 
-def rollout_status(
+def calculate_rollout_status(
     deployment: Deployment, sets: Sequence[ReplicaSet], new: ReplicaSet | None, now: float
 ) -> DeploymentStatus:
     """Computes the status during and after a rollout, including the Progressing condition."""
     status = calculate_status(deployment, sets, new, now)
     conditions = status.conditions
-    if not has_deadline(deployment):
+    if not has_progress_deadline(deployment):
         conditions = remove_condition(conditions, PROGRESSING)
     else:
-        conditions = _progress(deployment, status, new, now)
-    failure = _replica_failure(sets, new)
+        conditions = _update_progressing_condition(deployment, status, new, now)
+    failure = _find_replica_failure(sets, new)
     if failure is None:
         conditions = remove_condition(conditions, REPLICA_FAILURE)
     else:
@@ -155,7 +161,7 @@ def rollout_status(
     return replace(status, conditions=conditions)
 
 
-def _progress(
+def _update_progressing_condition(
     deployment: Deployment, status: DeploymentStatus, new: ReplicaSet | None, now: float
 ) -> Conditions:
     conditions = status.conditions
@@ -182,7 +188,7 @@ def _progress(
     return conditions
 
 
-def _replica_failure(sets: Sequence[ReplicaSet], new: ReplicaSet | None) -> DeploymentCondition | None:
+def _find_replica_failure(sets: Sequence[ReplicaSet], new: ReplicaSet | None) -> DeploymentCondition | None:
     """Returns the ReplicaFailure condition of the new ReplicaSet, or else of any other ReplicaSet."""
     for each in (*([] if new is None else [new]), *sets):
         found = find_condition(each.status.conditions, REPLICA_FAILURE)
@@ -198,10 +204,10 @@ def _replica_failure(sets: Sequence[ReplicaSet], new: ReplicaSet | None) -> Depl
     return None
 
 
-def seconds_until_stuck(deployment: Deployment, status: DeploymentStatus, now: float) -> float | None:
+def seconds_until_deadline(deployment: Deployment, status: DeploymentStatus, now: float) -> float | None:
     """Returns the seconds until the progress deadline, or None if no deadline is running."""
     current = find_condition(status.conditions, PROGRESSING)
-    if not has_deadline(deployment) or current is None:
+    if not has_progress_deadline(deployment) or current is None:
         return None
     if is_complete(deployment, status) or current.reason == TIMED_OUT:
         return None

@@ -9,16 +9,21 @@ from kube.api.types.apps_v1 import Deployment, ReplicaSet, ReplicaSetSpec
 from kube.api.types.core_v1 import PodTemplateSpec
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
-from kube.controllers.deployment.arithmetic import DESIRED_REPLICAS, MAX_REPLICAS, max_total, replicas_of
+from kube.controllers.deployment.arithmetic import (
+    DESIRED_REPLICAS,
+    MAX_REPLICAS,
+    max_total_replicas,
+    spec_replicas,
+)
 from kube.controllers.framework.template_hash import template_hash
 
 HASH_LABEL: Final = "pod-template-hash"
 REVISION: Final = "deployment.kubernetes.io/revision"
 REVISION_HISTORY: Final = "deployment.kubernetes.io/revision-history"
-HISTORY_CHARS: Final = 2000
+MAX_HISTORY_LENGTH: Final = 2000
 """The maximum length of the revision-history annotation."""
 
-LONGEST_NAME: Final = 253
+MAX_NAME_LENGTH: Final = 253
 
 UNLIMITED: Final = 2**31 - 1
 """The sentinel value for "no limit"."""
@@ -36,7 +41,7 @@ NOT_COPIED: Final = frozenset(
 """The Deployment annotations that are not copied to its ReplicaSets."""
 
 
-def without_hash(template: PodTemplateSpec) -> PodTemplateSpec:
+def strip_hash_label(template: PodTemplateSpec) -> PodTemplateSpec:
     labels = template.metadata.labels
     if HASH_LABEL not in labels:
         return template
@@ -44,49 +49,49 @@ def without_hash(template: PodTemplateSpec) -> PodTemplateSpec:
     return replace(template, metadata=replace(template.metadata, labels=kept))
 
 
-def same_template(one: PodTemplateSpec, other: PodTemplateSpec) -> bool:
+def equal_ignoring_hash(one: PodTemplateSpec, other: PodTemplateSpec) -> bool:
     """Returns whether two templates are equal, ignoring the pod-template-hash label."""
-    return without_hash(one) == without_hash(other)
+    return strip_hash_label(one) == strip_hash_label(other)
 
 
-def by_age(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
+def sort_by_age(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
     return sorted(sets, key=lambda each: (each.metadata.creation_timestamp or "", each.metadata.name))
 
 
-def find_new(deployment: Deployment, sets: Iterable[ReplicaSet]) -> ReplicaSet | None:
-    template = without_hash(deployment.spec.template)
-    for each in by_age(sets):
-        if without_hash(each.spec.template) == template:
+def find_new_replica_set(deployment: Deployment, sets: Iterable[ReplicaSet]) -> ReplicaSet | None:
+    template = strip_hash_label(deployment.spec.template)
+    for each in sort_by_age(sets):
+        if strip_hash_label(each.spec.template) == template:
             return each
     return None
 
 
-def others(sets: Iterable[ReplicaSet], new: ReplicaSet | None) -> list[ReplicaSet]:
+def find_old_replica_sets(sets: Iterable[ReplicaSet], new: ReplicaSet | None) -> list[ReplicaSet]:
     return [each for each in sets if new is None or each.metadata.uid != new.metadata.uid]
 
 
-def active(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
-    return [each for each in sets if replicas_of(each) > 0]
+def filter_active_replica_sets(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
+    return [each for each in sets if spec_replicas(each) > 0]
 
 
-def revision_of(obj: ReplicaSet | Deployment) -> int:
+def get_revision(obj: ReplicaSet | Deployment) -> int:
     """Returns the revision annotation, or 0 if it is missing or not a number."""
     text = obj.metadata.annotations.get(REVISION, "")
     return int(text) if text.isdecimal() else 0
 
 
 def next_revision(old: Iterable[ReplicaSet]) -> int:
-    return max(map(revision_of, old), default=0) + 1
+    return max(map(get_revision, old), default=0) + 1
 
 
 def size_annotations(deployment: Deployment) -> dict[str, str]:
     return {
-        DESIRED_REPLICAS: str(replicas_of(deployment)),
-        MAX_REPLICAS: str(max_total(deployment)),
+        DESIRED_REPLICAS: str(spec_replicas(deployment)),
+        MAX_REPLICAS: str(max_total_replicas(deployment)),
     }
 
 
-def sized(replica_set: ReplicaSet, size: int, deployment: Deployment) -> ReplicaSet:
+def with_replicas(replica_set: ReplicaSet, size: int, deployment: Deployment) -> ReplicaSet:
     """Returns the ReplicaSet with ``size`` replicas, and with the Deployment's size in its annotations."""
     wanted = size_annotations(deployment)
     annotations = replica_set.metadata.annotations
@@ -99,7 +104,7 @@ def sized(replica_set: ReplicaSet, size: int, deployment: Deployment) -> Replica
     )
 
 
-def annotations_of_new(
+def new_replica_set_annotations(
     deployment: Deployment, known: Mapping[str, str], revision: int, *, exists: bool
 ) -> dict[str, str]:
     """Returns the annotations for the new ReplicaSet, starting from ``known``. After a rollback, the
@@ -111,17 +116,17 @@ def annotations_of_new(
     if not text or (text.isdecimal() and int(text) < revision):
         found[REVISION] = str(revision)
         if text:
-            found[REVISION_HISTORY] = _history(known.get(REVISION_HISTORY, ""), text)
+            found[REVISION_HISTORY] = _append_revision_history(known.get(REVISION_HISTORY, ""), text)
     if not exists:
         found |= size_annotations(deployment)
     return found
 
 
-def _history(history: str, revision: str) -> str:
+def _append_revision_history(history: str, revision: str) -> str:
     if not history:
         return revision
     parts = [*history.split(","), revision]
-    while len(parts) > 1 and len(",".join(parts)) > HISTORY_CHARS:
+    while len(parts) > 1 and len(",".join(parts)) > MAX_HISTORY_LENGTH:
         del parts[0]
     return ",".join(parts)
 
@@ -129,7 +134,7 @@ def _history(history: str, revision: str) -> str:
 def with_revision(deployment: Deployment, replica_set: ReplicaSet, revision: int) -> ReplicaSet:
     """Returns the new ReplicaSet with up-to-date annotations and ``minReadySeconds``."""
     known = replica_set.metadata.annotations
-    annotations = annotations_of_new(deployment, known, revision, exists=True)
+    annotations = new_replica_set_annotations(deployment, known, revision, exists=True)
     seconds = deployment.spec.min_ready_seconds
     if annotations == known and replica_set.spec.min_ready_seconds == seconds:
         return replica_set
@@ -140,7 +145,7 @@ def with_revision(deployment: Deployment, replica_set: ReplicaSet, revision: int
     )
 
 
-def new_replica_set(deployment: Deployment, revision: int, size: int) -> ReplicaSet:
+def build_replica_set(deployment: Deployment, revision: int, size: int) -> ReplicaSet:
     """Builds the ReplicaSet for the Deployment's template. Its name ends with the template hash."""
     spec = deployment.spec
     name = template_hash(spec.template, deployment.status.collision_count)
@@ -149,10 +154,10 @@ def new_replica_set(deployment: Deployment, revision: int, size: int) -> Replica
     selector = spec.selector or LabelSelector()
     return ReplicaSet(
         metadata=ObjectMeta(
-            name=f"{deployment.metadata.name[: LONGEST_NAME - len(name) - 1]}-{name}",
+            name=f"{deployment.metadata.name[: MAX_NAME_LENGTH - len(name) - 1]}-{name}",
             namespace=deployment.metadata.namespace,
             labels=template.metadata.labels,
-            annotations=annotations_of_new(deployment, {}, revision, exists=False),
+            annotations=new_replica_set_annotations(deployment, {}, revision, exists=False),
             owner_references=(owner_reference(deployment),),
         ),
         spec=ReplicaSetSpec(
@@ -164,7 +169,7 @@ def new_replica_set(deployment: Deployment, revision: int, size: int) -> Replica
     )
 
 
-def history_to_delete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
+def find_replica_sets_to_delete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
     """Returns the old ReplicaSets beyond the history limit, except those with pods or unobserved changes."""
     limit = deployment.spec.revision_history_limit
     if limit is None or limit == UNLIMITED:
@@ -174,12 +179,12 @@ def history_to_delete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list
     if excess <= 0:
         return []
     kept.sort(
-        key=lambda each: (revision_of(each), each.metadata.creation_timestamp or "", each.metadata.name)
+        key=lambda each: (get_revision(each), each.metadata.creation_timestamp or "", each.metadata.name)
     )
     return [
         each
         for each in kept[:excess]
         if each.status.replicas == 0
-        and replicas_of(each) == 0
+        and spec_replicas(each) == 0
         and each.metadata.generation <= each.status.observed_generation
     ]

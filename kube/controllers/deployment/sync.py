@@ -13,9 +13,9 @@ from kube.apimachinery.meta.accessor import find_condition, is_controlled_by
 from kube.client.events import NORMAL, WARNING
 from kube.client.workqueue import NotYetError
 from kube.controllers.deployment import progress, revisions, rollout
-from kube.controllers.deployment.arithmetic import is_rolling, new_set_size, replicas_of
+from kube.controllers.deployment.arithmetic import is_rolling_update, new_replica_set_size, spec_replicas
 from kube.controllers.deployment.progress import PROGRESSING
-from kube.controllers.deployment.rollout import Scale
+from kube.controllers.deployment.rollout import ScaleStep
 from kube.controllers.framework.interface import Environment, delete
 from kube.controllers.framework.pod_control import is_namespace_terminating
 
@@ -45,177 +45,188 @@ class DeploymentSync:
     async def run(self) -> float | None:
         """Returns the seconds until the Deployment is requeued, if it has a progress deadline."""
         if self._deployment.metadata.deletion_timestamp is not None:
-            await self._status_only(revisions.find_new(self._deployment, self._sets.values()))
+            await self._sync_status_only(
+                revisions.find_new_replica_set(self._deployment, self._sets.values())
+            )
             return None
-        await self._write_paused()
+        await self._sync_paused_condition()
         deployment = self._deployment
         if deployment.spec.paused or rollout.is_scaling_event(deployment, self._sets.values()):
-            await self._sync_size()
+            await self._scale_without_rollout()
             return None
-        if is_rolling(deployment):
-            return await self._roll()
-        return await self._recreate()
+        if is_rolling_update(deployment):
+            return await self._rollout_rolling()
+        return await self._rollout_recreate()
 
     # Strategies
 
-    async def _sync_size(self) -> None:
+    async def _scale_without_rollout(self) -> None:
         """Scales without rolling out, which happens while the Deployment is paused or when only its size has
         changed.
         """
-        new, old = await self._find()
-        await self._scale(rollout.scale(self._deployment, new, old))
+        new, old = await self._find_new_and_old_sets()
+        await self._apply_scale_steps(rollout.plan_scaling(self._deployment, new, old))
         if self._deployment.spec.paused:
-            await self._clean_up(new)
-        await self._status_only(new)
+            await self._delete_old_replica_sets(new)
+        await self._sync_status_only(new)
 
-    async def _roll(self) -> float | None:
-        new = await self._new_set()
-        name, old = new.metadata.name, self._old(new)
-        scaled = await self._scale(rollout.grow_new(self._deployment, new, old))
+    async def _rollout_rolling(self) -> float | None:
+        new = await self._get_or_create_new_set()
+        name, old = new.metadata.name, self._old_replica_sets(new)
+        scaled = await self._apply_scale_steps(
+            rollout.plan_new_replica_set_scaling(self._deployment, new, old)
+        )
         if not scaled:
-            scaled = await self._scale(rollout.shrink_old(self._deployment, self._sets[name], old))
-        return await self._finish(self._sets[name], scaled=scaled)
+            scaled = await self._apply_scale_steps(
+                rollout.plan_old_scale_down(self._deployment, self._sets[name], old)
+            )
+        return await self._sync_rollout_status(self._sets[name], scaled=scaled)
 
-    async def _recreate(self) -> float | None:
-        new, old = await self._find()
-        if await self._scale(rollout.stop_old(old)):
-            return await self._finish(new, scaled=True)
+    async def _rollout_recreate(self) -> float | None:
+        new, old = await self._find_new_and_old_sets()
+        if await self._apply_scale_steps(rollout.scale_old_to_zero(old)):
+            return await self._sync_rollout_status(new, scaled=True)
         pods = [pod for each in old for pod in self._pods_of(each)]
         if rollout.old_pods_running(old, pods):
-            return await self._finish(new, scaled=True)
-        new = new if new is not None else await self._new_set()
+            return await self._sync_rollout_status(new, scaled=True)
+        new = new if new is not None else await self._get_or_create_new_set()
         name = new.metadata.name
-        if replicas_of(new) != replicas_of(self._deployment):
-            await self._scale([Scale(name, replicas_of(self._deployment))])
-        return await self._finish(self._sets[name], scaled=False)
+        if spec_replicas(new) != spec_replicas(self._deployment):
+            await self._apply_scale_steps([ScaleStep(name, spec_replicas(self._deployment))])
+        return await self._sync_rollout_status(self._sets[name], scaled=False)
 
-    async def _finish(self, new: ReplicaSet | None, *, scaled: bool) -> float | None:
+    async def _sync_rollout_status(self, new: ReplicaSet | None, *, scaled: bool) -> float | None:
         if not scaled and progress.is_complete(self._deployment, self._deployment.status):
-            await self._clean_up(new)
+            await self._delete_old_replica_sets(new)
         now = self._environment.now()
-        status = progress.rollout_status(self._deployment, self._all(), new, now)
+        status = progress.calculate_rollout_status(self._deployment, self._all_replica_sets(), new, now)
         if status != self._deployment.status:
-            await self._write(status=status)
-        return progress.seconds_until_stuck(self._deployment, status, now)
+            await self._update_status(status=status)
+        return progress.seconds_until_deadline(self._deployment, status, now)
 
-    async def _status_only(self, new: ReplicaSet | None) -> None:
+    async def _sync_status_only(self, new: ReplicaSet | None) -> None:
         if new is not None:
             new = self._sets.get(new.metadata.name)
         now = self._environment.now()
-        status = progress.calculate_status(self._deployment, self._all(), new, now)
+        status = progress.calculate_status(self._deployment, self._all_replica_sets(), new, now)
         if status != self._deployment.status:
-            await self._write(status=status)
+            await self._update_status(status=status)
 
     # ReplicaSet operations
 
-    def _all(self) -> list[ReplicaSet]:
+    def _all_replica_sets(self) -> list[ReplicaSet]:
         return list(self._sets.values())
 
-    def _old(self, new: ReplicaSet | None) -> list[ReplicaSet]:
-        return revisions.others(self._sets.values(), new)
+    def _old_replica_sets(self, new: ReplicaSet | None) -> list[ReplicaSet]:
+        return revisions.find_old_replica_sets(self._sets.values(), new)
 
-    async def _find(self) -> tuple[ReplicaSet | None, list[ReplicaSet]]:
+    async def _find_new_and_old_sets(self) -> tuple[ReplicaSet | None, list[ReplicaSet]]:
         """Returns the new ReplicaSet (or None) and the old ones, after updating the new one's revision annotations."""
-        new = revisions.find_new(self._deployment, self._sets.values())
-        old = self._old(new)
+        new = revisions.find_new_replica_set(self._deployment, self._sets.values())
+        old = self._old_replica_sets(new)
         if new is not None:
             new = await self._update_revision(new, old)
         return new, old
 
-    async def _new_set(self) -> ReplicaSet:
-        new, old = await self._find()
-        return await self._create(old) if new is None else new
+    async def _get_or_create_new_set(self) -> ReplicaSet:
+        new, old = await self._find_new_and_old_sets()
+        return await self._create_replica_set(old) if new is None else new
 
     async def _update_revision(self, found: ReplicaSet, old: Sequence[ReplicaSet]) -> ReplicaSet:
         wanted = revisions.with_revision(self._deployment, found, revisions.next_revision(old))
         if wanted is not found:
-            return await self._store(wanted)
+            return await self._update_replica_set(wanted)
         condition = None
         status = self._deployment.status
-        if progress.has_deadline(self._deployment) and find_condition(status.conditions, PROGRESSING) is None:
+        if (
+            progress.has_progress_deadline(self._deployment)
+            and find_condition(status.conditions, PROGRESSING) is None
+        ):
             message = f"Found new replica set {quote(found.metadata.name)}"
-            condition = self._condition("True", progress.FOUND_NEW, message)
-        await self._write(condition=condition, revision=revisions.revision_of(found))
+            condition = self._progressing_condition("True", progress.FOUND_NEW, message)
+        await self._update_status(condition=condition, revision=revisions.get_revision(found))
         return found
 
-    async def _create(self, old: Sequence[ReplicaSet]) -> ReplicaSet:
+    async def _create_replica_set(self, old: Sequence[ReplicaSet]) -> ReplicaSet:
         deployment = self._deployment
         revision = revisions.next_revision(old)
-        size = new_set_size(deployment, old, 0)
-        wanted = revisions.new_replica_set(deployment, revision, size)
+        size = new_replica_set_size(deployment, old, 0)
+        wanted = revisions.build_replica_set(deployment, revision, size)
         name = wanted.metadata.name
         try:
             created = self._sets[name] = await self._client.create(wanted)
         except ApiError as error:
-            created = self._sets[name] = await self._not_created(wanted, error)
-            await self._write(revision=revision)
+            created = self._sets[name] = await self._handle_create_error(wanted, error)
+            await self._update_status(revision=revision)
             return created
         if size > 0:
-            self._event(NORMAL, SCALING, f"Scaled up replica set {name} from 0 to {size}")
+            self._record_event(NORMAL, SCALING, f"Scaled up replica set {name} from 0 to {size}")
         condition = None
-        if progress.has_deadline(deployment):
+        if progress.has_progress_deadline(deployment):
             message = f"Created new replica set {quote(name)}"
-            condition = self._condition("True", progress.NEW_REPLICA_SET, message)
-        await self._write(condition=condition, revision=revision)
+            condition = self._progressing_condition("True", progress.NEW_REPLICA_SET, message)
+        await self._update_status(condition=condition, revision=revision)
         return created
 
-    async def _not_created(self, wanted: ReplicaSet, error: ApiError) -> ReplicaSet:
+    async def _handle_create_error(self, wanted: ReplicaSet, error: ApiError) -> ReplicaSet:
         """Handles a failed create. Returns the existing ReplicaSet if it has the same owner and template, and
         raises otherwise.
         """
         deployment, name = self._deployment, wanted.metadata.name
         if is_already_exists(error):
             found = await self._client.get(ReplicaSet, name, namespace=deployment.metadata.namespace)
-            if is_controlled_by(found, deployment) and revisions.same_template(
+            if is_controlled_by(found, deployment) and revisions.equal_ignoring_hash(
                 found.spec.template, wanted.spec.template
             ):
                 return found
             count = (deployment.status.collision_count or 0) + 1
-            await self._write(status=replace(deployment.status, collision_count=count))
+            await self._update_status(status=replace(deployment.status, collision_count=count))
             raise TemplateCollisionError(f"{name} has another template") from error
         if not is_namespace_terminating(error):
             message = f"Failed to create new replica set {quote(name)}: {error}"
-            if progress.has_deadline(deployment):
-                await self._write(condition=self._condition("False", progress.CREATE_ERROR, message))
-            self._event(WARNING, progress.CREATE_ERROR, message)
+            if progress.has_progress_deadline(deployment):
+                await self._update_status(
+                    condition=self._progressing_condition("False", progress.CREATE_ERROR, message)
+                )
+            self._record_event(WARNING, progress.CREATE_ERROR, message)
         raise error
 
-    async def _scale(self, steps: Iterable[Scale]) -> bool:
+    async def _apply_scale_steps(self, steps: Iterable[ScaleStep]) -> bool:
         """Applies the scaling steps, and returns whether any size changed."""
         changed = False
         for step in steps:
             before = self._sets[step.name]
-            after = revisions.sized(before, step.replicas, self._deployment)
+            after = revisions.with_replicas(before, step.replicas, self._deployment)
             if after is before:
                 continue
-            await self._store(after)
-            size = replicas_of(before)
+            await self._update_replica_set(after)
+            size = spec_replicas(before)
             if size != step.replicas:
                 changed = True
                 way = "up" if step.replicas > size else "down"
-                self._event(
+                self._record_event(
                     NORMAL, SCALING, f"Scaled {way} replica set {step.name} from {size} to {step.replicas}"
                 )
         return changed
 
-    async def _store(self, replica_set: ReplicaSet) -> ReplicaSet:
+    async def _update_replica_set(self, replica_set: ReplicaSet) -> ReplicaSet:
         stored = await self._client.update(replica_set)
         self._sets[stored.metadata.name] = stored
         return stored
 
-    async def _clean_up(self, new: ReplicaSet | None) -> None:
-        for each in revisions.history_to_delete(self._deployment, self._old(new)):
+    async def _delete_old_replica_sets(self, new: ReplicaSet | None) -> None:
+        for each in revisions.find_replica_sets_to_delete(self._deployment, self._old_replica_sets(new)):
             await delete(self._client, each)
 
     # Deployment status updates
 
-    async def _write_paused(self) -> None:
+    async def _sync_paused_condition(self) -> None:
         status = self._deployment.status
-        conditions = progress.paused_conditions(self._deployment, self._environment.now())
+        conditions = progress.update_paused_condition(self._deployment, self._environment.now())
         if conditions != status.conditions:
-            await self._write(status=replace(status, conditions=conditions))
+            await self._update_status(status=replace(status, conditions=conditions))
 
-    async def _write(
+    async def _update_status(
         self,
         *,
         status: DeploymentStatus | None = None,
@@ -238,8 +249,8 @@ class DeploymentSync:
             replace(deployment, metadata=metadata, status=status)
         )
 
-    def _condition(self, status: str, reason: str, message: str) -> DeploymentCondition:
+    def _progressing_condition(self, status: str, reason: str, message: str) -> DeploymentCondition:
         return progress.new_condition(PROGRESSING, status, reason, message, self._environment.now())
 
-    def _event(self, type_: str, reason: str, message: str) -> None:
+    def _record_event(self, type_: str, reason: str, message: str) -> None:
         self._environment.recorder.event(self._deployment, type_, reason, message)

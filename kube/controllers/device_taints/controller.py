@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.device_claims import is_reserved_for, is_selected
+from kube.api.helpers.device_claims import is_reserved_for, rule_selects_device
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import DeviceTaintRule, ResourceClaim, ResourceSlice
@@ -17,12 +17,19 @@ from kube.apimachinery.time import from_seconds, to_seconds
 from kube.client.cache.lister import Lister
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key
-from kube.controllers.device_taints.eviction import EVICTS, Reason, latest, pool_keys, reasons, results_of
-from kube.controllers.device_taints.progress import IN_PROGRESS, Numbers, condition
-from kube.controllers.framework.device_users import BY_DEVICE_CLAIM, INDEX, device_claim_keys
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.nodelifecycle.pods import evict
+from kube.controllers.device_taints.eviction import (
+    NO_EXECUTE_EFFECT,
+    EvictionReason,
+    allocation_results,
+    filter_latest_generation,
+    find_eviction_reasons,
+    pool_keys,
+)
+from kube.controllers.device_taints.progress import IN_PROGRESS, EvictionCounts, build_eviction_condition
+from kube.controllers.framework.device_users import BY_DEVICE_CLAIM, INDEX, resource_claim_keys
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.nodelifecycle.pods import evict_pod
 
 STATUS_PERIOD: Final = 10.0
 """The minimum number of seconds between updates of a rule's condition."""
@@ -34,8 +41,8 @@ def _pool_key(obj: ResourceSlice) -> tuple[str, ...]:
     return (f"{obj.spec.driver}/{obj.spec.pool.name}",)
 
 
-def _has_taint(obj: ResourceSlice) -> bool:
-    return any(taint.effect == EVICTS for device in obj.spec.devices for taint in device.taints)
+def _has_no_execute_taint(obj: ResourceSlice) -> bool:
+    return any(taint.effect == NO_EXECUTE_EFFECT for device in obj.spec.devices for taint in device.taints)
 
 
 class DeviceTaintEvictionController:
@@ -56,44 +63,49 @@ class DeviceTaintEvictionController:
         """The number of evicted pods, by DeviceTaintRule name."""
         self._marked: set[str] = set()
         """The keys of pods that will be evicted when their toleration expires."""
-        self._meter = Meter(environment.metrics, "device_taint_eviction_controller")
+        self._meter = ControllerMetrics(environment.metrics, "device_taint_eviction_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Pod, self._pod_keys, INDEX),
-            Watch(ResourceClaim, self._claim_keys, {BY_POOL: pool_keys}),
-            Watch(ResourceSlice, self._slice_keys, {BY_POOL: _pool_key}),
-            Watch(DeviceTaintRule, self._rule_keys),
+            Watch(Pod, self._keys_for_pod, INDEX),
+            Watch(ResourceClaim, self._keys_for_claim, {BY_POOL: pool_keys}),
+            Watch(ResourceSlice, self._keys_for_slice, {BY_POOL: _pool_key}),
+            Watch(DeviceTaintRule, self._keys_for_rule),
         )
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues a pod that was just bound, because its device may already be tainted."""
         if new is None or not new.spec.node_name or (old is not None and old.spec.node_name):
             return ()
-        return own_key(old, new) if device_claim_keys(new) else ()
+        return own_key(old, new) if resource_claim_keys(new) else ()
 
-    def _claim_keys(self, _: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
-        return () if new is None or new.status.allocation is None else self._users(new)
+    def _keys_for_claim(self, _: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
+        return () if new is None or new.status.allocation is None else self._pod_keys_using_claim(new)
 
-    def _users(self, claim: ResourceClaim) -> list[str]:
+    def _pod_keys_using_claim(self, claim: ResourceClaim) -> list[str]:
         return [
             meta_namespace_key(pod) for pod in self._pods.by_index(BY_DEVICE_CLAIM, meta_namespace_key(claim))
         ]
 
-    def _slice_keys(self, old: ResourceSlice | None, new: ResourceSlice | None) -> Iterable[str]:
-        tainted = [each for each in (old, new) if each is not None and _has_taint(each)]
+    def _keys_for_slice(self, old: ResourceSlice | None, new: ResourceSlice | None) -> Iterable[str]:
+        tainted = [each for each in (old, new) if each is not None and _has_no_execute_taint(each)]
         if not tainted:
             return ()
         claims = self._claims.by_index(BY_POOL, *_pool_key(tainted[0]))
-        return [key for claim in claims for key in self._users(claim)]
+        return [key for claim in claims for key in self._pod_keys_using_claim(claim)]
 
-    def _rule_keys(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
+    def _keys_for_rule(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
         """Returns the rule's key before those of the affected pods, so that its status shows the pending evictions."""
         if old is not None and new is not None and old.spec == new.spec:
             return ()
         rule = old if new is None else new
         assert rule is not None
-        found = [key for claim in self._claims if _selects(rule, claim) for key in self._users(claim)]
+        found = [
+            key
+            for claim in self._claims
+            if _rule_selects_claim(rule, claim)
+            for key in self._pod_keys_using_claim(claim)
+        ]
         return (*own_key(old, new), *found)
 
     async def reconcile(self, key: str) -> Result:
@@ -104,38 +116,38 @@ class DeviceTaintEvictionController:
         self._marked.discard(key)
         if pod is None or pod.metadata.deletion_timestamp is not None or is_pod_terminal(pod):
             return Result()
-        found = list(self._reasons(pod, self._rules))
+        found = list(self._find_eviction_reasons(pod, self._rules))
         if not found:
             if was_marked:
-                self._say(pod, "Cancelling deletion")
+                self._record_event(pod, "Cancelling deletion")
             return Result()
         left = min(reason.time for reason in found) - self._environment.now()
         if left > 0:
             self._marked.add(key)
             return Result(left)
         await self._evict(pod)
-        self._meter.timed("pod_deletions_total", "pod_deletion_duration_seconds", -left)
+        self._meter.count_and_observe("pod_deletions_total", "pod_deletion_duration_seconds", -left)
         for name in dict.fromkeys(reason.rule.metadata.name for reason in found if reason.rule is not None):
             self._evicted[name] = self._evicted.get(name, 0) + 1
             self._environment.enqueue_after(name, STATUS_PERIOD)
         return Result()
 
-    def _reasons(self, pod: Pod, rules: Iterable[DeviceTaintRule]) -> Iterator[Reason]:
+    def _find_eviction_reasons(self, pod: Pod, rules: Iterable[DeviceTaintRule]) -> Iterator[EvictionReason]:
         """Yields the taints that require the pod to be evicted."""
-        for key in device_claim_keys(pod) if pod.spec.node_name else ():
+        for key in resource_claim_keys(pod) if pod.spec.node_name else ():
             claim = self._claims.get_by_key(key)
             if claim is not None and is_reserved_for(claim, pod):
-                for result in results_of(claim):
+                for result in allocation_results(claim):
                     slices = self._slices.by_index(BY_POOL, f"{result.driver}/{result.pool}")
-                    yield from reasons(result, slices, rules)
+                    yield from find_eviction_reasons(result, slices, rules)
 
-    def _say(self, pod: Pod, text: str) -> None:
+    def _record_event(self, pod: Pod, text: str) -> None:
         self._environment.recorder.event(pod, NORMAL, "DeviceTaintManagerEviction", text)
 
     async def _evict(self, pod: Pod) -> None:
-        self._say(pod, "Marking for deletion")
+        self._record_event(pod, "Marking for deletion")
         why = "Device Taint manager: deleting due to NoExecute taint"
-        await evict(self._client, pod, "DeletionByDeviceTaintManager", why, self._environment.now())
+        await evict_pod(self._client, pod, "DeletionByDeviceTaintManager", why, self._environment.now())
 
     # DeviceTaintRule status
 
@@ -149,7 +161,7 @@ class DeviceTaintEvictionController:
             left = to_seconds(known.last_transition_time or from_seconds(now)) + STATUS_PERIOD - now
             if left > 0:
                 return Result(left)
-        wanted = condition(rule, self._numbers(rule))
+        wanted = build_eviction_condition(rule, self._count_evictions(rule))
         since = None if known is None else known.last_transition_time
         if known is None or replace(wanted, last_transition_time=since) != known:
             wanted = replace(wanted, last_transition_time=from_seconds(now))
@@ -158,41 +170,48 @@ class DeviceTaintEvictionController:
             await self._client.update_status(replace(rule, status=status))
         return Result(STATUS_PERIOD if wanted.status == "True" else None)
 
-    def _numbers(self, rule: DeviceTaintRule) -> Numbers:
+    def _count_evictions(self, rule: DeviceTaintRule) -> EvictionCounts:
         effect, evicted = rule.spec.taint.effect, self._evicted.get(rule.metadata.name, 0)
-        if effect not in (EVICTS, "None"):
-            return Numbers((), evicted)
-        strict = replace(rule, spec=replace(rule.spec, taint=replace(rule.spec.taint, effect=EVICTS)))
-        claims = [claim for claim in self._claims if _selects(rule, claim)]
-        users = {key: self._pods.get_by_key(key) for claim in claims for key in self._users(claim)}
+        if effect not in (NO_EXECUTE_EFFECT, "None"):
+            return EvictionCounts((), evicted)
+        strict = replace(
+            rule, spec=replace(rule.spec, taint=replace(rule.spec.taint, effect=NO_EXECUTE_EFFECT))
+        )
+        claims = [claim for claim in self._claims if _rule_selects_claim(rule, claim)]
+        users = {
+            key: self._pods.get_by_key(key) for claim in claims for key in self._pod_keys_using_claim(claim)
+        }
         pending = [
             pod
             for pod in users.values()
             if pod is not None
             and pod.metadata.deletion_timestamp is None
-            and any(reason.rule is strict for reason in self._reasons(pod, (strict,)))
+            and any(reason.rule is strict for reason in self._find_eviction_reasons(pod, (strict,)))
         ]
         pools = {
-            key: latest(self._slices.by_index(BY_POOL, key))
+            key: filter_latest_generation(self._slices.by_index(BY_POOL, key))
             for each in self._slices
             for key in _pool_key(each)
         }
         published = sum(
-            is_selected(rule, each.spec.driver, each.spec.pool.name, device.name)
+            rule_selects_device(rule, each.spec.driver, each.spec.pool.name, device.name)
             for slices in pools.values()
             for each in slices
             for device in each.spec.devices
         )
         allocated = sum(
-            is_selected(rule, result.driver, result.pool, result.device)
+            rule_selects_device(rule, result.driver, result.pool, result.device)
             for claim in claims
-            for result in results_of(claim)
+            for result in allocation_results(claim)
         )
-        return Numbers(pending, evicted, published, allocated)
+        return EvictionCounts(pending, evicted, published, allocated)
 
     def differences(self) -> Iterable[str]:
-        return left_behind(self._evicted, self._rules)
+        return describe_stale_keys(self._evicted, self._rules)
 
 
-def _selects(rule: DeviceTaintRule, claim: ResourceClaim) -> bool:
-    return any(is_selected(rule, result.driver, result.pool, result.device) for result in results_of(claim))
+def _rule_selects_claim(rule: DeviceTaintRule, claim: ResourceClaim) -> bool:
+    return any(
+        rule_selects_device(rule, result.driver, result.pool, result.device)
+        for result in allocation_results(claim)
+    )

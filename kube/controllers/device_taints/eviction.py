@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
-from kube.api.helpers.device_claims import is_selected, tolerates
+from kube.api.helpers.device_claims import rule_selects_device, tolerates
 from kube.api.types.resource_v1 import (
     DeviceRequestAllocationResult,
     DeviceTaint,
@@ -14,10 +14,10 @@ from kube.api.types.resource_v1 import (
 )
 from kube.apimachinery.time import to_seconds
 
-EVICTS = "NoExecute"
+NO_EXECUTE_EFFECT = "NoExecute"
 
 
-class Reason(Struct, frozen=True):
+class EvictionReason(Struct, frozen=True):
     """A taint that a pod tolerates until ``time`` (seconds since the epoch), and the DeviceTaintRule that
     applied it, if any.
     """
@@ -27,28 +27,28 @@ class Reason(Struct, frozen=True):
 
 
 def pool_keys(claim: ResourceClaim) -> set[str]:
-    return {f"{result.driver}/{result.pool}" for result in results_of(claim)}
+    return {f"{result.driver}/{result.pool}" for result in allocation_results(claim)}
 
 
-def results_of(claim: ResourceClaim) -> tuple[DeviceRequestAllocationResult, ...]:
+def allocation_results(claim: ResourceClaim) -> tuple[DeviceRequestAllocationResult, ...]:
     return () if claim.status.allocation is None else claim.status.allocation.devices.results
 
 
-def latest(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
+def filter_latest_generation(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
     found = list(slices)
     generation = max((each.spec.pool.generation for each in found), default=0)
     return [each for each in found if each.spec.pool.generation == generation]
 
 
-def reasons(
+def find_eviction_reasons(
     result: DeviceRequestAllocationResult, slices: Iterable[ResourceSlice], rules: Iterable[DeviceTaintRule]
-) -> Iterator[Reason]:
+) -> Iterator[EvictionReason]:
     """Yields the NoExecute taints of an allocated device that are not tolerated forever. ``slices`` are the
     ResourceSlices of its pool.
     """
     own = (
         (None, taint)
-        for each in latest(slices)
+        for each in filter_latest_generation(slices)
         for device in each.spec.devices
         if device.name == result.device
         for taint in device.taints
@@ -56,16 +56,18 @@ def reasons(
     of_rules = (
         (rule, rule.spec.taint)
         for rule in rules
-        if is_selected(rule, result.driver, result.pool, result.device)
+        if rule_selects_device(rule, result.driver, result.pool, result.device)
     )
     for rule, taint in (*own, *of_rules):
-        if taint.effect == EVICTS and (time := _tolerated_until(result, taint)) is not None:
-            yield Reason(time, rule)
+        if taint.effect == NO_EXECUTE_EFFECT and (time := _toleration_expiry(result, taint)) is not None:
+            yield EvictionReason(time, rule)
 
 
-def _tolerated_until(result: DeviceRequestAllocationResult, taint: DeviceTaint) -> float | None:
+def _toleration_expiry(result: DeviceRequestAllocationResult, taint: DeviceTaint) -> float | None:
     """Returns the time at which the toleration expires, or None if the taint is tolerated forever."""
-    found = [each for each in result.tolerations if each.effect == EVICTS and tolerates(each, taint)]
+    found = [
+        each for each in result.tolerations if each.effect == NO_EXECUTE_EFFECT and tolerates(each, taint)
+    ]
     if any(each.toleration_seconds is None for each in found):
         return None
     added = 0.0 if taint.time_added is None else to_seconds(taint.time_added)

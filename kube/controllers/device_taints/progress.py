@@ -12,7 +12,7 @@ from kube.apimachinery.meta.v1 import Condition
 IN_PROGRESS = "EvictionInProgress"
 
 
-class Numbers(Struct, frozen=True):
+class EvictionCounts(Struct, frozen=True):
     pending: Sequence[Pod]
     """The pods that must be evicted, or that would be if the rule's effect were NoExecute."""
     evicted: int
@@ -20,27 +20,27 @@ class Numbers(Struct, frozen=True):
     allocated: int = 0
 
 
-def _count(number: int, one: str, many: str) -> str:
+def _pluralize(number: int, one: str, many: str) -> str:
     return f"1 {one}" if number == 1 else f"{number} {many}"
 
 
-def condition(rule: DeviceTaintRule, numbers: Numbers) -> Condition:
+def build_eviction_condition(rule: DeviceTaintRule, numbers: EvictionCounts) -> Condition:
     """Builds the EvictionInProgress condition, without lastTransitionTime."""
     namespaces = len({pod.metadata.namespace for pod in numbers.pending})
-    where = _count(namespaces, "namespace", "different namespaces")
+    where = _pluralize(namespaces, "namespace", "different namespaces")
     found = Condition(type=IN_PROGRESS, status="False", observed_generation=rule.metadata.generation)
     effect, pending = rule.spec.taint.effect, len(numbers.pending)
     if effect == "NoExecute":
         if pending:
-            text = f"{_count(pending, 'pod needs', 'pods need')} to be evicted in {where}."
+            text = f"{_pluralize(pending, 'pod needs', 'pods need')} to be evicted in {where}."
             found = replace(found, status="True", reason="PodsPendingEviction", message=text)
         else:
             found = replace(found, reason="Completed" if numbers.evicted else "NotStarted")
     elif effect == "None":
         text = (
-            f"{_count(numbers.published, 'published device', 'published devices')} selected. "
-            f"{_count(numbers.allocated, 'allocated device', 'allocated devices')} selected. "
-            f"{_count(pending, 'pod', 'pods')} would be evicted in {where} if the effect was NoExecute. "
+            f"{_pluralize(numbers.published, 'published device', 'published devices')} selected. "
+            f"{_pluralize(numbers.allocated, 'allocated device', 'allocated devices')} selected. "
+            f"{_pluralize(pending, 'pod', 'pods')} would be evicted in {where} if the effect was NoExecute. "
             "This information will not be updated again. Recreate the DeviceTaintRule to trigger an update."
         )
         found = replace(found, reason="NoEffect", message=text)
@@ -49,5 +49,5 @@ def condition(rule: DeviceTaintRule, numbers: Numbers) -> Condition:
         found = replace(found, reason="OtherEffect", message=text)
     if not numbers.evicted:
         return found
-    evicted = f"{_count(numbers.evicted, 'pod', 'pods')} evicted since starting the controller."
+    evicted = f"{_pluralize(numbers.evicted, 'pod', 'pods')} evicted since starting the controller."
     return replace(found, message=f"{found.message} {evicted}".strip())

@@ -12,14 +12,14 @@ from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetSta
 from kube.apimachinery.meta.accessor import set_condition
 from kube.apimachinery.meta.v1 import Condition, LabelSelector
 from kube.apimachinery.time import Time, from_seconds, to_seconds
-from kube.controllers.framework.scaled import scaled_value
+from kube.controllers.framework.scaled import resolve_int_or_percent
 
 DELETION_TIMEOUT: Final = 120.0
 """The seconds after which an evicted pod that was never deleted counts as healthy again."""
 DISRUPTION_ALLOWED: Final = "DisruptionAllowed"
 
 
-class Disrupted(Struct, frozen=True):
+class DisruptedPods(Struct, frozen=True):
     """``pods`` maps evicted pods that still exist to their eviction time. ``wait`` is the seconds until the
     first entry times out, and ``late`` holds the pods that already have.
     """
@@ -29,7 +29,7 @@ class Disrupted(Struct, frozen=True):
     late: tuple[Pod, ...]
 
 
-def needs_scale(budget: PodDisruptionBudget) -> bool:
+def needs_expected_pod_count(budget: PodDisruptionBudget) -> bool:
     """Returns whether the PodDisruptionBudget depends on the expected pod count."""
     return budget.spec.max_unavailable is not None or isinstance(budget.spec.min_available, str)
 
@@ -38,11 +38,15 @@ def desired_healthy(budget: PodDisruptionBudget, expected: int) -> int:
     """Returns the required number of healthy pods out of ``expected``. Percentages are rounded up."""
     spec = budget.spec
     if spec.max_unavailable is not None:
-        return max(0, expected - scaled_value(spec.max_unavailable, expected, round_up=True))
-    return 0 if spec.min_available is None else scaled_value(spec.min_available, expected, round_up=True)
+        return max(0, expected - resolve_int_or_percent(spec.max_unavailable, expected, round_up=True))
+    return (
+        0
+        if spec.min_available is None
+        else resolve_int_or_percent(spec.min_available, expected, round_up=True)
+    )
 
 
-def disrupted(budget: PodDisruptionBudget, pods: Iterable[Pod], now: float) -> Disrupted:
+def find_disrupted_pods(budget: PodDisruptionBudget, pods: Iterable[Pod], now: float) -> DisruptedPods:
     held = budget.status.disrupted_pods
     found: dict[str, Time | None] = {}
     waits: list[float] = []
@@ -57,10 +61,10 @@ def disrupted(budget: PodDisruptionBudget, pods: Iterable[Pod], now: float) -> D
         else:
             found[pod.metadata.name] = since
             waits.append(left)
-    return Disrupted(found, min(waits, default=None), tuple(late))
+    return DisruptedPods(found, min(waits, default=None), tuple(late))
 
 
-def new_status(
+def calculate_status(
     budget: PodDisruptionBudget,
     pods: Sequence[Pod],
     expected: int,
@@ -91,7 +95,9 @@ def new_status(
     )
 
 
-def failed_status(budget: PodDisruptionBudget, error: Exception, now: float) -> PodDisruptionBudgetStatus:
+def build_fail_safe_status(
+    budget: PodDisruptionBudget, error: Exception, now: float
+) -> PodDisruptionBudgetStatus:
     """Returns a status that allows no disruptions, for use when the real counts are unknown."""
     status = budget.status
     condition = Condition(
@@ -105,7 +111,7 @@ def failed_status(budget: PodDisruptionBudget, error: Exception, now: float) -> 
     return replace(status, disruptions_allowed=0, conditions=conditions)
 
 
-def go_text(selector: LabelSelector | None) -> str:
+def format_selector_like_go(selector: LabelSelector | None) -> str:
     """Formats the selector as Go prints it in upstream's messages."""
     if selector is None:
         return "nil"

@@ -17,19 +17,25 @@ from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import from_seconds, to_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
-from kube.controllers.disruption.budget import disrupted, failed_status, go_text, needs_scale, new_status
-from kube.controllers.disruption.scale import OWNERS, ExpectedScale, NoScaleError
+from kube.controllers.disruption.budget import (
+    build_fail_safe_status,
+    calculate_status,
+    find_disrupted_pods,
+    format_selector_like_go,
+    needs_expected_pod_count,
+)
+from kube.controllers.disruption.scale import OWNERS, NoScaleError, ScaleFinder
 from kube.controllers.framework.interface import (
     Environment,
     InvalidObjectError,
     Result,
     Watch,
-    left_behind,
+    describe_stale_keys,
     own_key,
 )
-from kube.controllers.framework.pacing import Pacing
+from kube.controllers.framework.pacing import ReconcileThrottle
 
-STALE: Final = "~"
+STALE_POD_PREFIX: Final = "~"
 """The work queue key prefix for pods whose DisruptionTarget condition may become stale."""
 STALE_SECONDS: Final = 120.0
 
@@ -46,31 +52,31 @@ class DisruptionController:
         self._now = environment.now
         self._budgets = environment.listers.lister(PodDisruptionBudget)
         self._pods = environment.listers.lister(Pod)
-        self._scale = ExpectedScale(environment.listers, environment.client)
-        self._pacing = Pacing(environment.monotonic)
+        self._scale = ScaleFinder(environment.listers, environment.client)
+        self._pacing = ReconcileThrottle(environment.monotonic)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(PodDisruptionBudget, own_key),
-            Watch(Pod, self._pod_keys),
+            Watch(Pod, self._keys_for_pod),
             *(Watch(kind) for kind in OWNERS.values()),
         )
 
     def differences(self) -> Iterable[str]:
-        return left_behind(self._pacing, self._budgets)
+        return describe_stale_keys(self._pacing, self._budgets)
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         pod = old if new is None else new
         assert pod is not None
-        budgets = self._budgets_of(pod)
+        budgets = self._find_pdbs_for_pod(pod)
         if len(budgets) > 1 and (old is None or old.metadata.labels != pod.metadata.labels):
-            self._say_many(pod, budgets[0])
+            self._warn_multiple_pdbs(pod, budgets[0])
         keys = [meta_namespace_key(budget) for budget in budgets]
-        if new is not None and _disrupted_since(new) is not None:
-            keys.append(f"{STALE}{meta_namespace_key(new)}")
+        if new is not None and _disruption_start_time(new) is not None:
+            keys.append(f"{STALE_POD_PREFIX}{meta_namespace_key(new)}")
         return keys
 
-    def _budgets_of(self, pod: Pod) -> list[PodDisruptionBudget]:
+    def _find_pdbs_for_pod(self, pod: Pod) -> list[PodDisruptionBudget]:
         metadata = pod.metadata
         return [
             budget
@@ -78,7 +84,7 @@ class DisruptionController:
             if stored_selector_matches(budget.spec.selector, metadata.labels)
         ]
 
-    def _say_many(self, pod: Pod, first: PodDisruptionBudget) -> None:
+    def _warn_multiple_pdbs(self, pod: Pod, first: PodDisruptionBudget) -> None:
         """Warns that the pod matches several PodDisruptionBudgets, which makes it impossible to evict."""
         metadata = pod.metadata
         message = (
@@ -88,24 +94,28 @@ class DisruptionController:
         self._recorder.event(pod, WARNING, "MultiplePodDisruptionBudgets", message)
 
     async def reconcile(self, key: str) -> Result:
-        if key.startswith(STALE):
-            return Result(await self._clear(self._pods.get_by_key(key.removeprefix(STALE))))
+        if key.startswith(STALE_POD_PREFIX):
+            return Result(
+                await self._clear_stale_disruption(self._pods.get_by_key(key.removeprefix(STALE_POD_PREFIX)))
+            )
         budget = self._budgets.get_by_key(key)
         if budget is None:
             self._pacing.forget(key)
             return Result()
         generation = budget.metadata.generation
-        if (early := self._pacing.pause(key, generation)) is not None:
+        if (early := self._pacing.defer_if_throttled(key, generation)) is not None:
             return early
-        self._pacing.walked(key, generation, len(self._pods.of_namespace(budget.metadata.namespace)))
+        self._pacing.record_scan(
+            key, generation, len(self._pods.objects_in_namespace(budget.metadata.namespace))
+        )
         try:
             return Result(await self._sync(budget))
         except (NoScaleError, SelectorError, InvalidObjectError) as error:
-            await self._write(budget, failed_status(budget, error, self._now()))
+            await self._update_status(budget, build_fail_safe_status(budget, error, self._now()))
             return Result()
         except ApiError as error:
             if not is_conflict(error):
-                await self._write(budget, failed_status(budget, error, self._now()))
+                await self._update_status(budget, build_fail_safe_status(budget, error, self._now()))
             raise  # upstream retries only when a pod or the PDB changes, or hours later
 
     async def _sync(self, budget: PodDisruptionBudget) -> float | None:
@@ -122,27 +132,27 @@ class DisruptionController:
         if not pods:
             say(budget, NORMAL, "NoPods", "No matching pods found")
         expected = len(pods)
-        if needs_scale(budget):
-            expected = await self._expected(budget, pods)
-        evicted = disrupted(budget, pods, now)
+        if needs_expected_pod_count(budget):
+            expected = await self._get_expected_pod_count(budget, pods)
+        evicted = find_disrupted_pods(budget, pods, now)
         for pod in evicted.late:
             namespace = budget.metadata.namespace  # upstream's message repeats the namespace
             message = f"Pod was expected by PDB {namespace}/{namespace} to be deleted but it wasn't"
             say(pod, WARNING, "NotDeleted", message)
-        await self._write(budget, new_status(budget, pods, expected, evicted.pods, now))
+        await self._update_status(budget, calculate_status(budget, pods, expected, evicted.pods, now))
         return evicted.wait
 
-    async def _expected(self, budget: PodDisruptionBudget, pods: Sequence[Pod]) -> int:
+    async def _get_expected_pod_count(self, budget: PodDisruptionBudget, pods: Sequence[Pod]) -> int:
         """Returns the expected pod count. Raises ApiError or NoScaleError."""
         try:
-            expected, unmanaged = await self._scale.of(pods)
+            expected, unmanaged = await self._scale.get_expected_scale(pods)
         except (ApiError, NoScaleError) as error:
             message = f"Failed to calculate the number of expected pods: {error}"
             self._recorder.event(budget, WARNING, "CalculateExpectedPodCountFailed", message)
             raise
         if unmanaged:
             message = (
-                f"Pods selected by this PodDisruptionBudget (selector: {go_text(budget.spec.selector)}) were found to be "
+                f"Pods selected by this PodDisruptionBudget (selector: {format_selector_like_go(budget.spec.selector)}) were found to be "
                 "unmanaged. As a result, the status of the PDB cannot be calculated correctly, which may result in "
                 'undefined behavior. To account for these pods please set ".spec.minAvailable" field of the PDB to an '
                 "integer value."
@@ -150,15 +160,15 @@ class DisruptionController:
             self._recorder.event(budget, WARNING, "UnmanagedPods", message)
         return expected
 
-    async def _write(self, budget: PodDisruptionBudget, status: PodDisruptionBudgetStatus) -> None:
+    async def _update_status(self, budget: PodDisruptionBudget, status: PodDisruptionBudgetStatus) -> None:
         if status != budget.status:
             await self._client.update_status(replace(budget, status=status))
 
-    async def _clear(self, pod: Pod | None) -> float | None:
+    async def _clear_stale_disruption(self, pod: Pod | None) -> float | None:
         """Resets a stale DisruptionTarget condition if the pod was never deleted. Returns the seconds until
         the key is requeued.
         """
-        since = None if pod is None else _disrupted_since(pod)
+        since = None if pod is None else _disruption_start_time(pod)
         if pod is None or since is None:
             return None
         left = since + STALE_SECONDS - self._now()
@@ -172,7 +182,7 @@ class DisruptionController:
         return None
 
 
-def _disrupted_since(pod: Pod) -> float | None:
+def _disruption_start_time(pod: Pod) -> float | None:
     """Returns the time at which the pod was marked as a disruption target, or None if it is unmarked,
     terminated or being deleted.
     """

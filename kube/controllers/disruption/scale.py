@@ -26,12 +26,12 @@ class NoScaleError(Exception):
     """The expected pod count cannot be determined."""
 
 
-class ExpectedScale:
+class ScaleFinder:
     def __init__(self, listers: Listers, client: TypedClient) -> None:
         self._client = client
         self._owners: dict[type[Any], Lister[Any]] = {kind: listers.lister(kind) for kind in OWNERS.values()}
 
-    async def of(self, pods: Iterable[Pod]) -> tuple[int, bool]:
+    async def get_expected_scale(self, pods: Iterable[Pod]) -> tuple[int, bool]:
         """Returns the total replicas of the pods' controllers, and whether any pod is unmanaged. Raises
         ApiError or NoScaleError.
         """
@@ -44,29 +44,31 @@ class ExpectedScale:
                 unmanaged = True
             elif owner.uid not in seen:
                 seen.add(owner.uid)
-                found = await self._scale(owner, pod.metadata.namespace)
+                found = await self._get_owner_scale(owner, pod.metadata.namespace)
                 if found is None:
                     raise NoScaleError(f'found no controllers for pod "{pod.metadata.name}"')
                 scales.update([found])
         return sum(scales.values()), unmanaged
 
-    async def _scale(self, reference: OwnerReference, namespace: str) -> tuple[str, int] | None:
+    async def _get_owner_scale(self, reference: OwnerReference, namespace: str) -> tuple[str, int] | None:
         """Returns an owner's UID and replica count. For a ReplicaSet that belongs to a Deployment, the
         Deployment is used.
         """
         group = reference.api_version.rpartition("/")[0]
         kind = OWNERS.get((group, reference.kind))
         if kind is None:
-            return await self._scale_of_other(reference, namespace)
+            return await self._get_scale_subresource(reference, namespace)
         owner = self._owners[kind].get(namespace, reference.name)
         if owner is None or owner.metadata.uid != reference.uid:
             return None
         above = controller_of(owner.metadata)
         if kind is ReplicaSet and above is not None and above.kind == "Deployment":
-            return await self._scale(above, namespace)
+            return await self._get_owner_scale(above, namespace)
         return reference.uid, owner.spec.replicas or 0
 
-    async def _scale_of_other(self, reference: OwnerReference, namespace: str) -> tuple[str, int] | None:
+    async def _get_scale_subresource(
+        self, reference: OwnerReference, namespace: str
+    ) -> tuple[str, int] | None:
         """Reads the owner's ``scale`` subresource, which also works for custom resources."""
         row = self._client.resources.by_api_version(reference.api_version, reference.kind)
         if row is None:

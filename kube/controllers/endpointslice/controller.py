@@ -13,23 +13,30 @@ from kube.client.keys import meta_namespace_key
 from kube.controllers.endpointslice.endpoint import (
     Ports,
     address_types,
-    addresses_of,
-    endpoint_of,
     endpoint_ports,
+    get_pod_addresses,
+    pod_to_endpoint,
 )
 from kube.controllers.endpointslice.membership import (
-    TriggerTimes,
-    delay_after,
-    has_endpoints,
+    TriggerTimeTracker,
+    compute_sync_delay,
+    find_pods_for_service,
+    has_managed_endpoints,
     pod_watch,
-    pods_of,
     service_watch,
     should_pod_be_in_endpoints,
 )
-from kube.controllers.endpointslice.reconciler import CONTROLLER, plan, service_keys, with_trigger_time
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.framework.pacing import Pacing
+from kube.controllers.endpointslice.reconciler import CONTROLLER, plan_slices, service_keys, with_trigger_time
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    describe_stale_keys,
+    own_key,
+)
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import is_namespace_terminating
 
 BY_SERVICE: Final = "endpointslice/service"
@@ -40,7 +47,7 @@ NODE_RETRY: Final = 1.0
 _service_keys: Final = partial(service_keys, CONTROLLER)
 
 
-class _Made(Struct, frozen=True):
+class _PodEndpoints(Struct, frozen=True):
     """A pod's cached endpoints, and the objects that they were built from."""
 
     pod: Pod
@@ -50,15 +57,15 @@ class _Made(Struct, frozen=True):
     """Pairs of address type and endpoint."""
 
 
-class _State(Struct):
+class _ServiceState(Struct):
     """The state that is kept for one Service between syncs."""
 
     service: Service | None = None
-    made: dict[str, _Made] = field(default_factory=dict)
+    made: dict[str, _PodEndpoints] = field(default_factory=dict)
     written: dict[str, str] = field(default_factory=dict)
     """Maps each slice name to the resource version of this controller's write that has not reached the cache yet."""
 
-    def endpoints(self) -> dict[str, tuple[Any, ...]]:
+    def endpoints_by_pod(self) -> dict[str, tuple[Any, ...]]:
         return {name: (made.ports, made.endpoints) for name, made in self.made.items()}
 
 
@@ -75,35 +82,37 @@ class EndpointSliceController:
         self._pods = environment.listers.lister(Pod)
         self._nodes = environment.listers.lister(Node)
         self._slices = environment.listers.lister(EndpointSlice)
-        self._trigger_times = TriggerTimes()
-        self._pacing = Pacing(environment.monotonic)
-        self._states: dict[str, _State] = {}
-        self._meter = Meter(environment.metrics, "endpoint_slice_controller")
+        self._trigger_times = TriggerTimeTracker()
+        self._pacing = ReconcileThrottle(environment.monotonic)
+        self._states: dict[str, _ServiceState] = {}
+        self._meter = ControllerMetrics(environment.metrics, "endpoint_slice_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             service_watch(own_key),
             pod_watch(self._services),
-            Watch(EndpointSlice, self._slice_changed, {BY_SERVICE: _service_keys}),
+            Watch(EndpointSlice, self._keys_for_slice, {BY_SERVICE: _service_keys}),
             Watch(Node),
         )
 
-    def _slice_changed(self, old: EndpointSlice | None, new: EndpointSlice | None) -> Iterable[str]:
+    def _keys_for_slice(self, old: EndpointSlice | None, new: EndpointSlice | None) -> Iterable[str]:
         """Enqueues the Service if another writer has changed one of its slices."""
         states = self._states
         return [
-            key for key in _service_keys(old, new) if key not in states or not _is_own(states[key], old, new)
+            key
+            for key in _service_keys(old, new)
+            if key not in states or not _consume_own_write(states[key], old, new)
         ]
 
     def differences(self) -> Iterable[str]:
-        yield from left_behind(self._states, self._services)
+        yield from describe_stale_keys(self._states, self._services)
         for key, state in self._states.items():
             service = self._services.get_by_key(key)
-            if service is None or not has_endpoints(service):
+            if service is None or not has_managed_endpoints(service):
                 continue
-            fresh = _State()
-            self._make_endpoints(service, pods_of(self._pods, service), fresh)
-            if fresh.endpoints() != state.endpoints():
+            fresh = _ServiceState()
+            self._refresh_pod_endpoints(service, find_pods_for_service(self._pods, service), fresh)
+            if fresh.endpoints_by_pod() != state.endpoints_by_pod():
                 yield f"{key} has stale endpoints"
             if state.written:
                 yield f"{key} waits to see its slices {', '.join(state.written)}"
@@ -115,10 +124,10 @@ class EndpointSliceController:
             self._pacing.forget(key)
             self._trigger_times.forget(key)
             return Result()
-        if not has_endpoints(service):
+        if not has_managed_endpoints(service):
             return Result()
-        state = self._states.setdefault(key, _State())
-        if (early := self._pacing.pause(key, service.metadata.resource_version)) is not None:
+        state = self._states.setdefault(key, _ServiceState())
+        if (early := self._pacing.defer_if_throttled(key, service.metadata.resource_version)) is not None:
             return early
         try:
             result = await self._sync(key, service, state)
@@ -128,11 +137,11 @@ class EndpointSliceController:
         self._meter.inc("syncs", "success")
         return result
 
-    async def _sync(self, key: str, service: Service, state: _State) -> Result:
-        pods = pods_of(self._pods, service)
+    async def _sync(self, key: str, service: Service, state: _ServiceState) -> Result:
+        pods = find_pods_for_service(self._pods, service)
         trigger_time = self._trigger_times.compute(key, service, pods)
-        lacks_node = self._make_endpoints(service, pods, state)
-        self._pacing.delay(key, service.metadata.resource_version, delay_after(len(pods)))
+        lacks_node = self._refresh_pod_endpoints(service, pods, state)
+        self._pacing.set_delay(key, service.metadata.resource_version, compute_sync_delay(len(pods)))
         existing = [
             each
             for each in self._slices.by_index(BY_SERVICE, key)
@@ -140,19 +149,21 @@ class EndpointSliceController:
         ]
         families = address_types(service)
         meter, added, removed = self._meter, 0, 0
-        calls = [partial(self._delete, each) for each in existing if each.address_type not in families]
+        calls = [partial(self._delete_slice, each) for each in existing if each.address_type not in families]
         for family in families:
             desired: dict[Ports, list[Endpoint]] = {}
             for made in state.made.values():
                 of_ports = desired.setdefault(made.ports, [])
                 of_ports.extend(endpoint for kind, endpoint in made.endpoints if kind == family)
-            todo = plan(service, family, desired, [each for each in existing if each.address_type == family])
+            todo = plan_slices(
+                service, family, desired, [each for each in existing if each.address_type == family]
+            )
             for operation, slices in (("create", todo.create), ("update", todo.update)):
                 calls += [
-                    partial(self._store, state, operation, with_trigger_time(each, trigger_time))
+                    partial(self._write_slice, state, operation, with_trigger_time(each, trigger_time))
                     for each in slices
                 ]
-            calls += [partial(self._delete, each) for each in todo.delete]
+            calls += [partial(self._delete_slice, each) for each in todo.delete]
             added += todo.added
             removed += todo.removed
         meter.observe("endpoints_added_per_sync", added)
@@ -163,11 +174,11 @@ class EndpointSliceController:
             "Disabled",
             service.spec.traffic_distribution or "",
         )
-        await self._write(service, calls)
-        self._trigger_times.written(key)
+        await self._run_writes(service, calls)
+        self._trigger_times.mark_written(key)
         return Result(NODE_RETRY if lacks_node else None)
 
-    def _make_endpoints(self, service: Service, pods: Sequence[Pod], state: _State) -> bool:
+    def _refresh_pod_endpoints(self, service: Service, pods: Sequence[Pod], state: _ServiceState) -> bool:
         """Updates ``state.made``, rebuilding the endpoints only for new and changed pods.
 
         Returns whether a pod was skipped because its node is unknown.
@@ -176,7 +187,7 @@ class EndpointSliceController:
         families = address_types(service)
         publish = service.spec.publish_not_ready_addresses
         get_node = self._nodes.get
-        made: dict[str, _Made] = {}
+        made: dict[str, _PodEndpoints] = {}
         lacks_node = False
         for pod in pods:
             name = pod.metadata.name
@@ -191,26 +202,26 @@ class EndpointSliceController:
                 lacks_node = True
                 continue
             endpoints = [
-                (family, endpoint_of(pod, node, service, addresses))
+                (family, pod_to_endpoint(pod, node, service, addresses))
                 for family in families
-                if (addresses := addresses_of(pod, family))
+                if (addresses := get_pod_addresses(pod, family))
             ]
-            made[name] = _Made(pod, node, endpoint_ports(service, pod), tuple(endpoints))
+            made[name] = _PodEndpoints(pod, node, endpoint_ports(service, pod), tuple(endpoints))
         state.service, state.made = service, made
         return lacks_node
 
-    async def _delete(self, slice_: EndpointSlice) -> None:
+    async def _delete_slice(self, slice_: EndpointSlice) -> None:
         await delete(self._client, slice_)
         self._meter.inc("changes", "delete")
 
-    async def _store(self, state: _State, operation: str, slice_: EndpointSlice) -> None:
+    async def _write_slice(self, state: _ServiceState, operation: str, slice_: EndpointSlice) -> None:
         """Writes a slice. ``operation`` is ``create`` or ``update``."""
         metadata = (await getattr(self._client, operation)(slice_)).metadata
         self._meter.inc("changes", operation)
         if not self._slices.reached(metadata.resource_version):
             state.written[metadata.name] = metadata.resource_version
 
-    async def _write(self, service: Service, calls: Sequence[Callable[[], Any]]) -> None:
+    async def _run_writes(self, service: Service, calls: Sequence[Callable[[], Any]]) -> None:
         of = meta_namespace_key(service)
         for result in await self._environment.gather(calls):
             if isinstance(result, Exception):
@@ -222,7 +233,7 @@ class EndpointSliceController:
                 raise result
 
 
-def _is_own(state: _State, old: EndpointSlice | None, new: EndpointSlice | None) -> bool:
+def _consume_own_write(state: _ServiceState, old: EndpointSlice | None, new: EndpointSlice | None) -> bool:
     """Returns whether the change is this controller's own write, and stops tracking that write."""
     obj = old if new is None else new
     assert obj is not None

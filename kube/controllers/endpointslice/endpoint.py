@@ -17,11 +17,11 @@ from kube.api.types.discovery_v1 import (
     ForNode,
     ForZone,
 )
-from kube.controllers.endpointslice.membership import hostname_of
+from kube.controllers.endpointslice.membership import endpoint_hostname
 
 IPV4: Final = "IPv4"
 IPV6: Final = "IPv6"
-CLOSE: Final = ("PreferClose", "PreferSameZone", "PreferSameNode")
+TOPOLOGY_PREFERENCES: Final = ("PreferClose", "PreferSameZone", "PreferSameNode")
 """The ``trafficDistribution`` values that produce topology hints."""
 
 Ports = tuple[EndpointPort, ...]
@@ -51,13 +51,13 @@ def endpoint_ports(service: Service, pod: Pod) -> Ports:
     return tuple(found)
 
 
-def addresses_of(pod: Pod, address_type: str) -> tuple[str, ...]:
+def get_pod_addresses(pod: Pod, address_type: str) -> tuple[str, ...]:
     wants_v6 = address_type == IPV6
     ips = [each.ip for each in pod.status.pod_ips] or [pod.status.pod_ip]
     return tuple(ip for ip in ips if ip and (":" in ip) == wants_v6)
 
 
-def endpoint_of(pod: Pod, node: Node | None, service: Service, addresses: tuple[str, ...]) -> Endpoint:
+def pod_to_endpoint(pod: Pod, node: Node | None, service: Service, addresses: tuple[str, ...]) -> Endpoint:
     metadata, spec = pod.metadata, pod.spec
     serving = is_pod_ready(pod)
     terminating = metadata.deletion_timestamp is not None
@@ -66,19 +66,19 @@ def endpoint_of(pod: Pod, node: Node | None, service: Service, addresses: tuple[
     return Endpoint(
         addresses=addresses,
         conditions=EndpointConditions(ready=ready, serving=serving, terminating=terminating),
-        hostname=hostname_of(pod, service) or None,
+        hostname=endpoint_hostname(pod, service) or None,
         target_ref=ObjectReference(
             kind="Pod", namespace=metadata.namespace, name=metadata.name, uid=metadata.uid
         ),
         node_name=spec.node_name or None,
         zone=zone,
-        hints=_hints(service, zone, spec.node_name) if ready else None,
+        hints=_build_topology_hints(service, zone, spec.node_name) if ready else None,
     )
 
 
-def _hints(service: Service, zone: str | None, node_name: str) -> EndpointHints | None:
+def _build_topology_hints(service: Service, zone: str | None, node_name: str) -> EndpointHints | None:
     wanted = service.spec.traffic_distribution
-    if wanted not in CLOSE:
+    if wanted not in TOPOLOGY_PREFERENCES:
         return None
     zones = (ForZone(name=zone),) if zone else ()
     nodes = (ForNode(name=node_name),) if node_name and wanted == "PreferSameNode" else ()

@@ -12,23 +12,23 @@ from kube.controllers.framework.interface import Watch
 
 BY_LABEL: Final = "service/label"
 BY_SELECTOR: Final = "service/selector"
-SYNC_SECONDS: Final = 0.05
+MIN_SYNC_DELAY: Final = 0.05
 """The minimum delay between two syncs of a Service. Changes during the delay are batched."""
-POD_SECONDS: Final = 0.0005
+SYNC_DELAY_PER_POD: Final = 0.0005
 """The additional delay per pod, so that a Service with 1,000 pods is synced at most twice a second."""
-MOST_SECONDS: Final = 1.0
+MAX_SYNC_DELAY: Final = 1.0
 
 
-def delay_after(pods: int) -> float:
-    return min(SYNC_SECONDS + pods * POD_SECONDS, MOST_SECONDS)
+def compute_sync_delay(pods: int) -> float:
+    return min(MIN_SYNC_DELAY + pods * SYNC_DELAY_PER_POD, MAX_SYNC_DELAY)
 
 
-def _labels_of(pod: Pod) -> Iterable[str]:
+def _index_pod_by_labels(pod: Pod) -> Iterable[str]:
     metadata = pod.metadata
     return [f"{metadata.namespace}/{key}={value}" for key, value in metadata.labels.items()]
 
 
-def _first_of_selector(service: Service) -> Iterable[str]:
+def _index_service_by_selector(service: Service) -> Iterable[str]:
     """Indexes a Service by one key-value pair of its selector, which every matching pod must have."""
     selector = service.spec.selector
     if not selector:
@@ -37,17 +37,17 @@ def _first_of_selector(service: Service) -> Iterable[str]:
     return (f"{service.metadata.namespace}/{key}={selector[key]}",)
 
 
-def services_of(services: Lister[Service], pod: Pod) -> list[str]:
+def find_service_keys_for_pod(services: Lister[Service], pod: Pod) -> list[str]:
     labels = pod.metadata.labels
     return [
         f"{service.metadata.namespace}/{service.metadata.name}"
-        for value in _labels_of(pod)
+        for value in _index_pod_by_labels(pod)
         for service in services.by_index(BY_SELECTOR, value)
         if service.spec.selector.items() <= labels.items()
     ]
 
 
-def pods_of(pods: Lister[Pod], service: Service) -> Sequence[Pod]:
+def find_pods_for_service(pods: Lister[Pod], service: Service) -> Sequence[Pod]:
     """Returns the pods that the Service selects, in a stable order."""
     namespace, selector = service.metadata.namespace, service.spec.selector
     values = [f"{namespace}/{key}={value}" for key, value in selector.items()]
@@ -72,26 +72,30 @@ def endpoint_changed(old: Pod, new: Pod) -> bool:
     )
 
 
-def affected(services: Lister[Service], old: Pod | None, new: Pod | None) -> Iterable[str]:
+def affected_service_keys(services: Lister[Service], old: Pod | None, new: Pod | None) -> Iterable[str]:
     """Returns the keys of the Services whose endpoints may be affected by a pod change."""
     if new is None or old is None:
         pod = old if new is None else new
         assert pod is not None
-        return services_of(services, pod)
+        return find_service_keys_for_pod(services, pod)
     if old.metadata.labels == new.metadata.labels:
-        return services_of(services, new) if endpoint_changed(old, new) else ()
-    return dict.fromkeys((*services_of(services, old), *services_of(services, new)))
+        return find_service_keys_for_pod(services, new) if endpoint_changed(old, new) else ()
+    return dict.fromkeys(
+        (*find_service_keys_for_pod(services, old), *find_service_keys_for_pod(services, new))
+    )
 
 
 def service_watch(keys: Callable[[Service | None, Service | None], Iterable[str]]) -> Watch[Any]:
-    return Watch(Service, keys, {BY_SELECTOR: _first_of_selector})
+    return Watch(Service, keys, {BY_SELECTOR: _index_service_by_selector})
 
 
 def pod_watch(services: Lister[Service]) -> Watch[Any]:
-    return Watch(Pod, lambda old, new: affected(services, old, new), {BY_LABEL: _labels_of})
+    return Watch(
+        Pod, lambda old, new: affected_service_keys(services, old, new), {BY_LABEL: _index_pod_by_labels}
+    )
 
 
-def has_endpoints(service: Service) -> bool:
+def has_managed_endpoints(service: Service) -> bool:
     """Returns whether the Service's endpoints are managed by controllers rather than by users."""
     return service.spec.type != "ExternalName" and bool(service.spec.selector)
 
@@ -102,15 +106,15 @@ def should_pod_be_in_endpoints(pod: Pod, *, include_terminating: bool) -> bool:
     return include_terminating or pod.metadata.deletion_timestamp is None
 
 
-def hostname_of(pod: Pod, service: Service) -> str:
+def endpoint_hostname(pod: Pod, service: Service) -> str:
     """Returns the pod's hostname if its subdomain is this Service, and otherwise an empty string."""
     spec = pod.spec
     return spec.hostname if spec.hostname and spec.subdomain == service.metadata.name else ""
 
 
-class TriggerTimes:
+class TriggerTimeTracker:
     """Computes the ``endpoints.kubernetes.io/last-change-trigger-time`` annotation, which is the time of the
-    earliest change in a sync. A change stays pending until ``written`` is called. Modelled on
+    earliest change in a sync. A change stays pending until ``mark_written`` is called. Modelled on
     TriggerTimeTracker in staging/src/k8s.io/endpointslice/util.
     """
 
@@ -133,7 +137,7 @@ class TriggerTimes:
             return service.metadata.creation_timestamp or ""
         return min(changed, default="")
 
-    def written(self, key: str) -> None:
+    def mark_written(self, key: str) -> None:
         """Records that the endpoints from the last ``compute`` call have been written."""
         self._pods[key] = self._latest.pop(key)
 

@@ -50,7 +50,7 @@ class SlicePlan(Struct, frozen=True):
         return bool(self.create or self.update or self.delete)
 
 
-def _identity(endpoint: Endpoint) -> tuple[Any, ...]:
+def _endpoint_key(endpoint: Endpoint) -> tuple[Any, ...]:
     """Returns a key that identifies an endpoint regardless of its conditions."""
     target = endpoint.target_ref
     named = (target.namespace, target.name) if target is not None else ()
@@ -66,7 +66,7 @@ def slice_labels(service: Service) -> dict[str, str]:
     return labels
 
 
-def _owned_by(slice_: EndpointSlice, service: Service) -> bool:
+def _is_owned_by(slice_: EndpointSlice, service: Service) -> bool:
     return any(
         owner.uid == service.metadata.uid and owner.kind == "Service" and owner.api_version == "v1"
         for owner in slice_.metadata.owner_references
@@ -83,14 +83,14 @@ def new_slice(service: Service, address_type: str, ports: Ports) -> EndpointSlic
     return EndpointSlice(metadata=metadata, address_type=address_type, ports=ports)
 
 
-class _Packing:
+class _SlicePacker:
     """Packs endpoints into the slices that share one set of ports."""
 
     def __init__(self, blank: EndpointSlice, held: Sequence[EndpointSlice], most: int) -> None:
         self._labels = blank.metadata.labels
         self._blank = blank
-        self._held = held
-        self._most = most
+        self._existing_slices = held
+        self._max_endpoints = most
         self.delete: list[EndpointSlice] = []
         self.added = self.removed = 0
         self._new: list[list[Endpoint]] = []
@@ -98,23 +98,23 @@ class _Packing:
         self._unchanged: dict[str, EndpointSlice] = {}
 
     def pack(self, desired: dict[tuple[Any, ...], Endpoint]) -> None:
-        for slice_ in self._held:
-            self._keep(slice_, desired)
+        for slice_ in self._existing_slices:
+            self._keep_desired_endpoints(slice_, desired)
         rest = list(desired.values())
         rest.reverse()
         self.added = len(rest)
         for _, endpoints in sorted(self._changed.values(), key=lambda item: -len(item[1])):
-            self._fill(endpoints, rest)
+            self._fill_slice(endpoints, rest)
         while rest:
-            endpoints = self._slice_to_fill(len(rest))
-            self._fill(endpoints, rest)
+            endpoints = self._pick_slice_to_fill(len(rest))
+            self._fill_slice(endpoints, rest)
 
     @property
-    def create(self) -> list[EndpointSlice]:
+    def slices_to_create(self) -> list[EndpointSlice]:
         return [replace(self._blank, endpoints=tuple(endpoints)) for endpoints in self._new]
 
     @property
-    def update(self) -> list[EndpointSlice]:
+    def slices_to_update(self) -> list[EndpointSlice]:
         return [
             replace(
                 slice_,
@@ -124,13 +124,15 @@ class _Packing:
             for slice_, endpoints in self._changed.values()
         ]
 
-    def _keep(self, slice_: EndpointSlice, desired: dict[tuple[Any, ...], Endpoint]) -> None:
+    def _keep_desired_endpoints(
+        self, slice_: EndpointSlice, desired: dict[tuple[Any, ...], Endpoint]
+    ) -> None:
         """Keeps the slice's endpoints that are still desired, and removes them from ``desired``."""
         name = slice_.metadata.name
         kept: list[Endpoint] = []
         changed = False
         for endpoint in slice_.endpoints:
-            wanted = desired.pop(_identity(endpoint), None)
+            wanted = desired.pop(_endpoint_key(endpoint), None)
             if wanted is None:
                 changed = True
                 self.removed += 1
@@ -144,13 +146,13 @@ class _Packing:
         else:
             self._unchanged[name] = slice_
 
-    def _fill(self, endpoints: list[Endpoint], rest: list[Endpoint]) -> None:
-        while rest and len(endpoints) < self._most:
+    def _fill_slice(self, endpoints: list[Endpoint], rest: list[Endpoint]) -> None:
+        while rest and len(endpoints) < self._max_endpoints:
             endpoints.append(rest.pop())
 
-    def _slice_to_fill(self, count: int) -> list[Endpoint]:
+    def _pick_slice_to_fill(self, count: int) -> list[Endpoint]:
         """Returns the endpoint list of the fullest unchanged slice with room for ``count`` more, or of a new slice."""
-        fitting = [s for s in self._unchanged.values() if len(s.endpoints) + count <= self._most]
+        fitting = [s for s in self._unchanged.values() if len(s.endpoints) + count <= self._max_endpoints]
         if fitting:
             best = max(fitting, key=lambda each: len(each.endpoints))
             del self._unchanged[best.metadata.name]
@@ -161,7 +163,7 @@ class _Packing:
         return self._new[-1]
 
 
-def plan(
+def plan_slices(
     service: Service,
     address_type: str,
     desired: Mapping[Ports, Iterable[Endpoint]],
@@ -174,17 +176,17 @@ def plan(
     """
     create: list[EndpointSlice] = []
     update: list[EndpointSlice] = []
-    delete = [each for each in existing if not _owned_by(each, service)]
+    delete = [each for each in existing if not _is_owned_by(each, service)]
     held: dict[Ports, list[EndpointSlice]] = {}
     added = removed = 0
     for each in existing:
-        if _owned_by(each, service):
+        if _is_owned_by(each, service):
             held.setdefault(ports_key(each.ports), []).append(each)
     for ports, endpoints in desired.items():
-        packing = _Packing(new_slice(service, address_type, ports), held.pop(ports_key(ports), ()), most)
-        packing.pack({_identity(endpoint): endpoint for endpoint in endpoints})
-        create += packing.create
-        update += packing.update
+        packing = _SlicePacker(new_slice(service, address_type, ports), held.pop(ports_key(ports), ()), most)
+        packing.pack({_endpoint_key(endpoint): endpoint for endpoint in endpoints})
+        create += packing.slices_to_create
+        update += packing.slices_to_update
         delete += packing.delete
         added += packing.added
         removed += packing.removed
@@ -192,14 +194,14 @@ def plan(
         delete += slices
     if len(existing) == len(delete) and not create:
         placeholder = new_slice(service, address_type, ())
-        if len(delete) == 1 and _same_placeholder(delete[0], placeholder):
+        if len(delete) == 1 and _matches_placeholder(delete[0], placeholder):
             delete = []
         else:
             create.append(placeholder)
-    return replace(_reuse(service, create, update, delete), added=added, removed=removed)
+    return replace(_reuse_deleted_slices(service, create, update, delete), added=added, removed=removed)
 
 
-def _same_placeholder(slice_: EndpointSlice, placeholder: EndpointSlice) -> bool:
+def _matches_placeholder(slice_: EndpointSlice, placeholder: EndpointSlice) -> bool:
     return (
         slice_.metadata.labels == placeholder.metadata.labels
         and slice_.metadata.owner_references == placeholder.metadata.owner_references
@@ -208,7 +210,7 @@ def _same_placeholder(slice_: EndpointSlice, placeholder: EndpointSlice) -> bool
     )
 
 
-def _reuse(
+def _reuse_deleted_slices(
     service: Service, create: list[EndpointSlice], update: list[EndpointSlice], delete: list[EndpointSlice]
 ) -> SlicePlan:
     """Turns pairs of a deletion and a creation into updates. No slices are created for a Service that is
@@ -216,7 +218,7 @@ def _reuse(
     """
     kept = []
     for slice_ in delete:
-        if create and _owned_by(slice_, service):
+        if create and _is_owned_by(slice_, service):
             fresh = create.pop()
             metadata = replace(slice_.metadata, labels=fresh.metadata.labels)
             update.append(replace(slice_, metadata=metadata, endpoints=fresh.endpoints, ports=fresh.ports))

@@ -7,14 +7,14 @@ from kube.apimachinery.labels import Selector, SelectorError, may_match
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
-from kube.controllers.framework.ownership import owner_of
+from kube.controllers.framework.ownership import resolve_controller_ref
 
 T = TypeVar("T", bound=HasMetadata)
 
 _BY_SELECTOR: Final = "selector"
 
 
-def _required_label(owner: Any) -> tuple[str]:
+def _index_by_required_label(owner: Any) -> tuple[str]:
     """Indexes an owner by one label that its selector requires, as ``namespace/key=value``, or as
     ``namespace/`` if it requires none.
     """
@@ -24,7 +24,7 @@ def _required_label(owner: Any) -> tuple[str]:
     return (f"{owner.metadata.namespace}/",)
 
 
-OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECTOR: _required_label}
+OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECTOR: _index_by_required_label}
 """The indexes for a watch on owners that adopt orphans."""
 
 
@@ -48,14 +48,16 @@ class DependentObserver(Generic[T]):
             assert old is not None
             return self._owner_key(old)
         if old is not None:
-            return self._updated(old, new)
-        return self._owner_key(new) if controller_of(new.metadata) is not None else self._adopters(new)
+            return self._keys_for_update(old, new)
+        return (
+            self._owner_key(new) if controller_of(new.metadata) is not None else self._find_adopter_keys(new)
+        )
 
     def _owner_key(self, obj: HasMetadata) -> tuple[str, ...]:
-        owner = owner_of(obj, self._kind, self._group, self._lister)
+        owner = resolve_controller_ref(obj, self._kind, self._group, self._lister)
         return () if owner is None else (meta_namespace_key(owner),)
 
-    def _updated(self, old: HasMetadata, new: HasMetadata) -> tuple[str, ...]:
+    def _keys_for_update(self, old: HasMetadata, new: HasMetadata) -> tuple[str, ...]:
         if old.metadata.owner_references is new.metadata.owner_references and controller_of(new.metadata):
             return self._owner_key(new)
         relabelled = old.metadata.labels != new.metadata.labels
@@ -64,10 +66,10 @@ class DependentObserver(Generic[T]):
         if after is not None:
             return (*keys, *self._owner_key(new))
         if relabelled or before != after:
-            return (*keys, *self._adopters(new))
+            return (*keys, *self._find_adopter_keys(new))
         return keys
 
-    def _adopters(self, obj: HasMetadata) -> tuple[str, ...]:
+    def _find_adopter_keys(self, obj: HasMetadata) -> tuple[str, ...]:
         """Returns the keys of all owners whose selector matches the orphan, unless the orphan is being deleted."""
         if self._selector is None or obj.metadata.deletion_timestamp is not None:
             return ()

@@ -8,7 +8,7 @@ from kube.api.types.core_v1 import Pod
 BY_DEVICE_CLAIM: Final = "device-claim"
 
 
-def device_claim_keys(pod: Pod) -> Iterable[str]:
+def resource_claim_keys(pod: Pod) -> Iterable[str]:
     """Returns the keys of the pod's ResourceClaims."""
     names = [status.resource_claim_name for status in pod.status.resource_claim_statuses]
     names += [claim.resource_claim_name for claim in pod.spec.resource_claims]
@@ -18,4 +18,4 @@ def device_claim_keys(pod: Pod) -> Iterable[str]:
     return {f"{pod.metadata.namespace}/{name}" for name in names if name}
 
 
-INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_DEVICE_CLAIM: device_claim_keys}
+INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_DEVICE_CLAIM: resource_claim_keys}

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types.apps_v1 import ControllerRevision
 from kube.api.types.core_v1 import PodTemplateSpec
 from kube.apimachinery import serializer
@@ -19,7 +19,7 @@ from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
 from kube.controllers.framework.dependents import DependentObserver
 from kube.controllers.framework.interface import InvalidObjectError, Keys
-from kube.controllers.framework.ownership import RefManager, selector_of
+from kube.controllers.framework.ownership import RefManager, parse_owner_selector
 from kube.controllers.framework.template_hash import template_hash
 
 HASH_LABEL: Final = "controller-revision-hash"
@@ -32,7 +32,7 @@ def template_patch(owner: Any) -> bytes:
     return serializer.encode({"spec": {"template": {**template, "$patch": "replace"}}})
 
 
-def template_of(revision: ControllerRevision) -> PodTemplateSpec:
+def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
     """Decodes a revision's pod template. Raises InvalidObjectError, because the API server does not validate
     revision data.
     """
@@ -43,17 +43,17 @@ def template_of(revision: ControllerRevision) -> PodTemplateSpec:
         raise InvalidObjectError(f"ControllerRevision {revision.metadata.name} has no pod template") from None
 
 
-def is_of(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
+def matches_owner_template(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
     """Returns whether the revision holds the owner's template, given its ``template_patch``. The bytes may
     differ, because another release may have used a different encoding or fewer defaults.
     """
     if bytes(revision.data) == patch:
         return True
     try:
-        restored = replace(owner, spec=replace(owner.spec, template=template_of(revision)))
+        restored = replace(owner, spec=replace(owner.spec, template=decode_template(revision)))
     except InvalidObjectError:
         return False
-    return bool(default(restored).spec.template == owner.spec.template)
+    return bool(apply_defaults(restored).spec.template == owner.spec.template)
 
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
@@ -74,11 +74,11 @@ def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_L
     )
 
 
-def renumbered(revision: ControllerRevision, number: int) -> ControllerRevision:
+def bump_revision_number(revision: ControllerRevision, number: int) -> ControllerRevision:
     return revision if revision.revision >= number else replace(revision, revision=number)
 
 
-def to_delete(
+def find_revisions_to_delete(
     owner: Any, old: Sequence[ControllerRevision], live: Collection[str]
 ) -> list[ControllerRevision]:
     """Returns the revisions beyond the history limit, oldest first. Revisions whose hash is in ``live`` are kept."""
@@ -90,15 +90,15 @@ def to_delete(
     return sorted(dead, key=lambda each: each.revision)[:excess]
 
 
-def revision_keys(observe: DependentObserver[Any]) -> Keys[ControllerRevision]:
+def make_revision_key_func(observe: DependentObserver[Any]) -> Keys[ControllerRevision]:
     """Returns a ``Watch.keys`` function that requeues the owner when a revision is deleted or orphaned, but
     not when an owned revision is added.
     """
 
-    def keys(old: ControllerRevision | None, new: ControllerRevision | None) -> Iterable[str]:
+    def keys_for_revision(old: ControllerRevision | None, new: ControllerRevision | None) -> Iterable[str]:
         return () if new is not None and controller_of(new.metadata) is not None else observe(old, new)
 
-    return keys
+    return keys_for_revision
 
 
 class RevisionHistory(msgspec.Struct, frozen=True):
@@ -109,25 +109,25 @@ class RevisionHistory(msgspec.Struct, frozen=True):
     revisions: Lister[ControllerRevision]
     hash_label: str = HASH_LABEL
 
-    async def of(
+    async def sync_revisions(
         self, owner: Any
     ) -> tuple[ControllerRevision, list[ControllerRevision], list[ControllerRevision]]:
         """Returns the current revision (created if necessary), its duplicates, and the older revisions."""
         patch = template_patch(owner)
-        known = await self.refs.claim(owner, selector_of(owner), self.revisions, ControllerRevision)
+        known = await self.refs.claim(owner, parse_owner_selector(owner), self.revisions, ControllerRevision)
         same: list[ControllerRevision] = []
         old: list[ControllerRevision] = []
         for each in known:
-            (same if is_of(each, owner, patch) else old).append(each)
+            (same if matches_owner_template(each, owner, patch) else old).append(each)
         number = max((each.revision for each in old), default=0) + 1
         if not same:
-            return await self._create(owner, patch, number), [], old
+            return await self._create_revision(owner, patch, number), [], old
         current, *surplus = sorted(same, key=lambda each: -each.revision)
-        if (wanted := renumbered(current, number)) is not current:
+        if (wanted := bump_revision_number(current, number)) is not current:
             current = await self.client.update(wanted)
         return current, surplus, old
 
-    async def _create(self, owner: Any, patch: bytes, number: int) -> ControllerRevision:
+    async def _create_revision(self, owner: Any, patch: bytes, number: int) -> ControllerRevision:
         """Creates a revision. On a hash collision, increments the owner's collisionCount so that the next
         attempt uses another name.
         """
@@ -140,7 +140,7 @@ class RevisionHistory(msgspec.Struct, frozen=True):
             found = await self.client.get(
                 ControllerRevision, wanted.metadata.name, namespace=wanted.metadata.namespace
             )
-            if is_controlled_by(found, owner) and is_of(found, owner, patch):
+            if is_controlled_by(found, owner) and matches_owner_template(found, owner, patch):
                 return found
             count = (owner.status.collision_count or 0) + 1
             await self.client.update_status(

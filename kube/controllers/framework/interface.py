@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from kube.apimachinery.errors import ignoring, is_not_found
 from kube.base.callbacks import require_sync
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import IndexFunction
@@ -29,7 +29,7 @@ __all__ = [
     "Result",
     "Watch",
     "delete",
-    "left_behind",
+    "describe_stale_keys",
     "own_key",
 ]
 
@@ -90,7 +90,7 @@ class Environment(Struct, frozen=True, kw_only=True):
     recorder: EventRecorder
     now: Now
     monotonic: Now
-    chance: Chance
+    chance: SeededRandom
     gather: Gather
     enqueue_after: Callable[[str, float], None]
     rest: Callable[[], Awaitable[None]]
@@ -124,7 +124,7 @@ async def delete(client: TypedClient, obj: HasMetadata, **options: Any) -> None:
         await client.delete(type(obj), metadata.name, namespace=metadata.namespace, **options)
 
 
-def left_behind(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
+def describe_stale_keys(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
     """Returns a message for each key whose object has been deleted, for use in ``differences``."""
     return [f"{key} was deleted but is still tracked" for key in keys if lister.get_by_key(key) is None]
 
@@ -137,6 +137,6 @@ def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]
     return (f"{namespace}/{obj.metadata.name}" if namespace else obj.metadata.name,)
 
 
-def key_if(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
+def own_key_if(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
     """Returns a variant of ``own_key`` that only enqueues objects for which ``test`` is true."""
     return lambda old, new: own_key(old, new) if test(old if new is None else new) else ()

@@ -12,11 +12,11 @@ from kube.api.resources import Resource
 from kube.base.metrics import DEFAULT_BUCKETS, Counter, Family, Metrics
 
 
-def _powers(first: float, base: float, count: int) -> tuple[float, ...]:
+def _exponential_buckets(first: float, base: float, count: int) -> tuple[float, ...]:
     return tuple(first * base**power for power in range(count))
 
 
-class Counted(Struct, frozen=True):
+class MetricDefinition(Struct, frozen=True):
     """The definition of a counter, or of a histogram if ``buckets`` is set."""
 
     text: str
@@ -24,129 +24,136 @@ class Counted(Struct, frozen=True):
     buckets: tuple[float, ...] = ()
 
 
-_MILLISECONDS: Final = _powers(0.001, 2, 15)
-_SIZES: Final = _powers(2, 2, 15)
+_MILLISECONDS: Final = _exponential_buckets(0.001, 2, 15)
+_SIZES: Final = _exponential_buckets(2, 2, 15)
 _EVICTION: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10.0, 30.0, 60.0, 120.0, 180.0, 240.0)
 _SYNC: Final = ("completion_mode", "result", "action")
 _SCALING: Final = ("action", "error")
 
-COUNTED: Final[Mapping[str, Mapping[str, Counted]]] = {
+METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
     "cronjob_controller": {
-        "job_creation_skew_duration_seconds": Counted(
-            "Time from when a job was due until it was created.", buckets=_powers(1, 2, 10)
+        "job_creation_skew_duration_seconds": MetricDefinition(
+            "Time from when a job was due until it was created.", buckets=_exponential_buckets(1, 2, 10)
         ),
     },
     "device_taint_eviction_controller": {
-        "pod_deletions_total": Counted("Pods deleted because of device taints."),
-        "pod_deletion_duration_seconds": Counted(
+        "pod_deletions_total": MetricDefinition("Pods deleted because of device taints."),
+        "pod_deletion_duration_seconds": MetricDefinition(
             "Time from when a pod was due until it was deleted.", buckets=_EVICTION
         ),
     },
     "endpoint_slice_controller": {
-        "changes": Counted("Writes of slices.", ("operation",)),
-        "syncs": Counted("Syncs of services.", ("result",)),
-        "endpoints_added_per_sync": Counted("Endpoints added per sync.", buckets=_SIZES),
-        "endpoints_removed_per_sync": Counted("Endpoints that a sync removed.", buckets=_SIZES),
-        "endpointslices_changed_per_sync": Counted(
+        "changes": MetricDefinition("Writes of slices.", ("operation",)),
+        "syncs": MetricDefinition("Syncs of services.", ("result",)),
+        "endpoints_added_per_sync": MetricDefinition("Endpoints added per sync.", buckets=_SIZES),
+        "endpoints_removed_per_sync": MetricDefinition("Endpoints that a sync removed.", buckets=_SIZES),
+        "endpointslices_changed_per_sync": MetricDefinition(
             "EndpointSlices changed per sync.", ("topology", "traffic_distribution"), DEFAULT_BUCKETS
         ),
     },
     "endpoint_slice_mirroring_controller": {
-        "changes": Counted("Writes of slices.", ("operation",)),
-        "endpoints_added_per_sync": Counted("Endpoints added per sync.", buckets=_SIZES),
-        "endpoints_updated_per_sync": Counted("Endpoints that a sync changed.", buckets=_SIZES),
-        "endpoints_removed_per_sync": Counted("Endpoints that a sync removed.", buckets=_SIZES),
-        "addresses_skipped_per_sync": Counted("Addresses that were not copied.", buckets=_SIZES),
-        "endpoints_sync_duration": Counted("Seconds that a sync took.", buckets=_MILLISECONDS),
+        "changes": MetricDefinition("Writes of slices.", ("operation",)),
+        "endpoints_added_per_sync": MetricDefinition("Endpoints added per sync.", buckets=_SIZES),
+        "endpoints_updated_per_sync": MetricDefinition("Endpoints that a sync changed.", buckets=_SIZES),
+        "endpoints_removed_per_sync": MetricDefinition("Endpoints that a sync removed.", buckets=_SIZES),
+        "addresses_skipped_per_sync": MetricDefinition("Addresses that were not copied.", buckets=_SIZES),
+        "endpoints_sync_duration": MetricDefinition("Seconds that a sync took.", buckets=_MILLISECONDS),
     },
     "ephemeral_volume_controller": {
-        "create_total": Counted("Requests to create ephemeral volume PVCs."),
-        "create_failures_total": Counted("Failed requests to create ephemeral volume PVCs."),
+        "create_total": MetricDefinition("Requests to create ephemeral volume PVCs."),
+        "create_failures_total": MetricDefinition("Failed requests to create ephemeral volume PVCs."),
     },
     "horizontal_pod_autoscaler_controller": {
-        "reconciliations_total": Counted("Reconciles of autoscalers.", _SCALING),
-        "reconciliation_duration_seconds": Counted("Time of a reconcile.", _SCALING, _MILLISECONDS),
-        "metric_computation_total": Counted("Queries of one metric.", (*_SCALING, "metric_type")),
-        "metric_computation_duration_seconds": Counted(
+        "reconciliations_total": MetricDefinition("Reconciles of autoscalers.", _SCALING),
+        "reconciliation_duration_seconds": MetricDefinition("Time of a reconcile.", _SCALING, _MILLISECONDS),
+        "metric_computation_total": MetricDefinition("Queries of one metric.", (*_SCALING, "metric_type")),
+        "metric_computation_duration_seconds": MetricDefinition(
             "Duration of one metric computation.", (*_SCALING, "metric_type"), _MILLISECONDS
         ),
     },
     "job_controller": {
-        "job_finished_indexes_total": Counted("Finished indexes.", ("status", "backoffLimit")),
-        "job_pods_creation_total": Counted("Pods to create for jobs.", ("reason", "status")),
-        "job_pods_finished_total": Counted("Pods that jobs have counted.", ("completion_mode", "result")),
-        "job_sync_duration_seconds": Counted("Time of a sync.", _SYNC, _powers(0.004, 2, 15)),
-        "job_syncs_total": Counted("Syncs of jobs.", _SYNC),
-        "jobs_by_external_controller_total": Counted(
+        "job_finished_indexes_total": MetricDefinition("Finished indexes.", ("status", "backoffLimit")),
+        "job_pods_creation_total": MetricDefinition("Pods to create for jobs.", ("reason", "status")),
+        "job_pods_finished_total": MetricDefinition(
+            "Pods that jobs have counted.", ("completion_mode", "result")
+        ),
+        "job_sync_duration_seconds": MetricDefinition(
+            "Time of a sync.", _SYNC, _exponential_buckets(0.004, 2, 15)
+        ),
+        "job_syncs_total": MetricDefinition("Syncs of jobs.", _SYNC),
+        "jobs_by_external_controller_total": MetricDefinition(
             "Jobs managed by external controllers.", ("controller_name",)
         ),
-        "jobs_finished_total": Counted("Finished jobs.", ("completion_mode", "result", "reason")),
-        "pod_failures_handled_by_failure_policy_total": Counted(
+        "jobs_finished_total": MetricDefinition("Finished jobs.", ("completion_mode", "result", "reason")),
+        "pod_failures_handled_by_failure_policy_total": MetricDefinition(
             "Failed pods that a rule of the failure policy matched.", ("action",)
         ),
-        "terminated_pods_tracking_finalizer_total": Counted(
+        "terminated_pods_tracking_finalizer_total": MetricDefinition(
             "Terminated pods that gained or lost the Job tracking finalizer.", ("event",)
         ),
     },
     "node_collector": {
-        "evictions_total": Counted("Nodes whose pods are evicted.", ("zone",)),
-        "update_all_nodes_health_duration_seconds": Counted(
-            "Time of a pass over all nodes.", buckets=_powers(0.01, 4, 8)
+        "evictions_total": MetricDefinition("Nodes whose pods are evicted.", ("zone",)),
+        "update_all_nodes_health_duration_seconds": MetricDefinition(
+            "Time of a pass over all nodes.", buckets=_exponential_buckets(0.01, 4, 8)
         ),
-        "update_node_health_duration_seconds": Counted(
-            "Time until the health of one node was written.", buckets=_powers(0.001, 4, 8)
+        "update_node_health_duration_seconds": MetricDefinition(
+            "Time until the health of one node was written.", buckets=_exponential_buckets(0.001, 4, 8)
         ),
     },
     "node_ipam_controller": {
-        "cidrset_allocation_tries_per_request": Counted(
-            "Used CIDRs skipped per allocation.", ("clusterCIDR",), _powers(1, 5, 5)
+        "cidrset_allocation_tries_per_request": MetricDefinition(
+            "Used CIDRs skipped per allocation.", ("clusterCIDR",), _exponential_buckets(1, 5, 5)
         ),
     },
     "pod_gc_collector": {
-        "force_delete_pods_total": Counted("Deleted pods.", ("namespace", "reason")),
-        "force_delete_pod_errors_total": Counted("Failed deletions.", ("namespace", "reason")),
+        "force_delete_pods_total": MetricDefinition("Deleted pods.", ("namespace", "reason")),
+        "force_delete_pod_errors_total": MetricDefinition("Failed deletions.", ("namespace", "reason")),
     },
     "replicaset_controller": {
-        "sorting_deletion_age_ratio": Counted(
-            "Ratio of a deleted pod's age to the youngest ready pod's age.", buckets=_powers(0.25, 2, 6)
+        "sorting_deletion_age_ratio": MetricDefinition(
+            "Ratio of a deleted pod's age to the youngest ready pod's age.",
+            buckets=_exponential_buckets(0.25, 2, 6),
         ),
     },
     "resourceclaim_controller": {
-        "creates_total": Counted(
+        "creates_total": MetricDefinition(
             "Requests to create ResourceClaims from templates.", ("status", "admin_access")
         ),
     },
     "retroactive_storageclass": {
-        "total": Counted("Retroactive assignments of the default StorageClass."),
-        "errors_total": Counted("Failed retroactive assignments of the default StorageClass."),
+        "total": MetricDefinition("Retroactive assignments of the default StorageClass."),
+        "errors_total": MetricDefinition("Failed retroactive assignments of the default StorageClass."),
     },
     "root_ca_cert_publisher": {
-        "sync_total": Counted("Syncs of namespaces.", ("code",)),
-        "sync_duration_seconds": Counted("Time of a sync.", ("code",), _MILLISECONDS),
+        "sync_total": MetricDefinition("Syncs of namespaces.", ("code",)),
+        "sync_duration_seconds": MetricDefinition("Time of a sync.", ("code",), _MILLISECONDS),
     },
     "storage_operation": {
-        "duration_seconds": Counted(
+        "duration_seconds": MetricDefinition(
             "Time until a volume was attached.",
             ("volume_plugin", "operation_name", "status", "migrated"),
             (0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600),
         ),
     },
     "taint_eviction_controller": {
-        "pod_deletions_total": Counted("Pods deleted because of taints."),
-        "pod_deletion_duration_seconds": Counted(
+        "pod_deletions_total": MetricDefinition("Pods deleted because of taints."),
+        "pod_deletion_duration_seconds": MetricDefinition(
             "Time from when a pod was due until it was deleted.", buckets=_EVICTION
         ),
     },
     "ttl_after_finished_controller": {
-        "job_deletion_duration_seconds": Counted(
-            "Time from when a job was due until it was deleted.", buckets=_powers(0.1, 2, 14)
+        "job_deletion_duration_seconds": MetricDefinition(
+            "Time from when a job was due until it was deleted.", buckets=_exponential_buckets(0.1, 2, 14)
         ),
     },
 }
 """The metric definitions, grouped by name prefix."""
 
 
-def stale_syncs(metrics: Metrics, controller: str, resources: Iterable[Resource]) -> Callable[[str], None]:
+def make_stale_sync_counter(
+    metrics: Metrics, controller: str, resources: Iterable[Resource]
+) -> Callable[[str], None]:
     """Returns a function that counts a sync delayed by a stale cache, given the resource's storage prefix. As
     upstream, only four controllers have this metric.
     """
@@ -159,19 +166,19 @@ def stale_syncs(metrics: Metrics, controller: str, resources: Iterable[Resource]
     )
 
     @cache
-    def counter(prefix: str) -> Counter:
+    def get_counter(prefix: str) -> Counter:
         resource = next(each for each in resources if each.storage_prefix == prefix)
         return family.child(resource.group, resource.plural)
 
-    return lambda prefix: counter(prefix).inc()
+    return lambda prefix: get_counter(prefix).inc()
 
 
-class Meter:
+class ControllerMetrics:
     """The counters and histograms of one controller. Metrics without labels are exported from the start."""
 
     def __init__(self, metrics: Metrics, controller: str) -> None:
         self._families: dict[str, Family[Any]] = {}
-        for name, row in COUNTED[controller].items():
+        for name, row in METRIC_DEFINITIONS[controller].items():
             whole = f"{controller}_{name}"
             family: Family[Any] = (
                 metrics.histogram(whole, row.text, row.labels, row.buckets)
@@ -188,7 +195,7 @@ class Meter:
     def observe(self, name: str, value: float, *labels: str) -> None:
         self._families[name].child(*labels).observe(value)
 
-    def timed(self, total: str, durations: str, seconds: float, *labels: str) -> None:
+    def count_and_observe(self, total: str, durations: str, seconds: float, *labels: str) -> None:
         """Counts an operation and records its duration."""
         self.inc(total, *labels)
         self.observe(durations, seconds, *labels)

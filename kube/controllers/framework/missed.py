@@ -8,11 +8,11 @@ from kube.api.resources import Resource
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Controller, Listers, Result, Watch
 
-MISSED: Final = "missed:"
+FAILED_CHANGE_PREFIX: Final = "missed:"
 """The work queue key prefix for a failed change. The watch's number and the object's key follow it."""
 
 
-class MissedChanges:
+class FailedChangeRetrier:
     """Wraps a controller whose ``Watch.keys`` may raise. A failed change is added to the controller's queue
     under a special key, so that it is logged and retried with backoff. The retry presents the object as an
     addition or a deletion.
@@ -33,7 +33,7 @@ class MissedChanges:
     def watches_all_kinds(self) -> bool:
         return hasattr(self._controller, "watch_of")
 
-    def add(self, row: Resource) -> int | None:
+    def add_watch(self, row: Resource) -> int | None:
         """Adds the watch for a newly defined kind. Returns its number, or None if the controller does not need it."""
         watch: Watch[Any] | None = getattr(self._controller, "watch_of")(row)  # noqa: B009  # optional method
         if watch is None:
@@ -42,7 +42,7 @@ class MissedChanges:
         self.watches[number] = watch
         return number
 
-    def forget(self, row: Resource) -> None:
+    def remove_watch(self, row: Resource) -> None:
         """Drops the watch of a kind that has stopped being served, because the watch keeps its whole schema
         in memory.
         """
@@ -50,22 +50,22 @@ class MissedChanges:
         if (forget_kind := getattr(self._controller, "forget_kind", None)) is not None:
             forget_kind(row)
 
-    def note(self, number: int, old: HasMetadata | None, new: HasMetadata | None) -> str:
+    def record_failed_change(self, number: int, old: HasMetadata | None, new: HasMetadata | None) -> str:
         """Records a failed change from watch ``number``, and returns the key under which to retry it."""
         obj = new or old
         assert obj is not None
-        key = f"{MISSED}{number}:{meta_namespace_key(obj)}"
+        key = f"{FAILED_CHANGE_PREFIX}{number}:{meta_namespace_key(obj)}"
         self._last[key] = obj
         return key
 
     async def reconcile(self, key: str) -> Result:
-        if key.startswith(MISSED):
-            self._repeat(key)
+        if key.startswith(FAILED_CHANGE_PREFIX):
+            self._retry_change(key)
             return Result()
         return await self._controller.reconcile(key)
 
-    def _repeat(self, key: str) -> None:
-        number, _, name = key.removeprefix(MISSED).partition(":")
+    def _retry_change(self, key: str) -> None:
+        number, _, name = key.removeprefix(FAILED_CHANGE_PREFIX).partition(":")
         watch: Any = self.watches.get(int(number))
         if watch is None:
             del self._last[key]

@@ -33,7 +33,7 @@ def _controller_uid(obj: HasMetadata) -> tuple[str, ...]:
     return ()
 
 
-def _orphan_in(obj: HasMetadata) -> tuple[str, ...]:
+def _index_orphan_by_namespace(obj: HasMetadata) -> tuple[str, ...]:
     for owner in obj.metadata.owner_references:
         if owner.controller:
             return ()
@@ -42,14 +42,14 @@ def _orphan_in(obj: HasMetadata) -> tuple[str, ...]:
 
 INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {
     BY_CONTROLLER: _controller_uid,
-    ORPHANS: _orphan_in,
+    ORPHANS: _index_orphan_by_namespace,
 }
 """The ``controller`` index holds objects by their controller's UID, and the ``orphans`` index holds ownerless
 objects by namespace.
 """
 
 
-class Claim(Struct, Generic[T], frozen=True):
+class OwnershipPlan(Struct, Generic[T], frozen=True):
     """The objects that are already owned, and the objects to adopt and to release."""
 
     owned: tuple[T, ...]
@@ -57,7 +57,7 @@ class Claim(Struct, Generic[T], frozen=True):
     release: tuple[T, ...]
 
 
-def claim(
+def plan_ownership(
     owner: HasMetadata,
     selector: Selector,
     controlled: Sequence[T],
@@ -65,7 +65,7 @@ def claim(
     *,
     is_member: Callable[[T], bool] | None = None,
     may_change: Callable[[T], bool] = lambda _: True,
-) -> Claim[T]:
+) -> OwnershipPlan[T]:
     """Classifies objects as owned, to adopt or to release. An owner that is being deleted changes nothing,
     and objects that are being deleted are not adopted. ``is_member`` must hold in addition to the selector.
     ``may_change`` limits which objects may gain or lose an owner.
@@ -84,7 +84,7 @@ def claim(
         elif not deleting and may_change(obj):
             release.append(obj)
     if deleting or not orphans:
-        return Claim(tuple(owned), (), tuple(release))
+        return OwnershipPlan(tuple(owned), (), tuple(release))
     adopt = tuple(
         obj
         for obj in orphans
@@ -93,7 +93,7 @@ def claim(
         and (is_member is None or is_member(obj))
         and may_change(obj)
     )
-    return Claim(tuple(owned), adopt, tuple(release))
+    return OwnershipPlan(tuple(owned), adopt, tuple(release))
 
 
 def adoption_patch(owner: Any, obj: HasMetadata, finalizers: Sequence[str] = ()) -> dict[str, Any]:
@@ -144,11 +144,11 @@ class RefManager(Struct, frozen=True):
         metadata = owner.metadata
         controlled = lister.by_index(BY_CONTROLLER, metadata.uid)
         orphans = lister.by_index(ORPHANS, metadata.namespace)
-        decided = claim(owner, selector, controlled, orphans, **options)
+        decided = plan_ownership(owner, selector, controlled, orphans, **options)
         if not decided.adopt and not decided.release:
             return decided.owned
         if decided.adopt:
-            await self._check_owner(owner)
+            await self._verify_owner_exists(owner)
         adopted = await self._patch_all(
             kind, [(obj, adoption_patch(owner, obj, self.finalizers)) for obj in decided.adopt]
         )
@@ -157,7 +157,7 @@ class RefManager(Struct, frozen=True):
         )
         return (*decided.owned, *adopted)
 
-    async def _check_owner(self, owner: Any) -> None:
+    async def _verify_owner_exists(self, owner: Any) -> None:
         """Raises OwnershipChangedError if the owner was deleted or replaced. It reads from the server,
         because the cache may be stale.
         """
@@ -187,12 +187,12 @@ class RefManager(Struct, frozen=True):
         return [result for result in results if not isinstance(result, Exception)]
 
 
-def by_age(obj: HasMetadata) -> tuple[str, str]:
+def age_sort_key(obj: HasMetadata) -> tuple[str, str]:
     """Returns a sort key that puts the oldest object first."""
     return obj.metadata.creation_timestamp or "", obj.metadata.name
 
 
-def selector_of(owner: Any) -> Selector:
+def parse_owner_selector(owner: Any) -> Selector:
     """Parses the owner's label selector. Raises SelectorError."""
     return from_label_selector(owner.spec.selector)
 
@@ -208,7 +208,7 @@ def check_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False
         raise InvalidObjectError(f"empty selector is invalid for {owner.kind}")
 
 
-def owner_of(obj: HasMetadata, kind: str, group: str, lister: Lister[T]) -> T | None:
+def resolve_controller_ref(obj: HasMetadata, kind: str, group: str, lister: Lister[T]) -> T | None:
     """Returns the controller of ``obj`` from the lister, or None if it is missing or has a different kind or UID."""
     reference = controller_of(obj.metadata)
     if reference is None or reference.kind != kind:

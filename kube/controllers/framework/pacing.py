@@ -8,38 +8,38 @@ from typing import Final
 
 from kube.controllers.framework.interface import Now, Result
 
-PACE: Final = 2e-5
+DELAY_PER_POD: Final = 2e-5
 """The delay in seconds for each pod that a reconcile scanned."""
 
-PACED_FROM: Final = 50
+MIN_PODS_TO_THROTTLE: Final = 50
 """Owners with fewer pods are not delayed."""
 
 
-class Pacing:
+class ReconcileThrottle:
     """Tracks until when each key's next reconcile is delayed. A new version of the object cancels the delay."""
 
-    def __init__(self, monotonic: Now, *, pace: float = PACE, longest: float = inf) -> None:
+    def __init__(self, monotonic: Now, *, pace: float = DELAY_PER_POD, longest: float = inf) -> None:
         """``pace`` is the delay per pod, and ``longest`` is the maximum delay, both in seconds."""
         self._monotonic = monotonic
         self._pace = pace
         self._longest = longest
         self._delays: dict[str, tuple[float, int | str]] = {}
 
-    def pause(self, key: str, version: int | str) -> Result | None:
+    def defer_if_throttled(self, key: str, version: int | str) -> Result | None:
         """Returns a Result that defers the reconcile if the key is still delayed, and otherwise None."""
         until, seen = self._delays.get(key, (0.0, -1))
         left = until - self._monotonic() if seen == version else 0.0
         return Result(left, deferred=True) if left > 0 else None
 
-    def delay(self, key: str, version: int | str, seconds: float) -> None:
+    def set_delay(self, key: str, version: int | str, seconds: float) -> None:
         self._delays[key] = (self._monotonic() + seconds, version)
 
-    def walked(self, key: str, version: int, count: int, *, more: bool = False) -> None:
+    def record_scan(self, key: str, version: int, count: int, *, more: bool = False) -> None:
         """Delays the next reconcile after a scan of ``count`` pods, unless there are ``more`` pods to create
         or delete.
         """
-        if count >= PACED_FROM and not more:
-            self.delay(key, version, min(count * self._pace, self._longest))
+        if count >= MIN_PODS_TO_THROTTLE and not more:
+            self.set_delay(key, version, min(count * self._pace, self._longest))
         else:
             self.forget(key)
 

@@ -18,7 +18,7 @@ BURST: Final = 500
 """The maximum number of pods that one reconcile creates or deletes."""
 
 
-def pod_prefix(owner_name: str) -> str:
+def pod_name_prefix(owner_name: str) -> str:
     """Returns the generateName for an owner's pods, which is ``NAME-``, or ``NAME`` if that would be invalid."""
     prefix = f"{owner_name}-"
     return owner_name if name_is_dns_subdomain(prefix, prefix=True) else prefix
@@ -29,7 +29,7 @@ def pod_from_template(template: PodTemplateSpec, owner: Any) -> Pod:
     metadata = template.metadata
     return Pod(
         metadata=ObjectMeta(
-            generate_name=pod_prefix(owner.metadata.name),
+            generate_name=pod_name_prefix(owner.metadata.name),
             namespace=owner.metadata.namespace,
             labels=metadata.labels,
             annotations=metadata.annotations,
@@ -40,7 +40,7 @@ def pod_from_template(template: PodTemplateSpec, owner: Any) -> Pod:
     )
 
 
-def slow_start(count: int) -> Iterator[int]:
+def slow_start_batch_sizes(count: int) -> Iterator[int]:
     size = 1
     while count > 0:
         batch = min(size, count)
@@ -53,7 +53,7 @@ def is_namespace_terminating(error: BaseException | None) -> bool:
     return isinstance(error, ApiError) and error.has_cause(CAUSE_NAMESPACE_TERMINATING)
 
 
-class Outcome(Struct, frozen=True):
+class BatchResult(Struct, frozen=True):
     """The number of successful calls, and the first error."""
 
     done: int
@@ -63,20 +63,20 @@ class Outcome(Struct, frozen=True):
 class PodControl(Struct, frozen=True):
     environment: Environment
 
-    async def create(self, owner: Any, pods: Sequence[Pod]) -> Outcome:
+    async def create(self, owner: Any, pods: Sequence[Pod]) -> BatchResult:
         """Creates the pods in slow-start batches, stopping at the first failure. A terminating namespace is
         not reported as an error.
         """
         tried = done = 0
-        for size in slow_start(len(pods)):
+        for size in slow_start_batch_sizes(len(pods)):
             outcome = await self._create_batch(owner, pods[tried : tried + size])
             tried += size
             done += outcome.done
             if outcome.error is not None:
-                return Outcome(done, None if is_namespace_terminating(outcome.error) else outcome.error)
-        return Outcome(done)
+                return BatchResult(done, None if is_namespace_terminating(outcome.error) else outcome.error)
+        return BatchResult(done)
 
-    async def _create_batch(self, owner: Any, pods: Sequence[Pod]) -> Outcome:
+    async def _create_batch(self, owner: Any, pods: Sequence[Pod]) -> BatchResult:
         client, recorder = self.environment.client, self.environment.recorder
         done, first = 0, None
         for result in await self.environment.gather([partial(client.create, pod) for pod in pods]):
@@ -87,9 +87,9 @@ class PodControl(Struct, frozen=True):
             first = first or result
             if not is_namespace_terminating(result):
                 recorder.event(owner, WARNING, "FailedCreate", f"Error creating: {result}")
-        return Outcome(done, first)
+        return BatchResult(done, first)
 
-    async def delete(self, owner: Any, pods: Sequence[Pod]) -> Outcome:
+    async def delete(self, owner: Any, pods: Sequence[Pod]) -> BatchResult:
         """Deletes the pods concurrently, ignoring NotFound errors."""
         client, recorder = self.environment.client, self.environment.recorder
         results = await self.environment.gather(
@@ -105,4 +105,4 @@ class PodControl(Struct, frozen=True):
                 first = first or result
                 continue
             done += 1
-        return Outcome(done, first)
+        return BatchResult(done, first)

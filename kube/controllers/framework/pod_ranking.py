@@ -23,7 +23,7 @@ def age_bucket(since: Time | None, now: float) -> int:
     return int(log2(nanoseconds)) if nanoseconds > 0 else -1
 
 
-def restarts(pod: Pod) -> int:
+def max_container_restarts(pod: Pod) -> int:
     status = pod.status
     return max(
         (each.restart_count for each in (*status.container_statuses, *status.init_container_statuses)),
@@ -31,7 +31,7 @@ def restarts(pod: Pod) -> int:
     )
 
 
-def rank(pod: Pod, neighbours: int, now: float) -> Rank:
+def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
     """Returns a sort key that puts the best pods to delete first. In order of priority, these are pods that
     are unscheduled, pending, not ready, cheap to delete, on a node with many related pods, recently ready,
     often restarted or recently created.
@@ -44,13 +44,13 @@ def rank(pod: Pod, neighbours: int, now: float) -> Rank:
         deletion_cost(pod.metadata.annotations) or 0,
         -neighbours,
         age_bucket(ready_since, now),
-        -restarts(pod),
+        -max_container_restarts(pod),
         age_bucket(pod.metadata.creation_timestamp, now),
         pod.metadata.uid,
     )
 
 
-def age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
+def deletion_age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
     """Returns the age of each ready pod in ``doomed`` as a multiple of the youngest ready pod's age."""
 
     def age(pod: Pod) -> float:
@@ -66,4 +66,4 @@ def pods_to_delete(pods: Sequence[Pod], related: Iterable[Pod], count: int, now:
     if count >= len(pods):
         return list(pods)
     on_node = Counter(pod.spec.node_name for pod in related if is_pod_active(pod))
-    return heapq.nsmallest(count, pods, key=lambda pod: rank(pod, on_node[pod.spec.node_name], now))
+    return heapq.nsmallest(count, pods, key=lambda pod: deletion_rank(pod, on_node[pod.spec.node_name], now))

@@ -17,7 +17,7 @@ from kube.controllers.framework.interface import Now
 REJECTED_BACKOFF: Final = Backoff(initial=1.0, cap=10.0)
 
 
-def is_rejected(pod: Pod) -> bool:
+def failed_before_running(pod: Pod) -> bool:
     """Returns whether the pod failed or was deleted before any of its containers ran."""
     is_over = pod.status.phase == "Failed" or pod.metadata.deletion_timestamp is not None
     return is_over and not any(map(_has_run, pod.status.container_statuses))
@@ -29,23 +29,23 @@ def _has_run(container: ContainerStatus) -> bool:
     return has_ended or state.running is not None or container.restart_count > 0
 
 
-def _created(pod: Pod) -> float:
+def _creation_time(pod: Pod) -> float:
     created = pod.metadata.creation_timestamp
     return 0.0 if created is None else to_seconds(created)
 
 
-def recently_rejected(pods: Iterable[Pod], now: float) -> bool:
+def any_recently_rejected(pods: Iterable[Pod], now: float) -> bool:
     """Returns whether any pod was rejected recently enough for backoff to apply."""
     since = now - 2 * REJECTED_BACKOFF.cap
-    return any(is_rejected(pod) and _created(pod) > since for pod in pods)
+    return any(failed_before_running(pod) and _creation_time(pod) > since for pod in pods)
 
 
-def soonest(*waits: float | None) -> float | None:
+def shortest_delay(*waits: float | None) -> float | None:
     """Returns the shortest delay, ignoring None values. Returns None if all are None."""
     return min((each for each in waits if each is not None), default=None)
 
 
-class Replacements:
+class ReplacementBackoff:
     """Tracks the count and the last time of pod replacements, per controller key and ``place``.
 
     A ``place`` is a node name, or the pod name that all replacements share.
@@ -54,11 +54,11 @@ class Replacements:
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:
         self._monotonic = monotonic
         self._backoff = backoff
-        self._made: dict[str, dict[str, tuple[int, float]]] = {}
+        self._history: dict[str, dict[str, tuple[int, float]]] = {}
 
-    def wait(self, key: str, place: str = "") -> float:
+    def reserve_or_get_delay(self, key: str, place: str = "") -> float:
         """Returns the seconds until the pod may be replaced. If that is 0, records a replacement."""
-        now, made = self._monotonic(), self._made.setdefault(key, {})
+        now, made = self._monotonic(), self._history.setdefault(key, {})
         count, last = made.get(place, (0, 0.0))
         if count and now - last > 2 * self._backoff.cap:
             count = 0
@@ -68,14 +68,14 @@ class Replacements:
         made[place] = (count + 1, now)
         return 0.0
 
-    def is_recent(self, key: str, place: str = "") -> bool:
+    def was_recently_replaced(self, key: str, place: str = "") -> bool:
         """Returns whether the last replacement was recent enough for backoff to apply."""
-        made = self._made.get(key, {}).get(place)
+        made = self._history.get(key, {}).get(place)
         return made is not None and self._monotonic() - made[1] <= 2 * self._backoff.cap
 
     def __iter__(self) -> Iterator[str]:
         """Iterates over the keys that have recorded replacements."""
-        return iter(self._made)
+        return iter(self._history)
 
     def forget(self, key: str) -> None:
-        self._made.pop(key, None)
+        self._history.pop(key, None)

@@ -3,7 +3,7 @@
 from kube.controllers.framework.interface import InvalidObjectError
 
 
-def scaled_value(value: int | str, whole: int, *, round_up: bool) -> int:
+def resolve_int_or_percent(value: int | str, whole: int, *, round_up: bool) -> int:
     """Returns an int unchanged, or applies a percentage to ``whole``. Raises InvalidObjectError."""
     if isinstance(value, int):
         return value

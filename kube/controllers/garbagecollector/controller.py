@@ -14,7 +14,7 @@ from kube.api.resources import Resource
 from kube.api.types.core_v1 import ObjectReference
 from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference, Preconditions
-from kube.base.cost import per_slice
+from kube.base.cost import items_per_slice
 from kube.client.events import WARNING
 from kube.client.keys import HasMetadata
 from kube.client.typed import PropagationPolicy
@@ -23,9 +23,9 @@ from kube.controllers.framework.interface import Environment, Result, Watch
 from kube.controllers.garbagecollector.graph import (
     FINALIZER_FOREGROUND,
     FINALIZER_ORPHAN,
-    Graph,
-    Identity,
-    Node,
+    GraphNode,
+    ObjectIdentity,
+    OwnershipGraph,
 )
 
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
@@ -38,7 +38,7 @@ class UnknownOwnerError(NotYetError):
     """The owner's kind is not served, so its existence cannot be checked."""
 
 
-class Owners(Struct):
+class ClassifiedOwners(Struct):
     """An object's owner references, classified by the state of each owner."""
 
     solid: list[OwnerReference] = field(default_factory=list)
@@ -47,29 +47,29 @@ class Owners(Struct):
     """Owners that are being deleted in the foreground and wait for this dependent."""
 
 
-def collectable(resources: Iterable[Resource]) -> list[Resource]:
+def filter_deletable_resources(resources: Iterable[Resource]) -> list[Resource]:
     needed = {"delete", "list", "watch"}
     return [row for row in resources if needed <= set(row.verbs) and (row.group, row.plural) not in IGNORED]
 
 
-def is_awaited(metadata: ObjectMeta) -> bool:
+def is_deleting_in_foreground(metadata: ObjectMeta) -> bool:
     return metadata.deletion_timestamp is not None and FINALIZER_FOREGROUND in metadata.finalizers
 
 
-def propagation_of(finalizers: Sequence[str]) -> PropagationPolicy:
+def propagation_for_finalizers(finalizers: Sequence[str]) -> PropagationPolicy:
     """Returns the propagation policy that matches the object's existing finalizers."""
     if FINALIZER_ORPHAN in finalizers:
         return "Orphan"
     return "Foreground" if FINALIZER_FOREGROUND in finalizers else "Background"
 
 
-def without_owners(uid: str, owners: Iterable[str]) -> dict[str, Any]:
+def build_remove_owners_patch(uid: str, owners: Iterable[str]) -> dict[str, Any]:
     """Returns a strategic merge patch that removes the references to these owners."""
     references = [{"$patch": "delete", "uid": owner} for owner in owners]
     return {"metadata": {"uid": uid, "ownerReferences": references}}
 
 
-def unblocked(node: Node) -> dict[str, Any]:
+def build_unblock_owners_patch(node: GraphNode) -> dict[str, Any]:
     """Returns a strategic merge patch that clears blockOwnerDeletion on all of the object's owner references."""
     references = [
         {"uid": owner.uid, "blockOwnerDeletion": False} for owner in node.owners if owner.block_owner_deletion
@@ -77,7 +77,7 @@ def unblocked(node: Node) -> dict[str, Any]:
     return {"metadata": {"uid": node.identity.uid, "ownerReferences": references}}
 
 
-def as_merge_patch(patch: dict[str, Any], metadata: ObjectMeta) -> dict[str, Any]:
+def to_merge_patch(patch: dict[str, Any], metadata: ObjectMeta) -> dict[str, Any]:
     """Converts a strategic patch of owner references to a merge patch for a custom resource, which must
     replace the whole list.
     """
@@ -103,50 +103,55 @@ class GarbageCollector:
         self._environment = environment
         self._client = environment.client
         self._resources = environment.client.resources
-        self.graph = Graph(self._is_namespaced)
+        self.graph = OwnershipGraph(self._is_namespaced)
 
     def _is_namespaced(self, api_version: str, kind: str) -> bool:
         row = self._resources.by_api_version(api_version, kind)
         return row is None or row.namespaced
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return [Watch(row.gvr, self._observer(row)) for row in collectable(self._resources.storages())]
+        return [
+            Watch(row.gvr, self._make_key_func(row))
+            for row in filter_deletable_resources(self._resources.storage_resources())
+        ]
 
     def watch_of(self, row: Resource) -> Watch[Any] | None:
         """Returns the watch for a kind that was defined after startup."""
-        return next((Watch(row.gvr, self._observer(row)) for row in collectable((row,))), None)
+        return next(
+            (Watch(row.gvr, self._make_key_func(row)) for row in filter_deletable_resources((row,))), None
+        )
 
-    def _observer(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
+    def _make_key_func(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
         graph, api_version, kind = self.graph, row.api_version, row.kind
 
-        def observe(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
+        def update_graph(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
             obj = old if new is None else new
             assert obj is not None
             try:
                 if new is not None:
-                    keys = graph.observe(api_version, kind, new.metadata)
+                    keys = graph.observe_object(api_version, kind, new.metadata)
                 else:
                     keys = graph.observe_deletion(obj.metadata.uid)
             except Exception:
                 graph.forget(obj.metadata.uid)  # treat the next event as an addition
                 raise
             if keys:  # an invalid reference always produces a key
-                self._report_invalid()
+                self._report_invalid_owner_refs()
             return keys
 
-        return observe
+        return update_graph
 
     def differences(self) -> Iterable[str]:
-        fresh = Graph(self._is_namespaced)
-        for row in collectable(self._resources.storages()):
+        fresh = OwnershipGraph(self._is_namespaced)
+        for row in filter_deletable_resources(self._resources.storage_resources()):
             for obj in self._environment.listers.lister(row.gvr).list():
-                fresh.observe(row.api_version, row.kind, obj.metadata)
-                while fresh.link(obj.metadata.uid) is not None:
+                fresh.observe_object(row.api_version, row.kind, obj.metadata)
+                while fresh.link_next_owners(obj.metadata.uid) is not None:
                     pass
         return self.graph.differences(fresh)
 
-    def _report_invalid(self) -> None:
-        for dependent, owner in self.graph.take_invalid():
+    def _report_invalid_owner_refs(self) -> None:
+        for dependent, owner in self.graph.pop_invalid_references():
             about = ObjectReference(
                 kind=dependent.kind,
                 api_version=dependent.api_version,
@@ -162,9 +167,9 @@ class GarbageCollector:
             self._environment.enqueue_after(uid, 0)
 
     async def reconcile(self, key: str) -> Result:
-        while (uids := self.graph.link(key)) is not None:
+        while (uids := self.graph.link_next_owners(key)) is not None:
             self._enqueue(uids)
-            self._report_invalid()
+            self._report_invalid_owner_refs()
             await self._environment.rest()
         node = self.graph.nodes.get(key)
         if node is None:
@@ -172,58 +177,60 @@ class GarbageCollector:
         if node.orphaning:
             await self._orphan_dependents(node)
         elif node.virtual:
-            return await self._verify(node)
+            return await self._verify_virtual_owner(node)
         elif node.deleting_dependents:
             await self._delete_dependents(node)
         elif not node.being_deleted:
-            await self._collect(node)
+            await self._attempt_to_delete(node)
         return Result()
 
-    async def _verify(self, node: Node) -> Result:
+    async def _verify_virtual_owner(self, node: GraphNode) -> Result:
         """Checks with the server whether a virtual owner, known only from references, exists."""
         identity = node.identity
-        if await self._get(identity) is not None:
+        if await self._fetch_object(identity) is not None:
             return Result(VIRTUAL_RETRY)
-        self._enqueue(self.graph.deny(identity))
+        self._enqueue(self.graph.mark_absent(identity))
         return Result()
 
     # Background deletion
 
-    async def _collect(self, node: Node) -> None:
+    async def _attempt_to_delete(self, node: GraphNode) -> None:
         """Deletes the object unless one of its owners exists."""
         if not node.owners:
             return
         identity = node.identity
-        owners = await self._classify(node)
+        owners = await self._classify_owners(node)
         if owners is None:
             return
         if owners.solid:
             gone = [owner.uid for owner in (*owners.dangling, *owners.waiting)]
             if gone:
-                await self._patch(identity, without_owners(identity.uid, gone))
+                await self._patch_object(identity, build_remove_owners_patch(identity.uid, gone))
             return
         if owners.waiting and node.dependents:
             if any(dependent.deleting_dependents for dependent in node.dependents.values()):
                 # Unblock the owners, or an ownership cycle would deadlock.
-                await self._patch(identity, unblocked(node))
-            await self._delete(node, "Foreground")
+                await self._patch_object(identity, build_unblock_owners_patch(node))
+            await self._delete_object(node, "Foreground")
             return
-        held = self._cached(identity)
-        await self._delete(node, propagation_of(() if held is None else held.metadata.finalizers))
+        held = self._get_cached_object(identity)
+        await self._delete_object(
+            node, propagation_for_finalizers(() if held is None else held.metadata.finalizers)
+        )
 
-    async def _classify(self, node: Node) -> Owners | None:
+    async def _classify_owners(self, node: GraphNode) -> ClassifiedOwners | None:
         """Classifies the owner references. Returns None for a cluster-scoped object with a namespaced owner,
         which is never collected.
         """
-        owners = Owners()
+        owners = ClassifiedOwners()
         for number, reference in enumerate(node.owners, 1):
             row = self._resources.by_api_version(reference.api_version, reference.kind)
             if row is not None and row.namespaced and not node.identity.namespace:
                 return None
-            metadata = await self._owner(node, reference)
+            metadata = await self._find_owner_metadata(node, reference)
             if metadata is None:
                 owners.dangling.append(reference)
-            elif is_awaited(metadata):
+            elif is_deleting_in_foreground(metadata):
                 owners.waiting.append(reference)
             else:
                 owners.solid.append(reference)
@@ -231,14 +238,14 @@ class GarbageCollector:
                 await self._environment.rest()
         return owners
 
-    async def _owner(self, node: Node, reference: OwnerReference) -> ObjectMeta | None:
+    async def _find_owner_metadata(self, node: GraphNode, reference: OwnerReference) -> ObjectMeta | None:
         """Returns the owner's metadata, or None if the owner does not exist. Raises UnknownOwnerError."""
-        claimed = self.graph.identity_of(reference, node.identity.namespace)
+        claimed = self.graph.resolve_reference(reference, node.identity.namespace)
         if claimed in self.graph.absent:
             return None
         held = self.graph.nodes.get(reference.uid)
         if held is not None and not held.virtual and held.identity == claimed:
-            cached = self._cached(claimed)
+            cached = self._get_cached_object(claimed)
             if cached is not None:
                 return cached.metadata
         if self._resources.by_api_version(reference.api_version, reference.kind) is None:
@@ -246,7 +253,7 @@ class GarbageCollector:
                 f"unable to get REST mapping for {reference.api_version}/{reference.kind}: no matches for kind "
                 f'"{reference.kind}" in version "{reference.api_version}"'
             )
-        found = await self._get(claimed)
+        found = await self._fetch_object(claimed)
         if found is None:
             self.graph.absent[claimed] = None
             return None
@@ -254,22 +261,28 @@ class GarbageCollector:
 
     # Foreground and orphaning deletion
 
-    async def _delete_dependents(self, node: Node) -> None:
-        if not any(each.blocks(node) for each in node.dependents.values()):
+    async def _delete_dependents(self, node: GraphNode) -> None:
+        if not any(each.blocks_deletion_of(node) for each in node.dependents.values()):
             await self._remove_finalizer(node.identity, FINALIZER_FOREGROUND)
             return
-        async for portion in self._batches(node):
+        async for portion in self._iter_dependent_batches(node):
             self._enqueue(
-                each.identity.uid for each in portion if not each.being_deleted and each.blocks(node)
+                each.identity.uid
+                for each in portion
+                if not each.being_deleted and each.blocks_deletion_of(node)
             )
 
-    async def _orphan_dependents(self, node: Node) -> None:
+    async def _orphan_dependents(self, node: GraphNode) -> None:
         owners = [node.identity.uid]
         results = []
-        async for portion in self._batches(node):
+        async for portion in self._iter_dependent_batches(node):
             results += await self._environment.gather(
                 [
-                    partial(self._patch, each.identity, without_owners(each.identity.uid, owners))
+                    partial(
+                        self._patch_object,
+                        each.identity,
+                        build_remove_owners_patch(each.identity.uid, owners),
+                    )
                     for each in portion
                 ]
             )
@@ -278,9 +291,9 @@ class GarbageCollector:
                 raise result
         await self._remove_finalizer(node.identity, FINALIZER_ORPHAN)
 
-    async def _batches(self, node: Node) -> AsyncIterator[list[Node]]:
+    async def _iter_dependent_batches(self, node: GraphNode) -> AsyncIterator[list[GraphNode]]:
         """Yields the current dependents in batches, letting other tasks run in between."""
-        dependents, size = list(node.dependents.values()), per_slice(8)
+        dependents, size = list(node.dependents.values()), items_per_slice(8)
         for start in range(0, len(dependents), size):
             if start:
                 await self._environment.rest()
@@ -288,17 +301,19 @@ class GarbageCollector:
 
     # API requests
 
-    async def _call(self, method: Callable[..., Any], identity: Identity, *args: Any, **options: Any) -> Any:
+    async def _call_for_object(
+        self, method: Callable[..., Any], identity: ObjectIdentity, *args: Any, **options: Any
+    ) -> Any:
         """Calls a client method for the object. Raises UnknownOwnerError if its kind is not served."""
         row = self._resources.by_api_version(identity.api_version, identity.kind)
         if row is None:
             raise UnknownOwnerError(f"{identity.api_version}/{identity.kind} is not served")
         return await method(row, identity.name, *args, namespace=identity.namespace or None, **options)
 
-    def _cached(self, identity: Identity) -> HasMetadata | None:
+    def _get_cached_object(self, identity: ObjectIdentity) -> HasMetadata | None:
         """Returns the object from the shared cache, or None if it is missing or has another UID."""
         row = self._resources.by_api_version(identity.api_version, identity.kind)
-        home = None if row is None else self._resources.storage_of(row)
+        home = None if row is None else self._resources.storage_resource_for(row)
         if home is None:
             return None
         found: HasMetadata | None = self._environment.listers.lister(home.gvr).get(
@@ -306,58 +321,62 @@ class GarbageCollector:
         )
         return found if found is not None and found.metadata.uid == identity.uid else None
 
-    async def _get(self, identity: Identity) -> HasMetadata | None:
+    async def _fetch_object(self, identity: ObjectIdentity) -> HasMetadata | None:
         """Fetches the object from the server. Returns None if it is missing or has another UID."""
         with ignoring(is_not_found):
-            found: HasMetadata = await self._call(self._client.get, identity)
+            found: HasMetadata = await self._call_for_object(self._client.get, identity)
             return found if found.metadata.uid == identity.uid else None
         return None
 
-    async def _patch(self, identity: Identity, patch: dict[str, Any]) -> None:
+    async def _patch_object(self, identity: ObjectIdentity, patch: dict[str, Any]) -> None:
         """Patches the object, ignoring NotFound errors. The UID in the patch protects a recreated object of
         the same name.
         """
         row = self._resources.by_api_version(identity.api_version, identity.kind)
         kind = "merge" if row is not None and row.is_custom else "strategic"
         with ignoring(is_not_found):
-            if kind == "merge" and (held := await self._get(identity)) is not None:
-                patch = as_merge_patch(patch, held.metadata)
-            await self._call(self._client.patch, identity, patch, type=kind)
+            if kind == "merge" and (held := await self._fetch_object(identity)) is not None:
+                patch = to_merge_patch(patch, held.metadata)
+            await self._call_for_object(self._client.patch, identity, patch, type=kind)
 
-    async def _delete(self, node: Node, policy: PropagationPolicy) -> None:
+    async def _delete_object(self, node: GraphNode, policy: PropagationPolicy) -> None:
         """Deletes the object, provided that its owner references have not changed since the decision was made."""
         identity, owners = node.identity, node.owners
-        held = self._cached(identity)
+        held = self._get_cached_object(identity)
         version = held.metadata.resource_version if held is not None else None
         try:
-            await self._delete_at(identity, version, policy)
+            await self._delete_with_preconditions(identity, version, policy)
         except ApiError as error:
             if is_not_found(error):
-                self._enqueue(self.graph.deny(identity))
+                self._enqueue(self.graph.mark_absent(identity))
                 return
             if not is_conflict(error) or version is None:
                 raise
-            latest = await self._get(identity)
+            latest = await self._fetch_object(identity)
             if latest is None:
-                self._enqueue(self.graph.deny(identity))
+                self._enqueue(self.graph.mark_absent(identity))
                 return
             if latest.metadata.owner_references != owners:
                 raise
-            await self._delete_at(identity, latest.metadata.resource_version, policy)
+            await self._delete_with_preconditions(identity, latest.metadata.resource_version, policy)
 
-    async def _delete_at(self, identity: Identity, version: str | None, policy: PropagationPolicy) -> None:
+    async def _delete_with_preconditions(
+        self, identity: ObjectIdentity, version: str | None, policy: PropagationPolicy
+    ) -> None:
         only = Preconditions(uid=identity.uid, resource_version=version)
-        await self._call(self._client.delete, identity, propagation_policy=policy, preconditions=only)
+        await self._call_for_object(
+            self._client.delete, identity, propagation_policy=policy, preconditions=only
+        )
 
-    async def _remove_finalizer(self, identity: Identity, finalizer: str) -> None:
+    async def _remove_finalizer(self, identity: ObjectIdentity, finalizer: str) -> None:
         """Removes a finalizer based on the cached object. A conflict is raised, so that the work queue
         retries with a fresher cache.
         """
-        held = self._cached(identity)
+        held = self._get_cached_object(identity)
         if held is None or finalizer not in held.metadata.finalizers:
             return
         left = [each for each in held.metadata.finalizers if each != finalizer]
         version = held.metadata.resource_version
         patch = {"metadata": {"resourceVersion": version, "uid": identity.uid, "finalizers": left}}
         with ignoring(is_not_found):
-            await self._call(self._client.patch, identity, patch, type="merge")
+            await self._call_for_object(self._client.patch, identity, patch, type="merge")

@@ -12,15 +12,15 @@ from msgspec import Struct, field
 
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.base.cache import LruCache
-from kube.base.cost import per_slice
+from kube.base.cost import items_per_slice
 
 FINALIZER_ORPHAN: Final = "orphan"
 FINALIZER_FOREGROUND: Final = "foregroundDeletion"
-ABSENT_OWNERS: Final = 500
-FEW_OWNERS: Final = 16
+ABSENT_OWNER_CACHE_SIZE: Final = 500
+LINEAR_SEARCH_LIMIT: Final = 16
 """Up to this many owner references are searched linearly. Larger lists use binary search."""
 
-LINKED_AT_ONCE: Final = per_slice(4)
+LINK_BATCH_SIZE: Final = items_per_slice(4)
 """The maximum number of owners that are linked to a dependent in one event loop iteration."""
 
 _UID: Final = attrgetter("uid")
@@ -31,7 +31,7 @@ as namespaced.
 """
 
 
-class Identity(Struct, frozen=True, order=True, gc=False):
+class ObjectIdentity(Struct, frozen=True, order=True, gc=False):
     """The kind, namespace, name and UID of an object."""
 
     api_version: str
@@ -43,37 +43,37 @@ class Identity(Struct, frozen=True, order=True, gc=False):
     def __str__(self) -> str:
         return f"[{self.api_version}/{self.kind}, namespace: {self.namespace}, name: {self.name}, uid: {self.uid}]"
 
-    def is_meant_by(self, reference: OwnerReference) -> bool:
+    def matches_reference(self, reference: OwnerReference) -> bool:
         named = reference.api_version, reference.kind, reference.name, reference.uid
         return named == (self.api_version, self.kind, self.name, self.uid)
 
 
-class Node(Struct, eq=False, kw_only=True):
+class GraphNode(Struct, eq=False, kw_only=True):
     """An object in the ownership graph. If ``deleting_dependents`` or ``orphaning`` is set, its deletion
     waits for its dependents.
     """
 
-    identity: Identity
+    identity: ObjectIdentity
     virtual: bool
     owners: tuple[OwnerReference, ...] = ()
     owners_by_uid: list[OwnerReference] | None = None
     """The owner references sorted by UID, built lazily for objects with many owners."""
-    dependents: dict[str, "Node"] = field(default_factory=dict)
+    dependents: dict[str, "GraphNode"] = field(default_factory=dict)
     being_deleted: bool = False
     deleting_dependents: bool = False
     orphaning: bool = False
 
-    def blocks(self, owner: "Node") -> bool:
+    def blocks_deletion_of(self, owner: "GraphNode") -> bool:
         """Returns whether this dependent must be deleted before the owner."""
         return any(each.block_owner_deletion for each in self.references_to(owner.identity.uid))
 
-    def depends_on(self, identity: Identity) -> bool:
+    def depends_on(self, identity: ObjectIdentity) -> bool:
         """Returns whether one of the owner references matches this identity exactly."""
         if identity.namespace and identity.namespace != self.identity.namespace:
             return False
-        return any(map(identity.is_meant_by, self.references_to(identity.uid)))
+        return any(map(identity.matches_reference, self.references_to(identity.uid)))
 
-    def is_described_by(self, metadata: ObjectMeta) -> bool:
+    def is_up_to_date(self, metadata: ObjectMeta) -> bool:
         """Returns whether the node already reflects this metadata and the object is not being deleted."""
         return (
             metadata.deletion_timestamp is None
@@ -83,7 +83,7 @@ class Node(Struct, eq=False, kw_only=True):
         )
 
     def references_to(self, uid: str) -> Iterable[OwnerReference]:
-        if len(self.owners) <= FEW_OWNERS:
+        if len(self.owners) <= LINEAR_SEARCH_LIMIT:
             return [owner for owner in self.owners if owner.uid == uid]
         if self.owners_by_uid is None:
             self.owners_by_uid = sorted(self.owners, key=_UID)
@@ -91,48 +91,48 @@ class Node(Struct, eq=False, kw_only=True):
         return self.owners_by_uid[first : bisect_right(self.owners_by_uid, uid, first, key=_UID)]
 
 
-class Graph:
+class OwnershipGraph:
     """The ownership graph. Methods that modify it return the UIDs to reconcile."""
 
     def __init__(self, is_namespaced: IsNamespaced) -> None:
         self._is_namespaced = is_namespaced
-        self.nodes: dict[str, Node] = {}
-        self.absent: LruCache[Identity, None] = LruCache(ABSENT_OWNERS)
+        self.nodes: dict[str, GraphNode] = {}
+        self.absent: LruCache[ObjectIdentity, None] = LruCache(ABSENT_OWNER_CACHE_SIZE)
         """Owners that the server recently reported missing, cached to avoid one request per dependent."""
-        self._invalid: list[tuple[Identity, Identity]] = []
+        self._invalid: list[tuple[ObjectIdentity, ObjectIdentity]] = []
         self._unlinked: dict[str, list[OwnerReference]] = {}
         """Maps an object's UID to its owner references that have not been linked into the graph yet."""
 
-    def take_invalid(self) -> Sequence[tuple[Identity, Identity]]:
+    def pop_invalid_references(self) -> Sequence[tuple[ObjectIdentity, ObjectIdentity]]:
         """Returns and clears the (dependent, owner) pairs whose owner is not in the dependent's namespace."""
         found, self._invalid = self._invalid, []
         return found
 
-    def identity_of(self, reference: OwnerReference, namespace: str) -> Identity:
+    def resolve_reference(self, reference: OwnerReference, namespace: str) -> ObjectIdentity:
         """Returns the identity of the owner that an object in ``namespace`` refers to."""
         if not self._is_namespaced(reference.api_version, reference.kind):
             namespace = ""
-        return Identity(reference.api_version, reference.kind, namespace, reference.name, reference.uid)
+        return ObjectIdentity(reference.api_version, reference.kind, namespace, reference.name, reference.uid)
 
     # Watch events
 
-    def observe(self, api_version: str, kind: str, metadata: ObjectMeta) -> Sequence[str]:
+    def observe_object(self, api_version: str, kind: str, metadata: ObjectMeta) -> Sequence[str]:
         node = self.nodes.get(metadata.uid)
-        if node is not None and node.is_described_by(metadata):
+        if node is not None and node.is_up_to_date(metadata):
             return ()  # the common case for updates
         attempts: dict[str, None] = {}
         if node is None or node.virtual:
-            identity = Identity(api_version, kind, metadata.namespace, metadata.name, metadata.uid)
+            identity = ObjectIdentity(api_version, kind, metadata.namespace, metadata.name, metadata.uid)
             if node is None:
-                node = self.nodes[metadata.uid] = Node(identity=identity, virtual=False)
+                node = self.nodes[metadata.uid] = GraphNode(identity=identity, virtual=False)
             else:
-                self._materialize(node, identity, attempts)
+                self._mark_observed(node, identity, attempts)
         if node.owners != metadata.owner_references:
             self._set_owners(node, metadata.owner_references, attempts)
-        self._transition(node, metadata, attempts)
+        self._update_deletion_state(node, metadata, attempts)
         return list(attempts)
 
-    def link(self, uid: str) -> list[str] | None:
+    def link_next_owners(self, uid: str) -> list[str] | None:
         """Links the next batch of an object's owners, and returns the UIDs to reconcile. Returns None if all
         owners are linked.
         """
@@ -140,12 +140,12 @@ class Graph:
         if references is None:
             return None
         attempts: dict[str, None] = {}
-        self._link(self.nodes[uid], references, attempts)
+        self._link_owner_batch(self.nodes[uid], references, attempts)
         return list(attempts)
 
     def observe_deletion(self, uid: str) -> list[str]:
         node = self.nodes.get(uid)
-        return [] if node is None else self._remove(node)
+        return [] if node is None else self._remove_node(node)
 
     def forget(self, uid: str) -> None:
         """Resets an object to a virtual node, as if no watch had ever reported it."""
@@ -154,17 +154,17 @@ class Graph:
         self._unlinked.pop(uid, None)
         node = self.nodes.pop(uid, None)
         if node is not None and node.dependents:
-            blank = self.nodes[uid] = Node(identity=node.identity, virtual=True)
+            blank = self.nodes[uid] = GraphNode(identity=node.identity, virtual=True)
             blank.dependents = node.dependents
 
-    def differences(self, other: "Graph") -> Iterator[str]:
+    def differences(self, other: "OwnershipGraph") -> Iterator[str]:
         """Yields a description of each object on which the two graphs differ, ignoring virtual nodes."""
-        mine, others = self.described(), other.described()
+        mine, others = self.to_comparable(), other.to_comparable()
         for uid in sorted(mine.keys() | others.keys()):
             if mine.get(uid) != others.get(uid):
                 yield f"{uid}: {mine.get(uid)}, not {others.get(uid)}"
 
-    def described(self) -> dict[str, tuple[object, ...]]:
+    def to_comparable(self) -> dict[str, tuple[object, ...]]:
         return {
             uid: (
                 str(node.identity),
@@ -176,7 +176,7 @@ class Graph:
             if not node.virtual
         }
 
-    def _materialize(self, node: Node, identity: Identity, attempts: dict[str, None]) -> None:
+    def _mark_observed(self, node: GraphNode, identity: ObjectIdentity, attempts: dict[str, None]) -> None:
         """Makes a virtual node real, and requeues dependents that refer to its UID with a different kind,
         name or namespace.
         """
@@ -187,10 +187,12 @@ class Graph:
         for uid, dependent in node.dependents.items():
             if not dependent.depends_on(identity):
                 if identity.namespace and identity.namespace != dependent.identity.namespace:
-                    self._report(dependent, identity.uid)
+                    self._record_invalid_reference(dependent, identity.uid)
                 attempts[uid] = None
 
-    def _set_owners(self, node: Node, owners: tuple[OwnerReference, ...], attempts: dict[str, None]) -> None:
+    def _set_owners(
+        self, node: GraphNode, owners: tuple[OwnerReference, ...], attempts: dict[str, None]
+    ) -> None:
         own = node.identity.uid
         old = {owner.uid: owner for owner in node.owners}
         for reference in self._unlinked.pop(own, ()):
@@ -201,37 +203,41 @@ class Graph:
             after = new.get(uid)
             if before.block_owner_deletion and not (after is not None and after.block_owner_deletion):
                 attempts[uid] = None
-        self._link(node, [reference for uid, reference in new.items() if uid not in old], attempts)
+        self._link_owner_batch(
+            node, [reference for uid, reference in new.items() if uid not in old], attempts
+        )
         if own in self._unlinked:
             attempts[own] = None
         for uid in old:
             if uid not in new and (owner := self.nodes.get(uid)) is not None:
                 owner.dependents.pop(own, None)
 
-    def _link(self, node: Node, references: list[OwnerReference], attempts: dict[str, None]) -> None:
-        for reference in references[:LINKED_AT_ONCE]:
+    def _link_owner_batch(
+        self, node: GraphNode, references: list[OwnerReference], attempts: dict[str, None]
+    ) -> None:
+        for reference in references[:LINK_BATCH_SIZE]:
             self._add_dependent(node, reference, attempts)
-        if len(references) > LINKED_AT_ONCE:
-            self._unlinked[node.identity.uid] = references[LINKED_AT_ONCE:]
+        if len(references) > LINK_BATCH_SIZE:
+            self._unlinked[node.identity.uid] = references[LINK_BATCH_SIZE:]
         else:
             self._unlinked.pop(node.identity.uid, None)
 
-    def _add_dependent(self, node: Node, reference: OwnerReference, attempts: dict[str, None]) -> None:
+    def _add_dependent(self, node: GraphNode, reference: OwnerReference, attempts: dict[str, None]) -> None:
         owner = self.nodes.get(reference.uid)
-        claimed = self.identity_of(reference, node.identity.namespace)
+        claimed = self.resolve_reference(reference, node.identity.namespace)
         if owner is None:
-            owner = self.nodes[reference.uid] = Node(identity=claimed, virtual=True)
+            owner = self.nodes[reference.uid] = GraphNode(identity=claimed, virtual=True)
             attempts[reference.uid] = None
         owner.dependents[node.identity.uid] = node
         if owner.identity == claimed:
             return
         held = owner.identity
         if held.namespace and held.namespace != node.identity.namespace and not owner.virtual:
-            self._report(node, reference.uid)
+            self._record_invalid_reference(node, reference.uid)
         attempts[node.identity.uid] = None
 
     @staticmethod
-    def _transition(node: Node, metadata: ObjectMeta, attempts: dict[str, None]) -> None:
+    def _update_deletion_state(node: GraphNode, metadata: ObjectMeta, attempts: dict[str, None]) -> None:
         node.being_deleted = metadata.deletion_timestamp is not None
         if not node.being_deleted:
             return
@@ -244,7 +250,7 @@ class Graph:
             attempts[node.identity.uid] = None
         node.orphaning, node.deleting_dependents = orphaning, foreground
 
-    def _remove(self, node: Node) -> list[str]:
+    def _remove_node(self, node: GraphNode) -> list[str]:
         uid = node.identity.uid
         attempts = dict.fromkeys(node.dependents)
         del self.nodes[uid]
@@ -262,46 +268,52 @@ class Graph:
                 del self.nodes[reference.uid]
         return list(attempts)
 
-    def _report(self, dependent: Node, owner_uid: str) -> None:
+    def _record_invalid_reference(self, dependent: GraphNode, owner_uid: str) -> None:
         for reference in dependent.references_to(owner_uid):
             namespace = dependent.identity.namespace
-            wanted = Identity(reference.api_version, reference.kind, namespace, reference.name, reference.uid)
+            wanted = ObjectIdentity(
+                reference.api_version, reference.kind, namespace, reference.name, reference.uid
+            )
             self._invalid.append((dependent.identity, wanted))
             return
 
     # Server responses
 
-    def deny(self, identity: Identity) -> list[str]:
+    def mark_absent(self, identity: ObjectIdentity) -> list[str]:
         """Records that the server has no object with this identity, and returns the UIDs to reconcile."""
         node = self.nodes.get(identity.uid)
         if node is None:
             return []
         if not node.virtual:
             if node.identity == identity:
-                return self._remove(node)
-            return self._deny_to(node.dependents.values(), identity)
+                return self._remove_node(node)
+            return self._mark_absent_for_dependents(node.dependents.values(), identity)
         others = [each for each in node.dependents.values() if not each.depends_on(identity)]
         if not others:
-            return self._remove(node)
-        attempts = self._deny_to(node.dependents.values(), identity)
+            return self._remove_node(node)
+        attempts = self._mark_absent_for_dependents(node.dependents.values(), identity)
         if node.identity == identity:
-            alternative = self._alternative(others, identity)
+            alternative = self._find_alternate_identity(others, identity)
             if alternative is not None:
                 node.identity = alternative
                 attempts.append(identity.uid)
         return attempts
 
-    def _deny_to(self, dependents: Iterable[Node], identity: Identity) -> list[str]:
+    def _mark_absent_for_dependents(
+        self, dependents: Iterable[GraphNode], identity: ObjectIdentity
+    ) -> list[str]:
         """Marks the owner as absent, and returns the UIDs of the dependents that refer to exactly this identity."""
         matching = [each.identity.uid for each in dependents if each.depends_on(identity)]
         if matching:
             self.absent[identity] = None
         return matching
 
-    def _alternative(self, dependents: Iterable[Node], denied: Identity) -> Identity | None:
+    def _find_alternate_identity(
+        self, dependents: Iterable[GraphNode], denied: ObjectIdentity
+    ) -> ObjectIdentity | None:
         """Returns the next identity, in sorted order, under which a dependent refers to the same UID."""
         claims = {
-            self.identity_of(owner, dependent.identity.namespace)
+            self.resolve_reference(owner, dependent.identity.namespace)
             for dependent in dependents
             for owner in dependent.references_to(denied.uid)
         } - {denied}

@@ -13,16 +13,16 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import elapsed, to_seconds
 from kube.base.backoff import Backoff
-from kube.controllers.job.indexes import failure_count, ignored_count
+from kube.controllers.job.indexes import index_failure_count, index_ignored_failure_count
 
 BACKOFF: Final = Backoff(initial=10.0, cap=600.0)
 
 
-def finished_at(pod: Pod) -> float:
+def pod_finish_time(pod: Pod) -> float:
     """Returns when the pod's last container exited. Falls back to the time when it became unready, was
     deleted or was created.
     """
-    ends = _container_ends(pod)
+    ends = _container_finish_times(pod)
     if ends:
         return max(ends)
     ready = find_condition(pod.status.conditions, POD_READY)
@@ -34,7 +34,7 @@ def finished_at(pod: Pod) -> float:
     return 0.0 if metadata.creation_timestamp is None else to_seconds(metadata.creation_timestamp)
 
 
-def _container_ends(pod: Pod) -> list[float]:
+def _container_finish_times(pod: Pod) -> list[float]:
     """Returns the exit times of the containers and sidecars, or an empty list unless all have exited."""
     ends = []
     sidecars = {each.name for each in pod.spec.init_containers if is_restartable_init_container(each)}
@@ -47,16 +47,18 @@ def _container_ends(pod: Pod) -> list[float]:
     return ends
 
 
-def remaining(failures: int, last: float, now: float) -> float:
+def remaining_backoff(failures: int, last: float, now: float) -> float:
     """Returns the remaining backoff in seconds after this many consecutive failures."""
     return max(0.0, BACKOFF.delay(failures - 1) - elapsed(last, now)) if failures else 0.0
 
 
-def remaining_of_index(pod: Pod | None, now: float) -> float:
+def remaining_index_backoff(pod: Pod | None, now: float) -> float:
     """Returns the remaining backoff in seconds for an index, given its last failed pod."""
     if pod is None:
         return 0.0
-    return remaining(failure_count(pod) + ignored_count(pod) + 1, finished_at(pod), now)
+    return remaining_backoff(
+        index_failure_count(pod) + index_ignored_failure_count(pod) + 1, pod_finish_time(pod), now
+    )
 
 
 class BackoffRecord(Struct, frozen=True):
@@ -65,13 +67,13 @@ class BackoffRecord(Struct, frozen=True):
     failures: int = 0
     last: float = 0.0
 
-    def after(self, succeeded: Sequence[Pod], failed: Sequence[Pod]) -> "BackoffRecord":
-        ends = sorted(map(finished_at, failed))
+    def with_finished_pods(self, succeeded: Sequence[Pod], failed: Sequence[Pod]) -> "BackoffRecord":
+        ends = sorted(map(pod_finish_time, failed))
         if not succeeded:
             return BackoffRecord(self.failures + len(ends), ends[-1]) if ends else self
-        last_success = max(map(finished_at, succeeded))
+        last_success = max(map(pod_finish_time, succeeded))
         later = [end for end in ends if end > last_success]
         return BackoffRecord(len(later), later[-1]) if later else BackoffRecord()
 
-    def remaining(self, now: float) -> float:
-        return remaining(self.failures, self.last, now)
+    def remaining_seconds(self, now: float) -> float:
+        return remaining_backoff(self.failures, self.last, now)

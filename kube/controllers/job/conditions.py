@@ -18,7 +18,9 @@ FINAL: Final = {SUCCESS_CRITERIA_MET: COMPLETE, FAILURE_TARGET: FAILED}
 Conditions = tuple[JobCondition, ...]
 
 
-def job_condition(type_: str, reason: str, message: str, now: float, *, status: str = "True") -> JobCondition:
+def new_job_condition(
+    type_: str, reason: str, message: str, now: float, *, status: str = "True"
+) -> JobCondition:
     moment = from_seconds(now)
     return JobCondition(
         type=type_,
@@ -30,7 +32,7 @@ def job_condition(type_: str, reason: str, message: str, now: float, *, status: 
     )
 
 
-def true_condition(job: Job, *types: str) -> JobCondition | None:
+def find_true_condition(job: Job, *types: str) -> JobCondition | None:
     for type_ in types:
         found = find_condition(job.status.conditions, type_)
         if found is not None and found.status == "True":
@@ -39,10 +41,10 @@ def true_condition(job: Job, *types: str) -> JobCondition | None:
 
 
 def is_finished(job: Job) -> bool:
-    return true_condition(job, COMPLETE, FAILED) is not None
+    return find_true_condition(job, COMPLETE, FAILED) is not None
 
 
-def ensured(conditions: Conditions, new: JobCondition) -> Conditions:
+def ensure_condition(conditions: Conditions, new: JobCondition) -> Conditions:
     """Returns the conditions with ``new`` replacing the condition of its type. A False condition is not added
     if none exists.
     """

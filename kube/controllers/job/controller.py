@@ -16,45 +16,50 @@ from kube.apimachinery.time import from_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
     INDEXES,
     RefManager,
     check_selector,
-    owner_of,
-    selector_of,
+    parse_owner_selector,
+    resolve_controller_ref,
 )
-from kube.controllers.framework.pacing import Pacing
-from kube.controllers.framework.pod_control import BURST, Outcome, PodControl
-from kube.controllers.framework.replacement import soonest
+from kube.controllers.framework.pacing import ReconcileThrottle
+from kube.controllers.framework.pod_control import BURST, BatchResult, PodControl
+from kube.controllers.framework.replacement import shortest_delay
 from kube.controllers.job.backoff import BackoffRecord
 from kube.controllers.job.conditions import (
     COMPLETE,
     SUCCESS_CRITERIA_MET,
     SUCCESS_POLICY,
     SUSPENDED,
-    ensured,
+    ensure_condition,
+    find_true_condition,
     is_finished,
-    job_condition,
-    true_condition,
+    new_job_condition,
 )
-from kube.controllers.job.decision import Decision, decide, wanted_active
-from kube.controllers.job.metrics import JobMetrics, Sync
-from kube.controllers.job.observation import FINALIZER, Observation, is_tracked, observe
-from kube.controllers.job.tracking import Tracking, finished, settled, track
+from kube.controllers.job.decision import PodActions, decide_pod_actions, desired_active_count
+from kube.controllers.job.metrics import JobMetrics, SyncOutcome
+from kube.controllers.job.observation import FINALIZER, JobObservation, has_tracking_finalizer, observe_job
+from kube.controllers.job.tracking import (
+    TrackingPlan,
+    build_final_status,
+    flush_uncounted_pods,
+    plan_pod_tracking,
+)
 
-ORPHAN: Final = "~"
+ORPHAN_KEY_PREFIX: Final = "~"
 """The work queue key prefix for pods that have the tracking finalizer but no Job that would remove it."""
 
-REMOVAL: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}
-ADDITION: Final = {"finalizers": [FINALIZER]}
+REMOVE_FINALIZER_PATCH: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}
+ADD_FINALIZER_PATCH: Final = {"finalizers": [FINALIZER]}
 
-PACE: Final = 1e-3
+DELAY_PER_POD: Final = 1e-3
 """The reconcile delay per pod, in seconds. A Job's pods finish one by one, so a shorter delay would batch few
 changes.
 """
-LONGEST_DELAY: Final = 1.0
+MAX_SYNC_DELAY: Final = 1.0
 """The maximum reconcile delay, which matches upstream's SyncJobBatchPeriod."""
 
 
@@ -70,38 +75,42 @@ class JobController:
         self._pods = environment.listers.lister(Pod)
         self._control = PodControl(environment)
         self._refs = RefManager(environment.client, environment.gather, (FINALIZER,))
-        self._pacing = Pacing(environment.monotonic, pace=PACE, longest=LONGEST_DELAY)
+        self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD, longest=MAX_SYNC_DELAY)
         self._metrics = JobMetrics(environment.metrics)
         self._backoff: dict[str, BackoffRecord] = {}
-        self._observer = DependentObserver("Job", "batch", self._jobs, selector_of)
+        self._observer = DependentObserver("Job", "batch", self._jobs, parse_owner_selector)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Job, self._job_keys, OWNER_INDEXES),
-            Watch(Pod, self._pod_keys, INDEXES),
+            Watch(Job, self._keys_for_job, OWNER_INDEXES),
+            Watch(Pod, self._keys_for_pod, INDEXES),
         )
 
     # Mapping changes to keys
 
-    def _job_keys(self, old: Job | None, new: Job | None) -> Iterable[str]:
+    def _keys_for_job(self, old: Job | None, new: Job | None) -> Iterable[str]:
         job = old if new is None else new
         assert job is not None
         if old is None and external_manager(job):
-            self._metrics.count_foreign(job)
+            self._metrics.count_externally_managed_job(job)
         keys = [meta_namespace_key(job)]
         if new is None or is_finished(new):
             pods = self._pods.by_index(BY_CONTROLLER, job.metadata.uid)
-            keys += [f"{ORPHAN}{meta_namespace_key(pod)}" for pod in pods if is_tracked(pod)]
+            keys += [
+                f"{ORPHAN_KEY_PREFIX}{meta_namespace_key(pod)}" for pod in pods if has_tracking_finalizer(pod)
+            ]
         return keys
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        was, has = (each is not None and is_pod_terminal(each) and is_tracked(each) for each in (old, new))
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+        was, has = (
+            each is not None and is_pod_terminal(each) and has_tracking_finalizer(each) for each in (old, new)
+        )
         if was != has:
-            self._metrics.count_finalizer("add" if has else "delete")
+            self._metrics.count_finalizer_event("add" if has else "delete")
         keys = self._observer(old, new)
-        if new is None or not is_tracked(new) or not self._is_orphan(new):
+        if new is None or not has_tracking_finalizer(new) or not self._is_orphan(new):
             return keys
-        return (*keys, f"{ORPHAN}{meta_namespace_key(new)}")
+        return (*keys, f"{ORPHAN_KEY_PREFIX}{meta_namespace_key(new)}")
 
     def _is_orphan(self, pod: Pod) -> bool:
         """Returns whether no Job will ever count the pod."""
@@ -110,17 +119,17 @@ class JobController:
             return True
         if reference.kind != "Job":
             return False
-        job = owner_of(pod, "Job", "batch", self._jobs)
+        job = resolve_controller_ref(pod, "Job", "batch", self._jobs)
         return job is None or (not external_manager(job) and is_finished(job))
 
     def differences(self) -> Iterable[str]:
-        return left_behind((*self._pacing, *self._backoff), self._jobs)
+        return describe_stale_keys((*self._pacing, *self._backoff), self._jobs)
 
     # Reconciling
 
     async def reconcile(self, key: str) -> Result:
-        if key.startswith(ORPHAN):
-            await self._free(self._pods.get_by_key(key.removeprefix(ORPHAN)))
+        if key.startswith(ORPHAN_KEY_PREFIX):
+            await self._remove_orphan_finalizer(self._pods.get_by_key(key.removeprefix(ORPHAN_KEY_PREFIX)))
             return Result()
         job = self._jobs.get_by_key(key)
         if job is None or is_finished(job):
@@ -129,9 +138,9 @@ class JobController:
             return Result()
         if external_manager(job):
             return Result()
-        if (early := self._pacing.pause(key, job.metadata.generation)) is not None:
+        if (early := self._pacing.defer_if_throttled(key, job.metadata.generation)) is not None:
             return early
-        since, sync = self._environment.monotonic(), Sync()
+        since, sync = self._environment.monotonic(), SyncOutcome()
         try:
             return Result(await self._sync(key, job, sync))
         except Exception as error:
@@ -139,100 +148,108 @@ class JobController:
             if _is_status_invalid(error):
                 # The status cannot be updated, so release deleted pods, whose finalizers would otherwise
                 # block namespace deletion forever.
-                pods = filter(is_tracked, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
-                await self._patch_all([pod for pod in pods if pod.metadata.deletion_timestamp], REMOVAL)
+                pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
+                await self._patch_pods(
+                    [pod for pod in pods if pod.metadata.deletion_timestamp], REMOVE_FINALIZER_PATCH
+                )
             raise
         finally:
             self._metrics.count_sync(job, sync, self._environment.monotonic() - since)
 
-    async def _free(self, pod: Pod | None) -> None:
-        if pod is not None and is_tracked(pod) and self._is_orphan(pod):
-            _, error = await self._patch_all([pod], REMOVAL)
+    async def _remove_orphan_finalizer(self, pod: Pod | None) -> None:
+        if pod is not None and has_tracking_finalizer(pod) and self._is_orphan(pod):
+            _, error = await self._patch_pods([pod], REMOVE_FINALIZER_PATCH)
             if error is not None:
                 raise error
 
-    async def _sync(self, key: str, job: Job, sync: Sync) -> float | None:
+    async def _sync(self, key: str, job: Job, sync: SyncOutcome) -> float | None:
         """Returns the seconds until the Job is requeued."""
-        selector = selector_of(job)
+        selector = parse_owner_selector(job)
         check_selector(job, selector, may_be_empty=True)
         pods = await self._refs.claim(job, selector, self._pods, Pod)
         now = self._environment.now()
-        seen = observe(job, pods, self._backoff.get(key, BackoffRecord()), now)
+        seen = observe_job(job, pods, self._backoff.get(key, BackoffRecord()), now)
         if seen.verdict is not None:
-            job = await self._announced(job, seen)
-            status, verdict, error = await self._stop(seen)
+            job = await self._persist_success_condition(job, seen)
+            status, verdict, error = await self._delete_active_pods(seen)
             status = replace(status, conditions=job.status.conditions)
             wait, more = None, False
         else:
-            status, verdict, error, wait = await self._manage(seen, sync)
-            more = abs(wanted_active(seen) - len(seen.active)) > BURST
-        tracking = track(seen, status, verdict)
+            status, verdict, error, wait = await self._manage_job_pods(seen, sync)
+            more = abs(desired_active_count(seen) - len(seen.active)) > BURST
+        tracking = plan_pod_tracking(seen, status, verdict)
         more |= not tracking.complete
-        self._pacing.walked(key, job.metadata.generation, len(pods), more=more)
-        await self._track(key, job, tracking, verdict, seen.backoff)
+        self._pacing.record_scan(key, job.metadata.generation, len(pods), more=more)
+        await self._track_finished_pods(key, job, tracking, verdict, seen.backoff)
         if error is not None:
             raise error
         return wait
 
-    async def _announced(self, job: Job, seen: Observation) -> Job:
+    async def _persist_success_condition(self, job: Job, seen: JobObservation) -> Job:
         """Writes the SuccessCriteriaMet condition for a met success policy before any pods are deleted.
 
         If this reconcile fails afterwards, the next one will not count the deleted pods as failed.
         """
         if seen.verdict is None or seen.verdict.reason != SUCCESS_POLICY:
             return job
-        conditions = ensured(job.status.conditions, seen.verdict)
+        conditions = ensure_condition(job.status.conditions, seen.verdict)
         if conditions is job.status.conditions:
             return job
         status = replace(seen.job.status, conditions=conditions)
         return await self._environment.client.update_status(replace(job, status=status))
 
-    async def _stop(self, seen: Observation) -> tuple[JobStatus, JobCondition | None, Exception | None]:
+    async def _delete_active_pods(
+        self, seen: JobObservation
+    ) -> tuple[JobStatus, JobCondition | None, Exception | None]:
         """Deletes the active pods of a Job that has finished."""
         outcome = await self._control.delete(seen.job, seen.active)
         verdict = seen.verdict if outcome.done == len(seen.active) else None
-        return self._status(seen, -outcome.done, deleted=outcome), verdict, outcome.error
+        return self._status_with_pod_counts(seen, -outcome.done, deleted=outcome), verdict, outcome.error
 
-    async def _manage(
-        self, seen: Observation, sync: Sync
+    async def _manage_job_pods(
+        self, seen: JobObservation, sync: SyncOutcome
     ) -> tuple[JobStatus, JobCondition | None, Exception | None, float | None]:
         """Creates or deletes pods until the desired number is active, and checks whether enough have succeeded."""
         job, now = seen.job, self._environment.now()
         managed = job.metadata.deletion_timestamp is None
-        decision = Decision()
+        decision = PodActions()
         if managed:
-            decision = decide(seen, now)
+            decision = decide_pod_actions(seen, now)
             sync.action = decision.action
-        status, error = await self._carry_out(seen, decision)
+        status, error = await self._apply_decision(seen, decision)
         enough = 1 if job.spec.completions is None else job.spec.completions
         if seen.succeeded >= enough and status.active == 0:
             message = "Reached expected number of succeeded pods"
-            verdict = job_condition(SUCCESS_CRITERIA_MET, "CompletionsReached", message, now)
+            verdict = new_job_condition(SUCCESS_CRITERIA_MET, "CompletionsReached", message, now)
             return status, verdict, error, None
         if managed:
-            status = self._suspended(job, status, now)
-        return status, None, error, soonest(decision.wait, seen.deadline)
+            status = self._update_suspended_condition(job, status, now)
+        return status, None, error, shortest_delay(decision.wait, seen.deadline)
 
-    async def _carry_out(self, seen: Observation, decision: Decision) -> tuple[JobStatus, Exception | None]:
+    async def _apply_decision(
+        self, seen: JobObservation, decision: PodActions
+    ) -> tuple[JobStatus, Exception | None]:
         job = seen.job
         if decision.delete:
             pods = decision.delete
-            _, error = await self._patch_all(pods, REMOVAL)
+            _, error = await self._patch_pods(pods, REMOVE_FINALIZER_PATCH)
             if error is not None:
-                return self._status(seen, 0), error
+                return self._status_with_pod_counts(seen, 0), error
             outcome = await self._control.delete(job, pods)
-            return self._status(seen, -outcome.done, deleted=outcome), outcome.error
-        _, error = await self._patch_all(decision.track, ADDITION)
+            return self._status_with_pod_counts(seen, -outcome.done, deleted=outcome), outcome.error
+        _, error = await self._patch_pods(decision.track, ADD_FINALIZER_PATCH)
         if error is not None:
-            return self._status(seen, 0), error
+            return self._status_with_pod_counts(seen, 0), error
         if decision.create:
             outcome = await self._control.create(job, decision.create)
-            self._metrics.count_created(seen, outcome)
-            return self._status(seen, outcome.done), outcome.error
-        return self._status(seen, 0), None
+            self._metrics.count_created_pods(seen, outcome)
+            return self._status_with_pod_counts(seen, outcome.done), outcome.error
+        return self._status_with_pod_counts(seen, 0), None
 
     @staticmethod
-    def _status(seen: Observation, change: int, *, deleted: Outcome | None = None) -> JobStatus:
+    def _status_with_pod_counts(
+        seen: JobObservation, change: int, *, deleted: BatchResult | None = None
+    ) -> JobStatus:
         """Returns the status with ``change`` added to the number of active pods."""
         active = len(seen.active) + change
         return replace(
@@ -242,12 +259,12 @@ class JobController:
             terminating=seen.terminating + (0 if deleted is None else deleted.done),
         )
 
-    def _suspended(self, job: Job, status: JobStatus, now: float) -> JobStatus:
+    def _update_suspended_condition(self, job: Job, status: JobStatus, now: float) -> JobStatus:
         if job.spec.suspend:
-            new = job_condition(SUSPENDED, "JobSuspended", "Job suspended", now)
+            new = new_job_condition(SUSPENDED, "JobSuspended", "Job suspended", now)
         else:
-            new = job_condition(SUSPENDED, "JobResumed", "Job resumed", now, status="False")
-        conditions = ensured(status.conditions, new)
+            new = new_job_condition(SUSPENDED, "JobResumed", "Job resumed", now, status="False")
+        conditions = ensure_condition(status.conditions, new)
         if conditions is status.conditions:
             return status
         reason = "Suspended" if job.spec.suspend else "Resumed"
@@ -255,8 +272,8 @@ class JobController:
         start = None if job.spec.suspend else from_seconds(now)
         return replace(status, conditions=conditions, start_time=start)
 
-    async def _track(
-        self, key: str, job: Job, tracking: Tracking, verdict: JobCondition | None, backoff: BackoffRecord
+    async def _track_finished_pods(
+        self, key: str, job: Job, tracking: TrackingPlan, verdict: JobCondition | None, backoff: BackoffRecord
     ) -> None:
         """Records finished pods in the status, removes their finalizers, and then counts them.
 
@@ -266,24 +283,24 @@ class JobController:
         if tracking.status != before:
             job = await client.update_status(replace(job, status=tracking.status))
             self._backoff[key] = backoff
-        self._metrics.count_failures(job, tracking.remove)
-        freed, error = await self._patch_all(tracking.remove, REMOVAL)
-        job_after = replace(job, status=settled(job.status, tracking.finalizers - freed))
+        self._metrics.count_failure_policy_matches(job, tracking.remove)
+        freed, error = await self._patch_pods(tracking.remove, REMOVE_FINALIZER_PATCH)
+        job_after = replace(job, status=flush_uncounted_pods(job.status, tracking.finalizers - freed))
         status = None
         if verdict is not None and tracking.complete and error is None:
-            status = finished(job_after, verdict, self._environment.now())
+            status = build_final_status(job_after, verdict, self._environment.now())
         if status is not None:
             job_after = replace(job_after, status=status)
         if job_after.status != job.status:
             await client.update_status(job_after)
-        self._metrics.count_pods(job_after, before)
+        self._metrics.count_finished_pods(job_after, before)
         if status is not None:
-            self._metrics.count_job(job_after)
-            self._say_finished(job_after)
+            self._metrics.count_finished_job(job_after)
+            self._record_finished_events(job_after)
         if error is not None:
             raise error
 
-    async def _patch_all(
+    async def _patch_pods(
         self, pods: Sequence[Pod], patch: Mapping[str, Any]
     ) -> tuple[frozenset[str], Exception | None]:
         """Patches the pods' metadata. Returns the UIDs of the pods that were patched or already deleted, and
@@ -303,16 +320,16 @@ class JobController:
             done.append(pod.metadata.uid)
         return frozenset(done), first
 
-    def _say_finished(self, job: Job) -> None:
+    def _record_finished_events(self, job: Job) -> None:
         recorder = self._environment.recorder
-        if true_condition(job, COMPLETE) is not None:
+        if find_true_condition(job, COMPLETE) is not None:
             wanted = job.spec.completions
             if wanted is not None and job.status.succeeded > wanted:
                 message = "Too many succeeded pods running after completion count reached"
                 recorder.event(job, WARNING, "TooManySucceededPods", message)
             recorder.event(job, NORMAL, "Completed", "Job completed")
             return
-        last = true_condition(job, "Failed")
+        last = find_true_condition(job, "Failed")
         assert last is not None
         recorder.event(job, WARNING, last.reason, last.message)
 

@@ -16,7 +16,7 @@ COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 
 FAILURE_COUNT: Final = "batch.kubernetes.io/job-index-failure-count"
 IGNORED_COUNT: Final = "batch.kubernetes.io/job-index-ignored-failure-count"
-ENVIRONMENT: Final = "JOB_COMPLETION_INDEX"
+COMPLETION_INDEX_ENV: Final = "JOB_COMPLETION_INDEX"
 PREFIX_LENGTH: Final = 58
 """The maximum length of a pod name before its random suffix, so that the whole name is a valid hostname."""
 
@@ -25,7 +25,7 @@ Interval = tuple[int, int]
 
 
 @dataclass(init=False)
-class Indexes:
+class IndexSet:
     """An ordered set of indexes, written as ``1,3-5,7``."""
 
     intervals: tuple[Interval, ...]
@@ -40,7 +40,7 @@ class Indexes:
         self.intervals = tuple(merged)
 
     @classmethod
-    def parse(cls, text: str, completions: int) -> Indexes:
+    def parse(cls, text: str, completions: int) -> IndexSet:
         """Parses the indexes below ``completions``, ignoring malformed parts."""
         found = []
         for part in text.split(","):
@@ -49,14 +49,14 @@ class Indexes:
                 found.append((int(first), min(int(last or first), completions - 1)))
         return cls(found)
 
-    def with_indexes(self, indexes: Iterable[int]) -> Indexes:
+    def with_indexes(self, indexes: Iterable[int]) -> IndexSet:
         more = [(index, index) for index in indexes]
-        return Indexes((*self.intervals, *more)) if more else self
+        return IndexSet((*self.intervals, *more)) if more else self
 
-    def union(self, other: Indexes) -> Indexes:
-        return Indexes((*self.intervals, *other.intervals))
+    def union(self, other: IndexSet) -> IndexSet:
+        return IndexSet((*self.intervals, *other.intervals))
 
-    def overlap(self, other: Indexes) -> int:
+    def count_common(self, other: IndexSet) -> int:
         """Returns the number of indexes that are in both sets."""
         return sum(
             max(0, min(last, other_last) - max(first, other_first) + 1)
@@ -64,7 +64,7 @@ class Indexes:
             for other_first, other_last in other.intervals
         )
 
-    def free(self, count: int, completions: int) -> list[int]:
+    def first_missing(self, count: int, completions: int) -> list[int]:
         """Returns the first ``count`` indexes below ``completions`` that are not in the set."""
         found: list[int] = []
         candidate = 0
@@ -91,33 +91,33 @@ def is_indexed(job: Job) -> bool:
     return job.spec.completion_mode == "Indexed"
 
 
-def index_of(pod: Pod) -> int | None:
+def get_completion_index(pod: Pod) -> int | None:
     text = pod.metadata.annotations.get(COMPLETION_INDEX, "")
     return int(text) if text.isdecimal() else None
 
 
-def valid_index(job: Job, pod: Pod) -> int | None:
+def get_valid_index(job: Job, pod: Pod) -> int | None:
     """Returns the pod's completion index, or None if it is missing or out of range."""
-    index = index_of(pod)
+    index = get_completion_index(pod)
     return index if index is not None and index < (job.spec.completions or 0) else None
 
 
-def indexes_of(pods: Iterable[Pod]) -> list[int]:
-    return [index for pod in pods if (index := index_of(pod)) is not None]
+def get_completion_indexes(pods: Iterable[Pod]) -> list[int]:
+    return [index for pod in pods if (index := get_completion_index(pod)) is not None]
 
 
-def _count(annotations: Mapping[str, str], name: str) -> int:
+def _parse_count_annotation(annotations: Mapping[str, str], name: str) -> int:
     text = annotations.get(name, "")
     return int(text) if text.isdecimal() and int(text) < 2**31 else 0
 
 
-def failure_count(pod: Pod) -> int:
+def index_failure_count(pod: Pod) -> int:
     """Returns the number of earlier failures of the pod's index that count towards the limit."""
-    return _count(pod.metadata.annotations, FAILURE_COUNT)
+    return _parse_count_annotation(pod.metadata.annotations, FAILURE_COUNT)
 
 
-def ignored_count(pod: Pod) -> int:
-    return _count(pod.metadata.annotations, IGNORED_COUNT)
+def index_ignored_failure_count(pod: Pod) -> int:
+    return _parse_count_annotation(pod.metadata.annotations, IGNORED_COUNT)
 
 
 def pod_prefix_with_index(job_name: str, index: int) -> str:
@@ -125,7 +125,7 @@ def pod_prefix_with_index(job_name: str, index: int) -> str:
     return job_name[: PREFIX_LENGTH - len(tail)] + tail
 
 
-def indexed_template(job: Job, index: int) -> PodTemplateSpec:
+def build_indexed_template(job: Job, index: int) -> PodTemplateSpec:
     """Returns the pod template with the index set in an annotation, a label, an environment variable and the
     hostname.
     """
@@ -140,14 +140,14 @@ def indexed_template(job: Job, index: int) -> PodTemplateSpec:
         spec=replace(
             spec,
             hostname=f"{job.metadata.name}-{index}",
-            containers=tuple(map(_with_environment, spec.containers)),
-            init_containers=tuple(map(_with_environment, spec.init_containers)),
+            containers=tuple(map(_add_index_env_var, spec.containers)),
+            init_containers=tuple(map(_add_index_env_var, spec.init_containers)),
         ),
     )
 
 
-def _with_environment(container: Container) -> Container:
-    if any(each.name == ENVIRONMENT for each in container.env):
+def _add_index_env_var(container: Container) -> Container:
+    if any(each.name == COMPLETION_INDEX_ENV for each in container.env):
         return container
     source = EnvVarSource(field_ref=ObjectFieldSelector(field_path=f"metadata.labels['{COMPLETION_INDEX}']"))
-    return replace(container, env=(*container.env, EnvVar(name=ENVIRONMENT, value_from=source)))
+    return replace(container, env=(*container.env, EnvVar(name=COMPLETION_INDEX_ENV, value_from=source)))

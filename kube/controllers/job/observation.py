@@ -12,59 +12,63 @@ from kube.api.helpers.pods import active_pods, is_pod_ready, is_pod_terminating
 from kube.api.types.batch_v1 import Job, JobCondition, UncountedTerminatedPods
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import from_seconds, to_seconds
-from kube.controllers.job.backoff import BackoffRecord, finished_at
+from kube.controllers.job.backoff import BackoffRecord, pod_finish_time
 from kube.controllers.job.conditions import (
     FAILURE_TARGET,
     SUCCESS_CRITERIA_MET,
     SUCCESS_POLICY,
-    job_condition,
-    true_condition,
+    find_true_condition,
+    new_job_condition,
 )
 from kube.controllers.job.indexes import (
-    Indexes,
-    failure_count,
-    ignored_count,
-    indexes_of,
+    IndexSet,
+    get_completion_indexes,
+    get_valid_index,
+    index_failure_count,
+    index_ignored_failure_count,
     is_indexed,
-    valid_index,
 )
-from kube.controllers.job.policies import failure_message, judge, success_message
+from kube.controllers.job.policies import (
+    get_job_failure_message,
+    match_pod_failure_policy,
+    match_success_policy,
+)
 
 FINALIZER: Final = "batch.kubernetes.io/job-tracking"
 
 
-def is_tracked(pod: Pod) -> bool:
+def has_tracking_finalizer(pod: Pod) -> bool:
     """Returns whether the pod has the finalizer that keeps it until it is counted."""
     return FINALIZER in pod.metadata.finalizers
 
 
-def replaces_failed_only(job: Job) -> bool:
+def only_replaces_failed_pods(job: Job) -> bool:
     """Returns whether pods are replaced only once they have terminated, rather than as soon as deletion
     starts (KEP-3939).
     """
     return job.spec.pod_replacement_policy == "Failed" or job.spec.pod_failure_policy is not None
 
 
-def is_stopped_by_success(job: Job) -> bool:
+def is_success_policy_met(job: Job) -> bool:
     """Returns whether the success policy was met, in which case the remaining pods are deleted."""
-    met = true_condition(job, SUCCESS_CRITERIA_MET)
+    met = find_true_condition(job, SUCCESS_CRITERIA_MET)
     return met is not None and met.reason == SUCCESS_POLICY
 
 
-def is_failed(job: Job, pod: Pod) -> bool:
+def is_pod_failed(job: Job, pod: Pod) -> bool:
     """Returns whether the pod counts as failed. That can include terminating pods, unless the success policy
     deleted them (KEP-3998).
     """
-    if pod.metadata.deletion_timestamp is not None and is_stopped_by_success(job):
+    if pod.metadata.deletion_timestamp is not None and is_success_policy_met(job):
         return False
     if pod.status.phase == POD_FAILED:
         return True
-    if replaces_failed_only(job):
+    if only_replaces_failed_pods(job):
         return False
     return pod.metadata.deletion_timestamp is not None and pod.status.phase != POD_SUCCEEDED
 
 
-class Observation(Struct, frozen=True, kw_only=True):
+class JobObservation(Struct, frozen=True, kw_only=True):
     """A summary of a Job and its pods. The status of ``job`` has its start time and uncounted pod list
     initialized.
 
@@ -83,14 +87,14 @@ class Observation(Struct, frozen=True, kw_only=True):
     failed: int
     backoff: BackoffRecord
     verdict: JobCondition | None
-    known_indexes: Indexes
-    succeeded_indexes: Indexes
-    failed_indexes: Indexes | None
+    known_indexes: IndexSet
+    succeeded_indexes: IndexSet
+    failed_indexes: IndexSet | None
     replaced: Mapping[int, Pod]
     deadline: float | None
 
 
-def started(job: Job, now: float) -> Job:
+def initialize_status(job: Job, now: float) -> Job:
     """Returns the Job with its start time and uncounted pod list initialized."""
     status = job.status
     if status.uncounted_terminated_pods is None:
@@ -100,8 +104,8 @@ def started(job: Job, now: float) -> Job:
     return job if status is job.status else replace(job, status=status)
 
 
-def observe(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -> Observation:
-    job = started(job, now)
+def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -> JobObservation:
+    job = initialize_status(job, now)
     active = tuple(active_pods(pods))
     uncounted = job.status.uncounted_terminated_pods or UncountedTerminatedPods()
     fresh = [pod for pod in pods if _is_uncounted(job, pod)]
@@ -110,29 +114,33 @@ def observe(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -
         for pod in fresh
         if pod.status.phase == POD_SUCCEEDED and pod.metadata.uid not in uncounted.succeeded
     ]
-    new_failed = [pod for pod in fresh if is_failed(job, pod) and pod.metadata.uid not in uncounted.failed]
-    known, succeeded_indexes, failed_indexes = _indexes(job, pods)
+    new_failed = [
+        pod for pod in fresh if is_pod_failed(job, pod) and pod.metadata.uid not in uncounted.failed
+    ]
+    known, succeeded_indexes, failed_indexes = _compute_index_sets(job, pods)
     succeeded = job.status.succeeded + len(new_succeeded) + len(uncounted.succeeded)
     if is_indexed(job):
         succeeded = len(succeeded_indexes)
     failed = (
-        job.status.failed + sum(1 for pod in new_failed if judge(job, pod).counts) + len(uncounted.failed)
+        job.status.failed
+        + sum(1 for pod in new_failed if match_pod_failure_policy(job, pod).counts_as_failure)
+        + len(uncounted.failed)
     )
     replaced = {}
     if failed_indexes is not None:
-        replaced = _replaced(
+        replaced = _last_failed_pod_per_index(
             job,
-            [pod for pod in fresh if is_failed(job, pod)],
+            [pod for pod in fresh if is_pod_failed(job, pod)],
             active,
             succeeded_indexes.union(failed_indexes),
         )
-    deadline = _deadline(job, now)
+    deadline = _seconds_until_deadline(job, now)
     verdict = (
-        true_condition(job, SUCCESS_CRITERIA_MET, FAILURE_TARGET)
-        or _failure(job, pods, failed, deadline, now)
-        or _index_verdict(job, succeeded_indexes, failed_indexes, now)
+        find_true_condition(job, SUCCESS_CRITERIA_MET, FAILURE_TARGET)
+        or _find_failure_condition(job, pods, failed, deadline, now)
+        or _find_index_condition(job, succeeded_indexes, failed_indexes, now)
     )
-    return Observation(
+    return JobObservation(
         job=job,
         pods=tuple(pods),
         active=active,
@@ -140,7 +148,7 @@ def observe(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -
         ready=sum(1 for pod in active if is_pod_ready(pod)),
         succeeded=succeeded,
         failed=failed,
-        backoff=backoff.after(new_succeeded, new_failed),
+        backoff=backoff.with_finished_pods(new_succeeded, new_failed),
         verdict=verdict,
         known_indexes=known,
         succeeded_indexes=succeeded_indexes,
@@ -152,80 +160,84 @@ def observe(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -
 
 def _is_uncounted(job: Job, pod: Pod) -> bool:
     """Returns whether the pod still has to be counted once it terminates."""
-    return is_tracked(pod) and (not is_indexed(job) or valid_index(job, pod) is not None)
+    return has_tracking_finalizer(pod) and (not is_indexed(job) or get_valid_index(job, pod) is not None)
 
 
-def _indexes(job: Job, pods: Sequence[Pod]) -> tuple[Indexes, Indexes, Indexes | None]:
+def _compute_index_sets(job: Job, pods: Sequence[Pod]) -> tuple[IndexSet, IndexSet, IndexSet | None]:
     """Returns the succeeded indexes recorded in the status, all succeeded indexes, and the failed indexes."""
     if not is_indexed(job):
-        return Indexes(), Indexes(), None
+        return IndexSet(), IndexSet(), None
     completions = job.spec.completions or 0
-    known = Indexes.parse(job.status.completed_indexes, completions)
+    known = IndexSet.parse(job.status.completed_indexes, completions)
     indexed = [
-        (index, pod) for pod in pods if is_tracked(pod) and (index := valid_index(job, pod)) is not None
+        (index, pod)
+        for pod in pods
+        if has_tracking_finalizer(pod) and (index := get_valid_index(job, pod)) is not None
     ]
     succeeded = known.with_indexes(index for index, pod in indexed if pod.status.phase == POD_SUCCEEDED)
     if job.spec.backoff_limit_per_index is None:
         return known, succeeded, None
-    failed = Indexes.parse(job.status.failed_indexes or "", completions)
-    return known, succeeded, failed.with_indexes(i for i, pod in indexed if _fails_index(job, pod))
+    failed = IndexSet.parse(job.status.failed_indexes or "", completions)
+    return known, succeeded, failed.with_indexes(i for i, pod in indexed if _is_index_failed(job, pod))
 
 
-def _fails_index(job: Job, pod: Pod) -> bool:
-    if not is_failed(job, pod):
+def _is_index_failed(job: Job, pod: Pod) -> bool:
+    if not is_pod_failed(job, pod):
         return False
-    verdict = judge(job, pod)
+    verdict = match_pod_failure_policy(job, pod)
     if verdict.action == "FailIndex":
         return True
-    return verdict.counts and failure_count(pod) >= (job.spec.backoff_limit_per_index or 0)
+    return verdict.counts_as_failure and index_failure_count(pod) >= (job.spec.backoff_limit_per_index or 0)
 
 
-def _replaced(job: Job, failed: Sequence[Pod], active: Sequence[Pod], over: Indexes) -> dict[int, Pod]:
+def _last_failed_pod_per_index(
+    job: Job, failed: Sequence[Pod], active: Sequence[Pod], over: IndexSet
+) -> dict[int, Pod]:
     """Returns the last failed pod of each index to retry. These pods are kept until their replacements carry
     the failure counts.
     """
-    busy = over.with_indexes(indexes_of(active))
+    busy = over.with_indexes(get_completion_indexes(active))
     last: dict[int, Pod] = {}
     for pod in failed:
-        index = valid_index(job, pod)
+        index = get_valid_index(job, pod)
         if index is None or index in busy:
             continue
         known = last.get(index)
-        if known is None or _order(known) <= _order(pod):
+        if known is None or _failure_sort_key(known) <= _failure_sort_key(pod):
             last[index] = pod
     return last
 
 
-def _order(pod: Pod) -> tuple[int, float]:
-    return failure_count(pod) + ignored_count(pod), finished_at(pod)
+def _failure_sort_key(pod: Pod) -> tuple[int, float]:
+    return index_failure_count(pod) + index_ignored_failure_count(pod), pod_finish_time(pod)
 
 
-def _deadline(job: Job, now: float) -> float | None:
+def _seconds_until_deadline(job: Job, now: float) -> float | None:
     seconds, since = job.spec.active_deadline_seconds, job.status.start_time
     if seconds is None or since is None or job.spec.suspend:
         return None
     return to_seconds(since) + seconds - now
 
 
-def _failure(
+def _find_failure_condition(
     job: Job, pods: Sequence[Pod], failed: int, deadline: float | None, now: float
 ) -> JobCondition | None:
-    message = failure_message(job, [pod for pod in pods if is_failed(job, pod)])
+    message = get_job_failure_message(job, [pod for pod in pods if is_pod_failed(job, pod)])
     if message:
-        return job_condition(FAILURE_TARGET, "PodFailurePolicy", message, now)
+        return new_job_condition(FAILURE_TARGET, "PodFailurePolicy", message, now)
     limit = 6 if job.spec.backoff_limit is None else job.spec.backoff_limit
-    if failed > limit or _restarted_too_often(job, pods, limit):
-        return job_condition(
+    if failed > limit or _is_past_restart_limit(job, pods, limit):
+        return new_job_condition(
             FAILURE_TARGET, "BackoffLimitExceeded", "Job has reached the specified backoff limit", now
         )
     if deadline is not None and deadline <= 0:
-        return job_condition(
+        return new_job_condition(
             FAILURE_TARGET, "DeadlineExceeded", "Job was active longer than specified deadline", now
         )
     return None
 
 
-def _restarted_too_often(job: Job, pods: Sequence[Pod], limit: int) -> bool:
+def _is_past_restart_limit(job: Job, pods: Sequence[Pod], limit: int) -> bool:
     """Returns whether container restarts have reached the backoff limit, which applies with restartPolicy OnFailure."""
     if job.spec.template.spec.restart_policy != "OnFailure":
         return False
@@ -238,13 +250,15 @@ def _restarted_too_often(job: Job, pods: Sequence[Pod], limit: int) -> bool:
     return count > 0 if limit == 0 else count >= limit
 
 
-def _index_verdict(job: Job, succeeded: Indexes, failed: Indexes | None, now: float) -> JobCondition | None:
+def _find_index_condition(
+    job: Job, succeeded: IndexSet, failed: IndexSet | None, now: float
+) -> JobCondition | None:
     if failed is not None:
         limit = job.spec.max_failed_indexes
         if limit is not None and len(failed) > limit:
             message = "Job has exceeded the specified maximal number of failed indexes"
-            return job_condition(FAILURE_TARGET, "MaxFailedIndexesExceeded", message, now)
+            return new_job_condition(FAILURE_TARGET, "MaxFailedIndexesExceeded", message, now)
         if len(failed) and len(failed) + len(succeeded) >= (job.spec.completions or 0):
-            return job_condition(FAILURE_TARGET, "FailedIndexes", "Job has failed indexes", now)
-    message = success_message(job, succeeded)
-    return job_condition(SUCCESS_CRITERIA_MET, SUCCESS_POLICY, message, now) if message else None
+            return new_job_condition(FAILURE_TARGET, "FailedIndexes", "Job has failed indexes", now)
+    message = match_success_policy(job, succeeded)
+    return new_job_condition(SUCCESS_CRITERIA_MET, SUCCESS_POLICY, message, now) if message else None

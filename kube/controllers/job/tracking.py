@@ -12,16 +12,22 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import SUCCEEDED as POD_SUCCEEDED
 from kube.api.types.batch_v1 import Job, JobCondition, JobStatus, UncountedTerminatedPods
 from kube.api.types.core_v1 import Pod
-from kube.controllers.job.conditions import COMPLETE, FINAL, SUCCESS_CRITERIA_MET, ensured, job_condition
-from kube.controllers.job.indexes import is_indexed, valid_index
-from kube.controllers.job.observation import Observation, is_failed, is_tracked
-from kube.controllers.job.policies import judge
+from kube.controllers.job.conditions import (
+    COMPLETE,
+    FINAL,
+    SUCCESS_CRITERIA_MET,
+    ensure_condition,
+    new_job_condition,
+)
+from kube.controllers.job.indexes import get_valid_index, is_indexed
+from kube.controllers.job.observation import JobObservation, has_tracking_finalizer, is_pod_failed
+from kube.controllers.job.policies import match_pod_failure_policy
 
 MAX_UNCOUNTED: Final = 500
 """The maximum number of pods that one reconcile counts, so that their UIDs fit into the status."""
 
 
-class Tracking(Struct, frozen=True):
+class TrackingPlan(Struct, frozen=True):
     """A plan for counting finished pods. ``status`` must be written before the pods in ``remove`` lose their
     finalizer. ``finalizers`` holds the UIDs of all pods with the finalizer. ``complete`` is False if finished
     pods remain for the next reconcile.
@@ -33,14 +39,14 @@ class Tracking(Struct, frozen=True):
     complete: bool
 
 
-def track(seen: Observation, status: JobStatus, verdict: JobCondition | None) -> Tracking:
+def plan_pod_tracking(seen: JobObservation, status: JobStatus, verdict: JobCondition | None) -> TrackingPlan:
     """Plans the counting of finished pods. ``status`` has the updated active count, and ``verdict`` is the
     interim condition if the Job has finished.
     """
     job = seen.job
-    tracked = [pod for pod in seen.pods if is_tracked(pod)]
+    tracked = [pod for pod in seen.pods if has_tracking_finalizer(pod)]
     finalizers = frozenset(pod.metadata.uid for pod in tracked)
-    status = settled(status, finalizers)
+    status = flush_uncounted_pods(status, finalizers)
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     succeeded, failed = list(uncounted.succeeded), list(uncounted.failed)
     new_indexes: list[int] = []
@@ -49,14 +55,14 @@ def track(seen: Observation, status: JobStatus, verdict: JobCondition | None) ->
     counted = frozenset(uncounted.succeeded)
     lost = verdict is not None and verdict.type != SUCCESS_CRITERIA_MET
     if is_indexed(job):
-        tracked.sort(key=lambda pod: _or_last(valid_index(job, pod)))
+        tracked.sort(key=lambda pod: _index_sort_key(get_valid_index(job, pod)))
     complete = True
     for pod in tracked:
-        if not _may_go(seen, pod, verdict):
+        if not _can_remove_finalizer(seen, pod, verdict):
             continue
         remove.append(pod)
         uid = pod.metadata.uid
-        index = valid_index(job, pod)
+        index = get_valid_index(job, pod)
         if pod.status.phase == POD_SUCCEEDED and uid not in ended:
             if is_indexed(job):
                 if index is not None and index not in seen.known_indexes:
@@ -64,10 +70,10 @@ def track(seen: Observation, status: JobStatus, verdict: JobCondition | None) ->
             elif uid not in counted:
                 succeeded.append(uid)
         elif (
-            (lost or is_failed(job, pod))
+            (lost or is_pod_failed(job, pod))
             and uid not in ended
             and (not is_indexed(job) or index is not None)
-            and judge(job, pod).counts
+            and match_pod_failure_policy(job, pod).counts_as_failure
         ):
             failed.append(uid)
         if len(new_indexes) + len(succeeded) + len(failed) >= MAX_UNCOUNTED:
@@ -77,17 +83,17 @@ def track(seen: Observation, status: JobStatus, verdict: JobCondition | None) ->
         status,
         uncounted_terminated_pods=UncountedTerminatedPods(succeeded=tuple(succeeded), failed=tuple(failed)),
     )
-    status = _with_indexes(seen, status, new_indexes)
+    status = _update_status_indexes(seen, status, new_indexes)
     if verdict is not None:
-        status = replace(status, conditions=ensured(status.conditions, verdict))
-    return Tracking(status, tuple(remove), finalizers, complete)
+        status = replace(status, conditions=ensure_condition(status.conditions, verdict))
+    return TrackingPlan(status, tuple(remove), finalizers, complete)
 
 
-def _or_last(index: int | None) -> int:
+def _index_sort_key(index: int | None) -> int:
     return 2**31 if index is None else index
 
 
-def _may_go(seen: Observation, pod: Pod, verdict: JobCondition | None) -> bool:
+def _can_remove_finalizer(seen: JobObservation, pod: Pod, verdict: JobCondition | None) -> bool:
     """Returns whether the pod's finalizer can be removed, because the pod or the Job has finished."""
     job = seen.job
     if (
@@ -96,14 +102,14 @@ def _may_go(seen: Observation, pod: Pod, verdict: JobCondition | None) -> bool:
         or pod.status.phase == POD_SUCCEEDED
     ):
         return True
-    if not is_failed(job, pod):
+    if not is_pod_failed(job, pod):
         return False
-    index = valid_index(job, pod)
+    index = get_valid_index(job, pod)
     waiting = None if index is None else seen.replaced.get(index)
     return waiting is None or waiting.metadata.uid != pod.metadata.uid
 
 
-def _with_indexes(seen: Observation, status: JobStatus, new: list[int]) -> JobStatus:
+def _update_status_indexes(seen: JobObservation, status: JobStatus, new: list[int]) -> JobStatus:
     if not is_indexed(seen.job):
         return status
     succeeded = seen.known_indexes.with_indexes(new)
@@ -111,7 +117,7 @@ def _with_indexes(seen: Observation, status: JobStatus, new: list[int]) -> JobSt
     return replace(status, succeeded=len(succeeded), completed_indexes=str(succeeded), failed_indexes=failed)
 
 
-def settled(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
+def flush_uncounted_pods(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
     """Returns the status with the uncounted pods that have lost their finalizer moved into the counters."""
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     succeeded = tuple(uid for uid in uncounted.succeeded if uid in finalizers)
@@ -127,7 +133,7 @@ def settled(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
     )
 
 
-def finished(job: Job, verdict: JobCondition, now: float) -> JobStatus | None:
+def build_final_status(job: Job, verdict: JobCondition, now: float) -> JobStatus | None:
     """Returns the status with the final condition, or None while any pods are uncounted or terminating."""
     status = job.status
     uncounted = status.uncounted_terminated_pods
@@ -135,6 +141,6 @@ def finished(job: Job, verdict: JobCondition, now: float) -> JobStatus | None:
         return None
     if status.terminating:
         return None
-    last = job_condition(FINAL[verdict.type], verdict.reason, verdict.message, now)
+    last = new_job_condition(FINAL[verdict.type], verdict.reason, verdict.message, now)
     completion = last.last_transition_time if last.type == COMPLETE else status.completion_time
-    return replace(status, conditions=ensured(status.conditions, last), completion_time=completion)
+    return replace(status, conditions=ensure_condition(status.conditions, last), completion_time=completion)

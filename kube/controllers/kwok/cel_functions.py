@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kube.apimachinery.quantity import NANO, QuantityError, parse_quantity
 from kube.apimachinery.time import to_seconds
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.cel import arithmetic, standard
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
@@ -23,18 +23,18 @@ _OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = {
 """The operators that are overloaded for a quantity and an integer."""
 
 
-def functions(now: Callable[[], float], chance: Chance) -> tuple[Overload, ...]:
+def build_cel_functions(now: Callable[[], float], chance: SeededRandom) -> tuple[Overload, ...]:
     """Returns KWOK's CEL functions. Each function that takes an argument can also be called as a method on it."""
 
-    def age(obj: Any) -> float:
+    def age_in_seconds(obj: Any) -> float:
         return now() - to_seconds(obj["metadata"]["creationTimestamp"])
 
     rows: tuple[tuple[str, tuple[Type, ...], Type, Callable[..., Any]], ...] = (
         ("Now", (), TIMESTAMP, lambda: Timestamp(int(now() * NANO))),
         ("Rand", (), DOUBLE, chance.random),
         ("UnixSecond", (TIMESTAMP,), DOUBLE, lambda time: time.nanoseconds / NANO),
-        ("SinceSecond", (DYN,), DOUBLE, age),
-        ("Quantity", (STRING,), DOUBLE, _quantity),
+        ("SinceSecond", (DYN,), DOUBLE, age_in_seconds),
+        ("Quantity", (STRING,), DOUBLE, _quantity_to_float),
         ("Quantity", (DOUBLE,), DOUBLE, float),
     )
     found = [each for each in standard.FUNCTIONS if each.name in _OPERATORS]
@@ -47,7 +47,7 @@ def functions(now: Callable[[], float], chance: Chance) -> tuple[Overload, ...]:
     return tuple(found)
 
 
-def _quantity(text: str) -> float:
+def _quantity_to_float(text: str) -> float:
     """Raises EvaluationError."""
     try:
         return parse_quantity(text) / NANO
@@ -55,25 +55,25 @@ def _quantity(text: str) -> float:
         raise EvaluationError(str(error)) from None
 
 
-def with_numbers(tree: Mapping[str, Any]) -> dict[str, Any]:
+def convert_quantities(tree: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a pod, node or container with its resource quantities converted to floats. Missing resources
     default to 0.
     """
     found = dict(tree)
     if "resources" in found:
-        found["resources"] = _numbers(found["resources"], "requests", "limits")
+        found["resources"] = _convert_resource_lists(found["resources"], "requests", "limits")
     if "spec" in found:
         spec = found["spec"] = dict(found["spec"])
         for field in ("containers", "initContainers"):
             if field in spec:
-                spec[field] = [with_numbers({"resources": {}, **each}) for each in spec[field]]
+                spec[field] = [convert_quantities({"resources": {}, **each}) for each in spec[field]]
     if "capacity" in found.get("status", ()):
-        found["status"] = _numbers(found["status"], "capacity", "allocatable")
+        found["status"] = _convert_resource_lists(found["status"], "capacity", "allocatable")
     return found
 
 
-def _numbers(lists: Mapping[str, Any], *fields: str) -> dict[str, Any]:
-    def amounts(given: Mapping[str, Any]) -> DefaultMap:
+def _convert_resource_lists(lists: Mapping[str, Any], *fields: str) -> dict[str, Any]:
+    def to_floats(given: Mapping[str, Any]) -> DefaultMap:
         return DefaultMap({name: parse_quantity(str(amount)) / NANO for name, amount in given.items()}, 0.0)
 
-    return {**lists, **{field: amounts(lists.get(field) or {}) for field in fields}}
+    return {**lists, **{field: to_floats(lists.get(field) or {}) for field in fields}}

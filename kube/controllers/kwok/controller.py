@@ -13,25 +13,25 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.apiextensions.custom_object import tree_of
+from kube.api.apiextensions.custom_object import to_json_tree
 from kube.api.helpers.nodes import addresses
 from kube.api.resources import Resource
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
-from kube.apimachinery.serializer import encode, prepared
+from kube.apimachinery.serializer import encode, ensure_decoder
 from kube.apimachinery.time import micro_from_seconds
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
 from kube.client.events import WARNING, reference_to
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Environment, Result, Watch
-from kube.controllers.garbagecollector.controller import collectable
-from kube.controllers.kwok.expressions import Conditions, ExpressionError, evaluate
-from kube.controllers.kwok.lifecycle import Lifecycle, Subject, delay
-from kube.controllers.kwok.player import StagePlayer
-from kube.controllers.kwok.resource_usage import OF_CLUSTER, OF_PODS, UsageRules
+from kube.controllers.garbagecollector.controller import filter_deletable_resources
+from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
+from kube.controllers.kwok.lifecycle import EvaluatedObject, Lifecycle, compute_stage_delay
+from kube.controllers.kwok.player import StageExecutor
+from kube.controllers.kwok.resource_usage import CLUSTER_RESOURCE_USAGES, RESOURCE_USAGES, UsageRules
 from kube.controllers.kwok.stage import RESOURCE, Stage, StageSpec
 from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX
 
@@ -49,7 +49,7 @@ _USAGES: Final = "usages "
 """The prefix of the work queue keys that reload all ResourceUsages or ClusterResourceUsages."""
 _UNUSED: Final = "unused "
 """The prefix of the work queue keys that warn about an unsupported KWOK object."""
-_REMEDIES: Final = {
+_ALTERNATIVES: Final = {
     "logs": "annotate the pods with sim.kube-actors.dev/logs",
     "clusterlogs": "annotate the pods with sim.kube-actors.dev/logs",
     "attaches": "annotate the pods with sim.kube-actors.dev/logs",
@@ -68,32 +68,32 @@ _LEASE: Final = "lease "
 _SLOW: Final = "the jq expressions take too long, so this Stage is disabled"
 
 
-class Machines(Protocol):
+class SimulatedMachines(Protocol):
     """The simulated machines that back user-created nodes. All methods are idempotent."""
 
     async def start(self, node: Node) -> None:
         """Runs a simulated kubelet for the node."""
 
-    async def play(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
+    async def serve_kubelet_api(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
         """Serves the kubelet API, such as pod logs, for a node that is driven by Stages instead of a kubelet."""
 
-    async def leave(self, name: str) -> None:
+    async def stop_machine(self, name: str) -> None:
         """Stops the machine of a node that was deleted or is now managed by another program."""
 
-    def names(self) -> Iterable[str]:
+    def node_names(self) -> Iterable[str]:
         """Returns the names of the nodes that have machines. Machines outlive this controller."""
 
-    def declare(self, usage: Callable[[Pod, Node, str], Mapping[str, float]]) -> None:
+    def set_usage_source(self, usage: Callable[[Pod, Node, str], Mapping[str, float]]) -> None:
         """Sets the function that returns a container's usage per resource, in CPU cores and bytes."""
 
-    def address(self, name: str) -> str:
+    def node_address(self, name: str) -> str:
         """Returns the IP address of a node that has no kubelet."""
 
-    async def evaluate(self, program: str, obj: bytes) -> Any:
+    async def evaluate_jq(self, program: str, obj: bytes) -> Any:
         """Returns the first result of a jq program for a JSON object. Raises TimeoutError if it takes too long."""
 
 
-class _Plan(Struct):
+class _ScheduledStage(Struct):
     """The Stage that is scheduled for an object at ``due``. ``step`` counts the steps that are already done."""
 
     version: str
@@ -102,7 +102,9 @@ class _Plan(Struct):
     step: int = 0
 
 
-def _unused(plural: str, old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
+def _keys_for_unsupported_object(
+    plural: str, old: HasMetadata | None, new: HasMetadata | None
+) -> Iterable[str]:
     return (f"{_UNUSED}{plural} {meta_namespace_key(new)}",) if old is None and new is not None else ()
 
 
@@ -112,34 +114,34 @@ class KwokController:
     name = "kwok"
     workers = 16
 
-    def __init__(self, environment: Environment, machines: Machines | None = None) -> None:
+    def __init__(self, environment: Environment, machines: SimulatedMachines | None = None) -> None:
         self._environment = environment
         self._client = environment.client
         self._resources = environment.client.resources
         self._machines = machines
-        self._conditions = Conditions(environment.now, environment.chance)
+        self._conditions = CelEvaluator(environment.now, environment.chance)
         self._lifecycles: dict[tuple[str, str, str], Lifecycle] = {}
         self._has_read_stages = False
-        self._plans: dict[str, _Plan] = {}
+        self._plans: dict[str, _ScheduledStage] = {}
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
         self._leased: set[str] = set()
         """The nodes whose Leases this controller renews."""
-        self._player = StagePlayer(environment, self._node_address)
+        self._player = StageExecutor(environment, self._node_address)
         self._usages = UsageRules(environment.now, environment.chance)
 
     def _node_address(self, name: str) -> str:
         node = self._nodes.get_by_key(name)
         if node is not None and (known := addresses(node, "InternalIP")):
             return known[0]
-        return "" if self._machines is None else self._machines.address(name)
+        return "" if self._machines is None else self._machines.node_address(name)
 
     # Mapping changes to keys
 
     def watches(self) -> Sequence[Watch[Any]]:
-        rows = collectable(self._resources.storages())
+        rows = filter_deletable_resources(self._resources.storage_resources())
         return [
-            Watch(row.gvr, self._observer(row), INDEX if row.gvr == _PODS else {})
+            Watch(row.gvr, self._make_key_func(row), INDEX if row.gvr == _PODS else {})
             for row in rows
             if row.group != RESOURCE[0]
         ]
@@ -149,69 +151,76 @@ class KwokController:
         while the controller was down.
         """
         return [
-            f"{_prefix(_NODES)}{name}" for name in (() if self._machines is None else self._machines.names())
+            f"{_key_prefix(_NODES)}{name}"
+            for name in (() if self._machines is None else self._machines.node_names())
         ]
 
     def watch_of(self, row: Resource) -> Watch[Any] | None:
         """Returns the watch for a kind that was defined after startup, which includes KWOK's own kinds."""
         if row.gvr == RESOURCE:
             return Watch(row.gvr, lambda _old, _new: (_STAGES,))
-        if row.group == RESOURCE[0] and row.plural in (OF_PODS, OF_CLUSTER):
+        if row.group == RESOURCE[0] and row.plural in (RESOURCE_USAGES, CLUSTER_RESOURCE_USAGES):
             return Watch(row.gvr, lambda _old, _new: (f"{_USAGES}{row.plural}",))
-        if row.group == RESOURCE[0] and row.plural in _REMEDIES:
-            return Watch(row.gvr, partial(_unused, row.plural))
-        return next((Watch(each.gvr, self._observer(each)) for each in collectable((row,))), None)
+        if row.group == RESOURCE[0] and row.plural in _ALTERNATIVES:
+            return Watch(row.gvr, partial(_keys_for_unsupported_object, row.plural))
+        return next(
+            (Watch(each.gvr, self._make_key_func(each)) for each in filter_deletable_resources((row,))), None
+        )
 
-    def _observer(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
-        gvr, prefix = row.gvr, _prefix(row.gvr)
+    def _make_key_func(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
+        gvr, prefix = row.gvr, _key_prefix(row.gvr)
 
-        def observe(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
+        def keys_for_change(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
             obj = old if new is None else new
             assert obj is not None
-            if gvr in self._lifecycles or (gvr == _NODES and (_is_marked(old) or _is_marked(new))):
+            if gvr in self._lifecycles or (
+                gvr == _NODES and (_has_kwok_annotation(old) or _has_kwok_annotation(new))
+            ):
                 return (f"{prefix}{meta_namespace_key(obj)}",)
             return ()
 
-        return observe
+        return keys_for_change
 
     # Reconciling
 
     async def reconcile(self, key: str) -> Result:
         if key == _STAGES:
-            return self._read_stages()
+            return self._reload_stages()
         if key.startswith(_USAGES):
-            return self._read_usages(key.removeprefix(_USAGES))
+            return self._reload_usages(key.removeprefix(_USAGES))
         if key.startswith(_UNUSED):
-            return self._complain(*key.removeprefix(_UNUSED).split(" "))
+            return self._warn_unsupported(*key.removeprefix(_UNUSED).split(" "))
         if key.startswith(_LEASE):
-            return await self._renew(key.removeprefix(_LEASE))
+            return await self._renew_node_lease(key.removeprefix(_LEASE))
         resource, _, name = key.partition(" ")
         group, version, plural = resource.split("/")
         gvr = (group, version, plural)
-        obj = self._cache(gvr).get_by_key(name)
+        obj = self._get_lister(gvr).get_by_key(name)
         if obj is None:
             self._plans.pop(key, None)
             if gvr == _NODES and self._machines is not None:
-                await self._machines.leave(name)
+                await self._machines.stop_machine(name)
             if gvr == _PODS:
-                self._player.addresses.give_back(name)
+                self._player.addresses.release_pod_ip(name)
             return Result()
-        if gvr == _NODES and not await self._manage(obj):
+        if gvr == _NODES and not await self._manage_node(obj):
             return Result()
         if gvr == _PODS and not self._is_managed(self._nodes.get_by_key(obj.spec.node_name)):
             return Result()
         lifecycle = self._lifecycles.get(gvr)
         if lifecycle is None or obj.metadata.annotations.get(IGNORED[0]) == IGNORED[1]:
             return Result()
-        return await self._play(key, gvr, obj, lifecycle)
+        return await self._run_next_stage(key, gvr, obj, lifecycle)
 
     @staticmethod
     def _is_managed(node: Node | None) -> bool:
         return (
-            node is not None and node.metadata.annotations.get(MANAGED) == "fake" and not _is_registered(node)
+            node is not None
+            and node.metadata.annotations.get(MANAGED) == "fake"
+            and not _is_registered_by_kubelet(node)
         )
 
-    async def _manage(self, node: Node) -> bool:
+    async def _manage_node(self, node: Node) -> bool:
         """Gives the node either a simulated kubelet or a Lease. Returns whether Stages drive the node."""
         name, machines = node.metadata.name, self._machines
         if not self._is_managed(node):
@@ -219,24 +228,24 @@ class KwokController:
                 why = f"{MANAGED} has no effect on a Node that a kubelet has registered: create another Node"
                 self._environment.recorder.event(node, WARNING, "NoEffect", why)
             if machines is not None:
-                await machines.leave(name)
+                await machines.stop_machine(name)
             return False
-        if not self._are_nodes_staged:
-            if machines is not None and not await self._awaits_stages():
+        if not self._has_node_or_pod_stages:
+            if machines is not None and not await self._has_unloaded_stages():
                 await machines.start(node)
             return False
         if machines is not None:
-            await machines.play(node, partial(self._pods.by_index, BY_NODE, name))
+            await machines.serve_kubelet_api(node, partial(self._pods.by_index, BY_NODE, name))
         if name not in self._leased:
             self._leased.add(name)
             self._environment.enqueue_after(f"{_LEASE}{name}", 0)
         return True
 
     @property
-    def _are_nodes_staged(self) -> bool:
+    def _has_node_or_pod_stages(self) -> bool:
         return _NODES in self._lifecycles or _PODS in self._lifecycles
 
-    async def _awaits_stages(self) -> bool:
+    async def _has_unloaded_stages(self) -> bool:
         """Returns whether Stages exist but have not been loaded yet. Loading them requeues all nodes."""
         if not self._has_read_stages:
             is_defined = self._resources.get(*RESOURCE) is not None
@@ -244,10 +253,10 @@ class KwokController:
             self._has_read_stages |= not found
         return not self._has_read_stages
 
-    async def _renew(self, name: str) -> Result:
+    async def _renew_node_lease(self, name: str) -> Result:
         """Renews the Lease of a node that is driven by Stages."""
         node, now = self._nodes.get_by_key(name), micro_from_seconds(self._environment.now())
-        if node is None or not self._is_managed(node) or not self._are_nodes_staged:
+        if node is None or not self._is_managed(node) or not self._has_node_or_pod_stages:
             self._leased.discard(name)
             return Result()
         try:
@@ -263,13 +272,13 @@ class KwokController:
             await self._client.update(replace(lease, spec=replace(lease.spec, renew_time=now)))
         return Result(RENEW_SECONDS)
 
-    def _read_stages(self) -> Result:
+    def _reload_stages(self) -> Result:
         """Groups the Stages by target kind, and requeues all objects of those kinds."""
         self._has_read_stages = True
         found: defaultdict[tuple[str, str, str], list[Stage]] = defaultdict(list)
-        for obj in self._cache(RESOURCE).list():
+        for obj in self._get_lister(RESOURCE).list():
             try:
-                spec = msgspec.convert(tree_of(obj)["spec"], prepared(StageSpec))
+                spec = msgspec.convert(to_json_tree(obj)["spec"], ensure_decoder(StageSpec))
                 Lifecycle([Stage(obj.metadata.name, spec)], self._conditions)
             except (msgspec.ValidationError, ExpressionError) as error:
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", str(error))
@@ -288,23 +297,23 @@ class KwokController:
             self._requeue_all(gvr)
         return Result()
 
-    def _complain(self, plural: str, name: str) -> Result:
+    def _warn_unsupported(self, plural: str, name: str) -> Result:
         """Records a warning event that the object has no effect, and suggests an alternative."""
-        obj = self._cache((*RESOURCE[:2], plural)).get_by_key(name)
+        obj = self._get_lister((*RESOURCE[:2], plural)).get_by_key(name)
         if obj is not None:
-            why = f"objects of this kind have no effect here: {_REMEDIES[plural]}"
+            why = f"objects of this kind have no effect here: {_ALTERNATIVES[plural]}"
             self._environment.recorder.event(obj, WARNING, "NoEffect", why)
         return Result()
 
-    def _read_usages(self, plural: str) -> Result:
-        found = self._cache((*RESOURCE[:2], plural)).list()
-        for obj, mistake in self._usages.take(plural, found):
+    def _reload_usages(self, plural: str) -> Result:
+        found = self._get_lister((*RESOURCE[:2], plural)).list()
+        for obj, mistake in self._usages.replace_rules(plural, found):
             self._environment.recorder.event(obj, WARNING, "InvalidUsage", mistake)
         if self._machines is not None:
-            self._machines.declare(self._usages.of)
+            self._machines.set_usage_source(self._usages.container_usage)
         return Result()
 
-    def _cache(self, gvr: tuple[str, str, str]) -> Lister[Any]:
+    def _get_lister(self, gvr: tuple[str, str, str]) -> Lister[Any]:
         """Returns the lister for a resource, or an empty lister if its CRD was deleted, because deletion
         events for its objects may still arrive.
         """
@@ -313,19 +322,19 @@ class KwokController:
         return self._environment.listers.lister(gvr)
 
     def _requeue_all(self, gvr: tuple[str, str, str]) -> None:
-        for each in self._cache(gvr).list():
-            self._environment.enqueue_after(f"{_prefix(gvr)}{meta_namespace_key(each)}", 0)
+        for each in self._get_lister(gvr).list():
+            self._environment.enqueue_after(f"{_key_prefix(gvr)}{meta_namespace_key(each)}", 0)
 
-    async def _subject(self, obj: HasMetadata, lifecycle: Lifecycle) -> Subject:
+    async def _evaluate_queries(self, obj: HasMetadata, lifecycle: Lifecycle) -> EvaluatedObject:
         """Evaluates the lifecycle's jq expressions for the object. Raises TimeoutError if they take too long."""
         encoded, queries = encode(obj), lifecycle.queries
         if self._machines is None:
-            found = evaluate(queries.program, encoded)
+            found = evaluate_jq(queries.program, encoded)
         else:
-            found = await self._machines.evaluate(queries.program, encoded)
-        return Subject(encoded, queries.results(found), self._conditions)
+            found = await self._machines.evaluate_jq(queries.program, encoded)
+        return EvaluatedObject(encoded, queries.results_by_expression(found), self._conditions)
 
-    async def _leave_out_slow(
+    async def _disable_slow_stages(
         self, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: Lifecycle
     ) -> None:
         """Disables the Stages whose jq expressions take too long for this object."""
@@ -335,9 +344,9 @@ class KwokController:
         good = []
         for stage in lifecycle.stages:
             try:
-                await self._subject(obj, Lifecycle([stage], self._conditions))
+                await self._evaluate_queries(obj, Lifecycle([stage], self._conditions))
             except TimeoutError:
-                about = self._cache(RESOURCE).get_by_key(stage.name)
+                about = self._get_lister(RESOURCE).get_by_key(stage.name)
                 if about is not None:
                     self._environment.recorder.event(about, WARNING, "InvalidStage", _SLOW)
             else:
@@ -346,7 +355,7 @@ class KwokController:
             self._lifecycles[gvr] = Lifecycle(good, self._conditions)
             self._requeue_all(gvr)
 
-    async def _play(
+    async def _run_next_stage(
         self, key: str, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: Lifecycle
     ) -> Result:
         """Selects the next Stage for each new version of an object, and runs it when it is due."""
@@ -357,24 +366,26 @@ class KwokController:
         if plan is not None and plan.due > now:
             return Result(plan.due - now)
         try:
-            subject = await self._subject(obj, lifecycle)
+            subject = await self._evaluate_queries(obj, lifecycle)
         except TimeoutError:
-            await self._leave_out_slow(gvr, obj, lifecycle)
+            await self._disable_slow_stages(gvr, obj, lifecycle)
             return Result()
         if self._lifecycles.get(gvr) is not lifecycle:
             return Result()  # the Stages were reloaded, which requeues every object
         if plan is None:
-            stage = lifecycle.next(subject, chance)
+            stage = lifecycle.select_stage(subject, chance)
             if stage is None:
                 self._plans.pop(key, None)
                 return Result()
-            plan = self._plans[key] = _Plan(version, stage, now + delay(stage, subject, now, chance))
+            plan = self._plans[key] = _ScheduledStage(
+                version, stage, now + compute_stage_delay(stage, subject, now, chance)
+            )
             if plan.due > now:
                 return Result(plan.due - now)
         steps = plan.stage.spec.all_steps
         while plan.step < len(steps):
             try:
-                await self._player.play(steps[plan.step], gvr, obj, subject)
+                await self._player.execute_step(steps[plan.step], gvr, obj, subject)
             except ValueError as error:  # an invalid template or rendered output
                 about = reference_to(obj)
                 message = f"Stage {plan.stage.name}: {error}"
@@ -388,7 +399,7 @@ class KwokController:
         return Result()
 
 
-def _is_registered(node: Node) -> bool:
+def _is_registered_by_kubelet(node: Node) -> bool:
     """Returns whether a kubelet created the Node. Such a Node is not simulated, so that the node monitor
     notices if its kubelet dies.
 
@@ -403,9 +414,9 @@ def _is_registered(node: Node) -> bool:
     )
 
 
-def _is_marked(node: HasMetadata | None) -> bool:
+def _has_kwok_annotation(node: HasMetadata | None) -> bool:
     return node is not None and MANAGED in node.metadata.annotations
 
 
-def _prefix(gvr: tuple[str, str, str]) -> str:
+def _key_prefix(gvr: tuple[str, str, str]) -> str:
     return f"{'/'.join(gvr)} "

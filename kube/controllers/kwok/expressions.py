@@ -7,51 +7,51 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from kube.base.cache import memoize
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.extras import install_command
-from kube.base.on_demand import OnDemand, cached_property
+from kube.base.on_demand import LazyModule, cached_property
 from kube.cel.environment import Environment
 from kube.cel.errors import CompileError
 from kube.cel.types import DYN
-from kube.controllers.kwok.cel_functions import functions, with_numbers
+from kube.controllers.kwok.cel_functions import build_cel_functions, convert_quantities
 
 if TYPE_CHECKING:
     import jq
 
 else:
-    jq = OnDemand("jq")
+    jq = LazyModule("jq")
 
 
 class ExpressionError(ValueError):
     """An expression cannot be compiled."""
 
 
-class Queries:
+class JqQueries:
     """Several jq expressions combined into one program. Each yields a list without nulls, or None if it fails."""
 
     def __init__(self, expressions: Iterable[str]) -> None:
         """Raises ExpressionError."""
         self._expressions = tuple(dict.fromkeys(expressions))
         for each in self._expressions:
-            _compile(each)
+            _compile_jq(each)
         parts = [f"(try [{each}] catch null)" for each in self._expressions]
         self.program = f"[{','.join(parts)}]"
-        _compile(self.program)
+        _compile_jq(self.program)
 
-    def results(self, found: Sequence[Any]) -> dict[str, Sequence[Any] | None]:
+    def results_by_expression(self, found: Sequence[Any]) -> dict[str, Sequence[Any] | None]:
         return {
             expression: None if result is None else [value for value in result if value is not None]
             for expression, result in zip(self._expressions, found, strict=True)
         }
 
 
-def evaluate(program: str, obj: bytes) -> Any:
+def evaluate_jq(program: str, obj: bytes) -> Any:
     """Returns the first result of a jq program for a JSON object."""
-    return _compile(program).input_text(obj.decode()).first()
+    return _compile_jq(program).input_text(obj.decode()).first()
 
 
 @memoize(64)
-def _compile(expression: str) -> Any:
+def _compile_jq(expression: str) -> Any:
     try:
         return jq.compile(expression)
     except ModuleNotFoundError:
@@ -60,10 +60,10 @@ def _compile(expression: str) -> Any:
         raise ExpressionError(f"{expression}: {error}") from None
 
 
-class Conditions:
+class CelEvaluator:
     """Compiles and evaluates CEL expressions in which ``self`` is the object."""
 
-    def __init__(self, now: Callable[[], float], chance: Chance) -> None:
+    def __init__(self, now: Callable[[], float], chance: SeededRandom) -> None:
         self._now, self._chance = now, chance
         self._program = memoize(1024)(self._compile)
 
@@ -77,12 +77,12 @@ class Conditions:
     def evaluate(self, expression: str, tree: Mapping[str, Any]) -> Any:
         """Raises EvaluationError."""
         if (tree.get("apiVersion"), tree.get("kind")) in (("v1", "Pod"), ("v1", "Node")):
-            tree = with_numbers(tree)
+            tree = convert_quantities(tree)
         return self._program(expression).evaluate({"self": tree})[0]
 
     @cached_property
     def _environment(self) -> Environment:
-        return Environment({"self": DYN}, functions=functions(self._now, self._chance))
+        return Environment({"self": DYN}, functions=build_cel_functions(self._now, self._chance))
 
     def _compile(self, expression: str) -> Any:
         return self._environment.compile(expression)

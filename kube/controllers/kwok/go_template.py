@@ -1,7 +1,7 @@
 """Renders Go text/template templates with JSON data.
 
 Templates are compiled to closures. A missing field evaluates to None, as with Go maps. ``define``,
-``template`` and ``block`` are not supported.
+``template`` and ``parse_block`` are not supported.
 """
 
 import re
@@ -10,8 +10,14 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final, NoReturn
 
 from kube.base.cache import memoize
-from kube.controllers.kwok.template_expressions import MAX_STEPS, Expression, Functions, State, Step
-from kube.controllers.kwok.template_functions import TemplateError, show
+from kube.controllers.kwok.template_expressions import (
+    MAX_STEPS,
+    ExpressionParser,
+    Functions,
+    RenderState,
+    Step,
+)
+from kube.controllers.kwok.template_functions import TemplateError, format_like_go
 
 _ACTION: Final = re.compile(
     r"""(?P<before>(?<!\s)\s*\{\{-(?=\s)|\{\{)(?P<code>(?:"(?:\\.|[^"\\])*"|`[^`]*`|[^"`}]|\}(?!\}))*?)(?P<after>(?<=\s)-\}\}\s*|\}\})"""
@@ -29,9 +35,9 @@ class _Continue(Exception):  # noqa: N818  # control flow, not an error
 
 def render(template: str, data: Any, functions: Functions) -> str:
     """Renders a template. ``functions`` extend the built-in functions. Raises TemplateError."""
-    state = State(data, functions)
+    state = RenderState(data, functions)
     try:
-        _compiled(template)(state)
+        _compile_template(template)(state)
     except (_Break, _Continue):
         raise TemplateError("break and continue are only allowed inside a range") from None
     except RecursionError:
@@ -40,22 +46,22 @@ def render(template: str, data: Any, functions: Functions) -> str:
 
 
 @memoize(256)
-def _compiled(template: str) -> Step:
-    parts = _Parts(template)
-    body, end = parts.block()
+def _compile_template(template: str) -> Step:
+    parts = _TemplateParser(template)
+    body, end = parts.parse_block()
     if end:
         raise TemplateError(f"unexpected {{{{{end}}}}}")
     return body
 
 
-class _Parts:
+class _TemplateParser:
     """Parses a template's literal text and actions into executable steps."""
 
     def __init__(self, template: str) -> None:
-        self._parts = self._split(template)
+        self._parts = self._tokenize(template)
 
     @staticmethod
-    def _split(template: str) -> Iterator[tuple[str, str]]:
+    def _tokenize(template: str) -> Iterator[tuple[str, str]]:
         """Yields ``("text", TEXT)`` and ``("action", CODE)``."""
         position = 0
         for found in _ACTION.finditer(template):
@@ -68,7 +74,7 @@ class _Parts:
             raise TemplateError("unclosed action")
         yield "text", rest
 
-    def block(self) -> tuple[Step, str]:
+    def parse_block(self) -> tuple[Step, str]:
         """Parses up to the next ``end`` or ``else``. Returns the compiled block and the code of that closing action."""
         steps: list[Step] = []
         for kind, text in self._parts:
@@ -78,75 +84,75 @@ class _Parts:
                 continue
             word, _, rest = text.partition(" ")
             if word in ("end", "else"):
-                return _sequence(steps), text
-            steps.append(self._action(word, rest, text))
-        return _sequence(steps), ""
+                return _combine_steps(steps), text
+            steps.append(self._parse_action(word, rest, text))
+        return _combine_steps(steps), ""
 
-    def _inner(self) -> tuple[Step, str]:
+    def _parse_closed_block(self) -> tuple[Step, str]:
         """Parses a block, and raises TemplateError if it is not closed."""
-        body, end = self.block()
+        body, end = self.parse_block()
         if not end:
             raise TemplateError("an action has no end")
         return body, end
 
-    def _action(self, word: str, rest: str, text: str) -> Step:
+    def _parse_action(self, word: str, rest: str, text: str) -> Step:
         match word:
             case "if" | "with":
-                return self._branch(rest, is_with=word == "with")
+                return self._parse_conditional(rest, is_with=word == "with")
             case "range":
-                return self._range(rest)
+                return self._parse_range(rest)
             case "break":
                 return lambda _: _raise(_Break())
             case "continue":
                 return lambda _: _raise(_Continue())
             case "define" | "template" | "block":
                 raise TemplateError(f"{word} is not supported")
-        names, value = Expression(text).pipeline()
+        names, value = ExpressionParser(text).parse_pipeline()
         if names:
             return value
 
-        return lambda state: state.write(show(value(state)))
+        return lambda state: state.write(format_like_go(value(state)))
 
-    def _branch(self, condition: str, *, is_with: bool) -> Step:
-        _, value = Expression(condition).pipeline()
-        body, end = self._inner()
-        otherwise: Step = _sequence(())
+    def _parse_conditional(self, condition: str, *, is_with: bool) -> Step:
+        _, value = ExpressionParser(condition).parse_pipeline()
+        body, end = self._parse_closed_block()
+        otherwise: Step = _combine_steps(())
         if end.startswith("else"):
             word, _, rest = end.removeprefix("else").strip().partition(" ")
             if word:
-                otherwise = self._branch(rest, is_with=word == "with")
+                otherwise = self._parse_conditional(rest, is_with=word == "with")
             else:
-                otherwise, end = self._inner()
+                otherwise, end = self._parse_closed_block()
 
-        def run(state: State) -> None:
-            with _scope(state, state.dot):
+        def run(state: RenderState) -> None:
+            with _enter_scope(state, state.dot):
                 found = value(state)
                 if not found:
                     otherwise(state)
                 elif is_with:
-                    with _scope(state, found):
+                    with _enter_scope(state, found):
                         body(state)
                 else:
                     body(state)
 
         return run
 
-    def _range(self, code: str) -> Step:
-        names, value = Expression(code).pipeline()
-        body, end = self._inner()
-        otherwise: Step = _sequence(())
+    def _parse_range(self, code: str) -> Step:
+        names, value = ExpressionParser(code).parse_pipeline()
+        body, end = self._parse_closed_block()
+        otherwise: Step = _combine_steps(())
         if end == "else":
-            otherwise, _ = self._inner()
+            otherwise, _ = self._parse_closed_block()
 
-        def run(state: State) -> None:
-            with _scope(state, state.dot) as scope:
-                items = list(_items(value(state)))
+        def run(state: RenderState) -> None:
+            with _enter_scope(state, state.dot) as scope:
+                items = list(_iter_range_items(value(state)))
                 if not items:
                     otherwise(state)
                 for key, item in items:
                     scope.update(zip(names, (key, item) if len(names) > 1 else (item,), strict=False))
                     try:
-                        with suppress(_Continue), _scope(state, item):
+                        with suppress(_Continue), _enter_scope(state, item):
                             body(state)
                     except _Break:
                         break
@@ -155,7 +161,7 @@ class _Parts:
 
 
 @contextmanager
-def _scope(state: State, dot: Any) -> Iterator[dict[str, Any]]:
+def _enter_scope(state: RenderState, dot: Any) -> Iterator[dict[str, Any]]:
     """Enters a scope with its own variables and its own value of ``.``."""
     before, state.dot = state.dot, dot
     state.scopes.append({})
@@ -166,21 +172,21 @@ def _scope(state: State, dot: Any) -> Iterator[dict[str, Any]]:
         state.dot = before
 
 
-def _items(value: Any) -> Iterator[tuple[Any, Any]]:
+def _iter_range_items(value: Any) -> Iterator[tuple[Any, Any]]:
     if isinstance(value, dict):
         yield from sorted(value.items())
     elif isinstance(value, int) and not isinstance(value, bool):
         yield from enumerate(range(min(value, MAX_STEPS)))
     elif value is not None:
         if not isinstance(value, list | tuple):
-            raise TemplateError(f"range can't iterate over {show(value)}")
+            raise TemplateError(f"range can't iterate over {format_like_go(value)}")
         yield from enumerate(value)
 
 
-def _sequence(steps: Sequence[Step]) -> Step:
-    def run(state: State) -> None:
+def _combine_steps(steps: Sequence[Step]) -> Step:
+    def run(state: RenderState) -> None:
         for step in steps:
-            state.step()
+            state.count_step()
             step(state)
 
     return run

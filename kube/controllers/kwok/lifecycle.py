@@ -14,7 +14,7 @@ from kube.apimachinery.quantity import NANO
 from kube.apimachinery.time import TimeError, duration_seconds, to_seconds
 from kube.apimachinery.yaml import yaml_to_json
 from kube.cel.errors import EvaluationError
-from kube.controllers.kwok.expressions import Conditions, Queries
+from kube.controllers.kwok.expressions import CelEvaluator, JqQueries
 from kube.controllers.kwok.go_template import render
 from kube.controllers.kwok.stage import CEL, JQ, ExpressionFrom, Finalizers, Stage, StagePatch
 from kube.controllers.kwok.template_expressions import Functions
@@ -22,21 +22,21 @@ from kube.controllers.kwok.template_expressions import Functions
 _UNSET: Final = -1
 
 
-class Subject:
+class EvaluatedObject:
     """An object together with the results of the Stage expressions for it."""
 
     def __init__(
-        self, encoded: bytes, found: Mapping[str, Sequence[Any] | None], conditions: Conditions
+        self, encoded: bytes, found: Mapping[str, Sequence[Any] | None], conditions: CelEvaluator
     ) -> None:
         """``found`` maps each jq expression to its results."""
         self.tree: dict[str, Any] = msgspec.json.decode(encoded)
         self._found = found
         self._conditions = conditions
 
-    def query(self, expression: str) -> Sequence[Any] | None:
+    def jq_results(self, expression: str) -> Sequence[Any] | None:
         return self._found[expression]
 
-    def cel(self, expression: str) -> Any:
+    def evaluate_cel(self, expression: str) -> Any:
         """Raises EvaluationError."""
         return self._conditions.evaluate(expression, self.tree)
 
@@ -44,47 +44,49 @@ class Subject:
 class Lifecycle:
     """The Stages for one kind."""
 
-    def __init__(self, stages: Iterable[Stage], conditions: Conditions) -> None:
+    def __init__(self, stages: Iterable[Stage], conditions: CelEvaluator) -> None:
         """Raises ExpressionError."""
         self.stages = [stage for stage in stages if stage.spec.selector is not None]
         self.conditions = conditions
         queries = []
-        for each in _expressions(self.stages):
+        for each in _iter_expressions(self.stages):
             if isinstance(each, CEL):
                 conditions.check(each.expression)
             else:
                 queries.append(each)
-        self.queries = Queries(queries)
+        self.queries = JqQueries(queries)
 
-    def next(self, subject: Subject, chance: random.Random) -> Stage | None:
+    def select_stage(self, subject: EvaluatedObject, chance: random.Random) -> Stage | None:
         """Picks a matching Stage at random by weight. Stages with an invalid weight are picked only as a last
         resort.
         """
-        fitting = [stage for stage in self.stages if _fits(stage, subject)]
+        fitting = [stage for stage in self.stages if _stage_matches(stage, subject)]
         if len(fitting) < 2:
             return fitting[0] if fitting else None
-        weights = [_weight(stage, subject) for stage in fitting]
+        weights = [_compute_weight(stage, subject) for stage in fitting]
         if not any(weight > 0 for weight in weights):
             known = [stage for stage, weight in zip(fitting, weights, strict=True) if weight != _UNSET]
             return chance.choice(known or fitting)
         return chance.choices(fitting, [max(weight, 0) for weight in weights])[0]
 
 
-def delay(stage: Stage, subject: Subject, now: float, chance: random.Random) -> float:
+def compute_stage_delay(stage: Stage, subject: EvaluatedObject, now: float, chance: random.Random) -> float:
     """Returns the seconds until the Stage runs."""
     spec = stage.spec.delay
-    shortest = _seconds(spec.duration_milliseconds or 0, spec.duration_from, subject, now)
+    shortest = _resolve_duration(spec.duration_milliseconds or 0, spec.duration_from, subject, now)
     if shortest is None:
         return 0.0
     longest = None
     if spec.jitter_duration_milliseconds is not None or spec.jitter_duration_from is not None:
-        longest = _seconds(spec.jitter_duration_milliseconds, spec.jitter_duration_from, subject, now)
+        longest = _resolve_duration(
+            spec.jitter_duration_milliseconds, spec.jitter_duration_from, subject, now
+        )
     if longest is None:
         return max(shortest, 0.0)
     return max(longest if longest <= shortest else chance.uniform(shortest, longest), 0.0)
 
 
-def patch_of(patch: StagePatch, subject: Subject, functions: Functions) -> Any:
+def render_patch(patch: StagePatch, subject: EvaluatedObject, functions: Functions) -> Any:
     """Renders the patch template and nests it under ``patch.root``. Raises TemplateError or YamlError."""
     found = msgspec.json.decode(
         yaml_to_json(render(patch.template.strip(), subject.tree, functions).encode())
@@ -96,13 +98,13 @@ def patch_of(patch: StagePatch, subject: Subject, functions: Functions) -> Any:
     return {patch.root: found}
 
 
-def changed_finalizers(finalizers: Finalizers, present: Sequence[str]) -> list[str]:
+def apply_finalizer_changes(finalizers: Finalizers, present: Sequence[str]) -> list[str]:
     removed = {each.value for each in finalizers.remove}
     kept = [] if finalizers.empty else [each for each in present if each not in removed]
     return [*kept, *[each.value for each in finalizers.add if each.value not in kept]]
 
 
-def _expressions(stages: Iterable[Stage]) -> Iterator[str | CEL]:
+def _iter_expressions(stages: Iterable[Stage]) -> Iterator[str | CEL]:
     """Yields all expressions in the Stages, with jq expressions as strings."""
     for stage in stages:
         spec = stage.spec
@@ -110,14 +112,14 @@ def _expressions(stages: Iterable[Stage]) -> Iterator[str | CEL]:
             yield each.cel or each.condition.key
         for source in (spec.weight_from, spec.delay.duration_from, spec.delay.jitter_duration_from):
             if source is not None:
-                yield source.cel or _query_of(source)
+                yield source.cel or _jq_expression(source)
 
 
-def _query_of(source: ExpressionFrom) -> str:
+def _jq_expression(source: ExpressionFrom) -> str:
     return source.expression_from if source.jq is None else source.jq.expression
 
 
-def _fits(stage: Stage, subject: Subject) -> bool:
+def _stage_matches(stage: Stage, subject: EvaluatedObject) -> bool:
     selector = stage.spec.selector
     assert selector is not None
     metadata: Mapping[str, Any] = subject.tree["metadata"]
@@ -125,21 +127,23 @@ def _fits(stage: Stage, subject: Subject) -> bool:
         selector.match_labels.items() <= metadata.get("labels", {}).items()
         and selector.match_annotations.items() <= metadata.get("annotations", {}).items()
         and all(
-            _holds(each.condition, subject) if each.cel is None else _is_true(each.cel.expression, subject)
+            _jq_condition_holds(each.condition, subject)
+            if each.cel is None
+            else _cel_condition_holds(each.cel.expression, subject)
             for each in selector.match_expressions
         )
     )
 
 
-def _is_true(expression: str, subject: Subject) -> bool:
+def _cel_condition_holds(expression: str, subject: EvaluatedObject) -> bool:
     try:
-        return subject.cel(expression) is True
+        return subject.evaluate_cel(expression) is True
     except EvaluationError:
         return False
 
 
-def _holds(condition: JQ, subject: Subject) -> bool:
-    found = subject.query(condition.key) or ()
+def _jq_condition_holds(condition: JQ, subject: EvaluatedObject) -> bool:
+    found = subject.jq_results(condition.key) or ()
     texts = [str(value).lower() if isinstance(value, bool) else str(value) for value in found]
     match condition.operator:
         case "In":
@@ -151,11 +155,11 @@ def _holds(condition: JQ, subject: Subject) -> bool:
     return not texts
 
 
-def _weight(stage: Stage, subject: Subject) -> int:
+def _compute_weight(stage: Stage, subject: EvaluatedObject) -> int:
     spec = stage.spec
     if spec.weight_from is None:
         return spec.weight
-    found = _value(spec.weight_from, subject)
+    found = _evaluate_source(spec.weight_from, subject)
     if found is None:
         return spec.weight
     try:
@@ -164,23 +168,23 @@ def _weight(stage: Stage, subject: Subject) -> int:
         return _UNSET
 
 
-def _value(source: ExpressionFrom, subject: Subject) -> Any:
+def _evaluate_source(source: ExpressionFrom, subject: EvaluatedObject) -> Any:
     """Returns the expression's value, or None if it has no result or fails."""
     if source.cel is not None:
         with suppress(EvaluationError):
-            return subject.cel(source.cel.expression)
+            return subject.evaluate_cel(source.cel.expression)
         return None
-    return next(iter(subject.query(_query_of(source)) or ()), None)
+    return next(iter(subject.jq_results(_jq_expression(source)) or ()), None)
 
 
-def _seconds(
-    milliseconds: int | None, source: ExpressionFrom | None, subject: Subject, now: float
+def _resolve_duration(
+    milliseconds: int | None, source: ExpressionFrom | None, subject: EvaluatedObject, now: float
 ) -> float | None:
     """Returns a delay in seconds, from a fixed duration or from an expression that gives a duration or
     timestamp. Returns None if there is no value.
     """
     default = None if milliseconds is None else milliseconds / 1000
-    found = None if source is None else _value(source, subject)
+    found = None if source is None else _evaluate_source(source, subject)
     if source is not None and source.cel is not None and isinstance(found, int | float):
         return found / NANO  # a CEL duration or a number of nanoseconds
     if not isinstance(found, str):

@@ -13,8 +13,8 @@ from kube.client.events import NORMAL
 from kube.client.interface import Patch
 from kube.client.typed import PATCH_TYPES
 from kube.controllers.framework.interface import Environment
-from kube.controllers.kwok.addresses import Addresses
-from kube.controllers.kwok.lifecycle import Subject, changed_finalizers, patch_of
+from kube.controllers.kwok.addresses import PodIPAllocator
+from kube.controllers.kwok.lifecycle import EvaluatedObject, apply_finalizer_changes, render_patch
 from kube.controllers.kwok.stage import StagePatch, Step
 
 VERSION: Final = "v0.8.0"
@@ -35,37 +35,41 @@ _CONDITIONS: Final = [
 ]
 
 
-class StagePlayer:
+class StageExecutor:
     def __init__(self, environment: Environment, of_node: Callable[[str], str]) -> None:
         """``of_node`` returns the IP address of a node, or ""."""
         self._environment = environment
         self._client = environment.client
         self._resources = environment.client.resources
-        self._of_node = of_node
+        self._get_node_ip = of_node
         self._started = from_seconds(environment.now())
         listers = environment.listers
-        self.addresses = Addresses(listers.lister(Node), listers.lister(Pod), of_node)
+        self.addresses = PodIPAllocator(listers.lister(Node), listers.lister(Pod), of_node)
 
-    async def play(self, step: Step, gvr: tuple[str, str, str], obj: Any, subject: Subject) -> None:
+    async def execute_step(
+        self, step: Step, gvr: tuple[str, str, str], obj: Any, subject: EvaluatedObject
+    ) -> None:
         """Executes one step. Raises ApiError, or ValueError for an invalid template."""
         metadata, client = obj.metadata, self._client
         if step.event is not None:
             type_ = step.event.type or NORMAL
             self._environment.recorder.event(obj, type_, step.event.reason, step.event.message)
         if step.finalizers is not None:
-            wanted = changed_finalizers(step.finalizers, metadata.finalizers)
+            wanted = apply_finalizer_changes(step.finalizers, metadata.finalizers)
             if wanted != list(metadata.finalizers):
                 body = {"metadata": {"finalizers": wanted or None}}
                 await client.patch(gvr, metadata.name, body, type="merge", namespace=metadata.namespace)
         if step.delete:
             await client.delete(gvr, metadata.name, namespace=metadata.namespace, grace_period_seconds=0)
         elif step.patch is not None:
-            body = patch_of(step.patch, subject, self._functions(obj))
-            await self._patch(gvr, metadata, step.patch, body)
+            body = render_patch(step.patch, subject, self._template_functions(obj))
+            await self._patch_object(gvr, metadata, step.patch, body)
         elif step.apply is not None:
-            await self._apply(step.apply, patch_of(step.apply, subject, self._functions(obj)), metadata)
+            await self._apply_object(
+                step.apply, render_patch(step.apply, subject, self._template_functions(obj)), metadata
+            )
 
-    async def _patch(
+    async def _patch_object(
         self, gvr: tuple[str, str, str], metadata: ObjectMeta, patch: StagePatch, body: Any
     ) -> None:
         type_ = patch.type or ("strategic" if gvr in (_NODES, _PODS) else "merge")
@@ -77,7 +81,7 @@ class StagePlayer:
             subresource=patch.subresource,
         )
 
-    async def _apply(self, patch: StagePatch, body: Any, metadata: ObjectMeta) -> None:
+    async def _apply_object(self, patch: StagePatch, body: Any, metadata: ObjectMeta) -> None:
         """Creates or updates the object that a template describes, using server-side apply."""
         row = self._resources.by_api_version(str(body.get("apiVersion")), str(body.get("kind")))
         if row is None:
@@ -93,8 +97,8 @@ class StagePlayer:
             force=True,
         )
 
-    def _functions(self, obj: Any) -> dict[str, Callable[..., Any]]:
-        name, of_pod = obj.metadata.name, self.addresses.of_pod
+    def _template_functions(self, obj: Any) -> dict[str, Callable[..., Any]]:
+        name, of_pod = obj.metadata.name, self.addresses.get_pod_ip
         return {
             "Now": lambda: from_seconds(self._environment.now()),
             "StartTime": lambda: self._started,
@@ -102,9 +106,9 @@ class StagePlayer:
             "NodeConditions": lambda: _CONDITIONS,
             "NodeName": lambda: name,
             "NodePort": lambda: None,
-            "NodeIP": partial(self._of_node, name),
-            "NodeIPWith": self._of_node,
-            "NodeIPsWith": lambda node: [each for each in (self._of_node(node),) if each],
+            "NodeIP": partial(self._get_node_ip, name),
+            "NodeIPWith": self._get_node_ip,
+            "NodeIPsWith": lambda node: [each for each in (self._get_node_ip(node),) if each],
             "PodIPWith": of_pod,
             "PodIPsWith": lambda *pod: [each for each in (of_pod(*pod),) if each],
         }

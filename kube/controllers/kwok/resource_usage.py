@@ -13,21 +13,21 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from kube.api.apiextensions.custom_object import tree_of
+from kube.api.apiextensions.custom_object import to_json_tree
 from kube.api.types.core_v1 import Container, Node, Pod
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.quantity import NANO, QuantityError, parse_quantity
-from kube.apimachinery.serializer import encode, prepared
+from kube.apimachinery.serializer import encode, ensure_decoder
 from kube.base.cache import memoize
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.cel.environment import Environment
 from kube.cel.errors import CompileError, EvaluationError
 from kube.cel.types import DYN
-from kube.controllers.kwok.cel_functions import functions, with_numbers
+from kube.controllers.kwok.cel_functions import build_cel_functions, convert_quantities
 from kube.cri.simulated.behaviour import PREFIX
 
-OF_PODS: Final = "resourceusages"
-OF_CLUSTER: Final = "clusterresourceusages"
+RESOURCE_USAGES: Final = "resourceusages"
+CLUSTER_RESOURCE_USAGES: Final = "clusterresourceusages"
 _CACHE_SIZE: Final = 4096
 """The number of compiled expressions to cache."""
 
@@ -36,7 +36,7 @@ class UsageError(ValueError):
     """A ResourceUsage or ClusterResourceUsage is invalid."""
 
 
-class Value(Struct, frozen=True):
+class UsageValue(Struct, frozen=True):
     """A usage amount, given as either a fixed ``value`` or a CEL ``expression``."""
 
     value: str | int | float | None = None
@@ -49,7 +49,7 @@ class Usage(Struct, frozen=True):
     """
 
     containers: tuple[str, ...] = ()
-    usage: Mapping[str, Value] = EMPTY_MAP
+    usage: Mapping[str, UsageValue] = EMPTY_MAP
 
 
 class Selector(Struct, frozen=True, rename="camel"):
@@ -67,47 +67,51 @@ class UsageSpec(Struct, frozen=True):
 class UsageRules:
     """Computes container usage, in CPU cores and bytes."""
 
-    def __init__(self, now: Callable[[], float], chance: Chance) -> None:
+    def __init__(self, now: Callable[[], float], chance: SeededRandom) -> None:
         variables = dict.fromkeys(("pod", "node", "container"), DYN)
-        self._program = memoize(_CACHE_SIZE)(Environment(variables, functions=functions(now, chance)).compile)
+        self._program = memoize(_CACHE_SIZE)(
+            Environment(variables, functions=build_cel_functions(now, chance)).compile
+        )
         self._of_pods: dict[tuple[str, str], UsageSpec] = {}
         self._of_cluster: tuple[UsageSpec, ...] = ()
 
-    def take(self, plural: str, objects: Iterable[Any]) -> list[tuple[Any, str]]:
+    def replace_rules(self, plural: str, objects: Iterable[Any]) -> list[tuple[Any, str]]:
         """Replaces all rules of the resource ``plural``. Returns the invalid objects with their error messages."""
         found: dict[tuple[str, str], UsageSpec] = {}
         mistakes = []
         for obj in sorted(objects, key=lambda each: str(each.metadata.name)):
             try:
-                found[obj.metadata.namespace, obj.metadata.name] = self._read(tree_of(obj).get("spec") or {})
+                found[obj.metadata.namespace, obj.metadata.name] = self._parse_spec(
+                    to_json_tree(obj).get("spec") or {}
+                )
             except UsageError as error:
                 mistakes.append((obj, str(error)))
-        if plural == OF_PODS:
+        if plural == RESOURCE_USAGES:
             self._of_pods = found
         else:
             self._of_cluster = tuple(found.values())
         return mistakes
 
-    def of(self, pod: Pod, node: Node, container: str) -> dict[str, float]:
+    def container_usage(self, pod: Pod, node: Node, container: str) -> dict[str, float]:
         """Returns a container's usage per resource. A resource is omitted if it has no rule, if its
         expression fails, or if a pod annotation sets it.
         """
         found, metadata = {}, pod.metadata
         variables: dict[str, Any] = {}
-        for resource, given in self._find(metadata.namespace, metadata.name, container).items():
+        for resource, given in self._find_rule(metadata.namespace, metadata.name, container).items():
             if any(key.startswith(f"{PREFIX}{resource}-usage") for key in metadata.annotations):
                 continue
             if given.value is not None:
                 found[resource] = parse_quantity(str(given.value)) / NANO
             elif given.expression is not None:
-                variables = variables or _variables(pod, node, container)
+                variables = variables or _build_cel_variables(pod, node, container)
                 try:
-                    found[resource] = self._evaluate(given.expression, variables)
+                    found[resource] = self._evaluate_expression(given.expression, variables)
                 except EvaluationError:
                     continue
         return found
 
-    def _find(self, namespace: str, name: str, container: str) -> Mapping[str, Value]:
+    def _find_rule(self, namespace: str, name: str, container: str) -> Mapping[str, UsageValue]:
         """Finds the rule for a container. A ResourceUsage named after the pod takes precedence over
         ClusterResourceUsages.
         """
@@ -123,17 +127,17 @@ class UsageRules:
                 return usage.usage
         return EMPTY_MAP
 
-    def _evaluate(self, expression: str, variables: Mapping[str, Any]) -> float:
+    def _evaluate_expression(self, expression: str, variables: Mapping[str, Any]) -> float:
         """Raises EvaluationError."""
         result, _ = self._program(expression).evaluate(variables)
         if not isinstance(result, int | float) or not isfinite(result):
             raise EvaluationError(f"{expression} is not a finite number")
         return float(result)
 
-    def _read(self, tree: Any) -> UsageSpec:
+    def _parse_spec(self, tree: Any) -> UsageSpec:
         """Parses and validates a usage spec. Raises UsageError."""
         try:
-            spec = msgspec.convert(tree, prepared(UsageSpec))
+            spec = msgspec.convert(tree, ensure_decoder(UsageSpec))
             for given in [value for usage in spec.usages for value in usage.usage.values()]:
                 if given.value is not None:
                     parse_quantity(str(given.value))
@@ -144,19 +148,19 @@ class UsageRules:
         return spec
 
 
-def _variables(pod: Pod, node: Node, container: str) -> dict[str, Any]:
+def _build_cel_variables(pod: Pod, node: Node, container: str) -> dict[str, Any]:
     named = next((each for each in pod.spec.containers if each.name == container), Container())
     return {
-        name: with_numbers(_complete(obj))
+        name: convert_quantities(_to_dict_with_defaults(obj))
         for name, obj in (("pod", pod), ("node", node), ("container", named))
     }
 
 
-def _complete(obj: Struct) -> dict[str, Any]:
+def _to_dict_with_defaults(obj: Struct) -> dict[str, Any]:
     """Returns the object as a dict in which unset fields, including nested ones, have zero values, so that
     expressions can refer to them.
     """
-    zero = _zero(obj.__class__)
+    zero = _zero_values(obj.__class__)
     tree: dict[str, Any] = msgspec.json.decode(encode(obj))
     return zero | {
         name: zero[name] | value if isinstance(zero[name], dict) else value for name, value in tree.items()
@@ -164,9 +168,11 @@ def _complete(obj: Struct) -> dict[str, Any]:
 
 
 @cache
-def _zero(kind: type[Struct]) -> dict[str, Any]:
+def _zero_values(kind: type[Struct]) -> dict[str, Any]:
     empty = kind()
     return {
-        name: _zero(value.__class__) if isinstance(value, Struct) else msgspec.json.decode(encode(value))
+        name: _zero_values(value.__class__)
+        if isinstance(value, Struct)
+        else msgspec.json.decode(encode(value))
         for name, value in zip(kind.__struct_encode_fields__, astuple(empty), strict=True)
     }

@@ -98,7 +98,7 @@ class Step(Struct, frozen=True):
     """A template for another complete object, which is created or updated."""
 
 
-class Next(Struct, frozen=True, rename="camel"):
+class StageNext(Struct, frozen=True, rename="camel"):
     """The legacy form of a Stage's ``steps``."""
 
     event: StageEvent | None = None
@@ -130,7 +130,7 @@ class StageSpec(Struct, frozen=True, rename="camel"):
     weight: int = 0
     weight_from: ExpressionFrom | None = None
     delay: Delay = Delay()
-    next: Next | None = None
+    next: StageNext | None = None
     steps: tuple[Step, ...] = ()
     immediate_next_stage: bool = False
 

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NoReturn
 
-from kube.controllers.kwok.template_functions import FUNCTIONS, TemplateError, show
+from kube.controllers.kwok.template_functions import FUNCTIONS, TemplateError, format_like_go
 
 MAX_OUTPUT: Final = 1_000_000
 """The maximum number of characters that a template may produce."""
@@ -23,7 +23,7 @@ _TOKEN: Final = re.compile(
 )
 
 
-class State:
+class RenderState:
     """The state of one rendering. ``scopes`` holds the variables, with the innermost scope last."""
 
     def __init__(self, data: Any, functions: Functions) -> None:
@@ -40,12 +40,12 @@ class State:
             raise TemplateError(f"the template writes more than {MAX_OUTPUT} characters")
         self.output.append(text)
 
-    def step(self) -> None:
+    def count_step(self) -> None:
         self._steps += 1
         if self._steps > MAX_STEPS:
             raise TemplateError(f"the template takes more than {MAX_STEPS} steps")
 
-    def variable(self, name: str) -> dict[str, Any]:
+    def find_variable_scope(self, name: str) -> dict[str, Any]:
         scope: dict[str, Any]
         for scope in reversed(self.scopes):
             if name in scope:
@@ -53,11 +53,11 @@ class State:
         raise TemplateError(f"undefined variable {name}")
 
 
-Value = Callable[[State], Any]
-Step = Callable[[State], None]
+Value = Callable[[RenderState], Any]
+Step = Callable[[RenderState], None]
 
 
-class Expression:
+class ExpressionParser:
     """Parses the code of one action into a function of the rendering state."""
 
     def __init__(self, code: str) -> None:
@@ -67,37 +67,37 @@ class Expression:
         while position < len(code.rstrip()):
             found = _TOKEN.match(code, position)
             if found is None:
-                self._fail()
+                self._raise_syntax_error()
             assert found.lastgroup is not None
             self._tokens.append((found.lastgroup, found[found.lastgroup], bool(found["space"])))
             position = found.end()
         self._at = 0
 
-    def _fail(self) -> NoReturn:
+    def _raise_syntax_error(self) -> NoReturn:
         raise TemplateError(f"unexpected syntax in {{{{{self._code}}}}}")
 
     def _peek(self) -> tuple[str, str, bool]:
         return self._tokens[self._at] if self._at < len(self._tokens) else ("end", "", True)
 
-    def pipeline(self) -> tuple[list[str], Value]:
+    def parse_pipeline(self) -> tuple[list[str], Value]:
         """Returns the names of the assigned variables and the compiled pipeline. Raises TemplateError."""
-        names = self._variables()
-        value = self._pipe()
+        names = self._parse_assignment()
+        value = self._parse_commands()
         if self._peek()[0] != "end":
-            self._fail()
+            self._raise_syntax_error()
         if not names:
             return [], value
         declares = names.pop() == ":="
 
-        def assign(state: State) -> Any:
+        def assign(state: RenderState) -> Any:
             found = value(state)
-            scope = state.scopes[-1] if declares else state.variable(names[-1])
+            scope = state.scopes[-1] if declares else state.find_variable_scope(names[-1])
             scope[names[-1]] = found
             return found
 
         return names, assign
 
-    def _variables(self) -> list[str]:
+    def _parse_assignment(self) -> list[str]:
         """Parses a prefix such as ``$a, $b :=``. Returns the names followed by the operator, or an empty list
         if there is no assignment.
         """
@@ -110,60 +110,60 @@ class Expression:
             if kind == "variable":
                 names.append(text)
             elif text != ",":
-                self._fail()
+                self._raise_syntax_error()
             self._at += 1
         self._at += 1
         return [*names, signs[0]]
 
-    def _pipe(self) -> Value:
-        value = self._command(None)
+    def _parse_commands(self) -> Value:
+        value = self._parse_command(None)
         while self._peek()[1] == "|" and self._peek()[0] == "sign":
             self._at += 1
-            value = self._command(value)
+            value = self._parse_command(value)
         return value
 
-    def _command(self, last: Value | None) -> Value:
+    def _parse_command(self, last: Value | None) -> Value:
         """Parses a function call or a single operand. ``last`` is the piped value, which becomes the call's
         final argument.
         """
         kind, name, _ = self._peek()
         if kind == "word" and name not in _CONSTANTS:
             self._at += 1
-            arguments = list(self._arguments())
-            return _call(name, [*arguments, last] if last is not None else arguments)
-        value = self._operand()
-        if last is not None or value is None or next(self._arguments(), None) is not None:
-            self._fail()
+            arguments = list(self._parse_arguments())
+            return _compile_call(name, [*arguments, last] if last is not None else arguments)
+        value = self._parse_operand()
+        if last is not None or value is None or next(self._parse_arguments(), None) is not None:
+            self._raise_syntax_error()
         return value
 
-    def _arguments(self) -> Iterator[Value]:
-        while (value := self._operand()) is not None:
+    def _parse_arguments(self) -> Iterator[Value]:
+        while (value := self._parse_operand()) is not None:
             yield value
 
-    def _operand(self) -> Value | None:
+    def _parse_operand(self) -> Value | None:
         kind, text, _ = self._peek()
         if kind == "end" or (kind == "sign" and text not in ("(", ".")):
             return None
         self._at += 1
         value: Value
         if kind == "field":
-            value = _field(lambda state: state.dot, text)
+            value = _compile_field_access(lambda state: state.dot, text)
         elif kind == "variable":
-            value = lambda state: state.variable(text)[text]  # noqa: E731  # each branch builds a closure
+            value = lambda state: state.find_variable_scope(text)[text]  # noqa: E731  # each branch builds a closure
         elif text == "(" and kind == "sign":
-            value = self._pipe()
+            value = self._parse_commands()
             if self._peek()[1] != ")":
-                self._fail()
+                self._raise_syntax_error()
             self._at += 1
         elif text == "." and kind == "sign":
             value = lambda state: state.dot  # noqa: E731  # each branch builds a closure
         elif kind == "word" and text not in _CONSTANTS:
-            value = _call(text, [])
+            value = _compile_call(text, [])
         else:
-            constant = _constant(kind, text)
+            constant = _parse_constant(kind, text)
             value = lambda _: constant  # noqa: E731  # each branch builds a closure
         while self._peek()[0] == "field" and not self._peek()[2]:
-            value = _field(value, self._peek()[1])
+            value = _compile_field_access(value, self._peek()[1])
             self._at += 1
         return value
 
@@ -171,7 +171,7 @@ class Expression:
 _CONSTANTS: Final = {"true": True, "false": False, "nil": None}
 
 
-def _constant(kind: str, text: str) -> Any:
+def _parse_constant(kind: str, text: str) -> Any:
     match kind:
         case "string":
             return json.loads(text)
@@ -182,22 +182,22 @@ def _constant(kind: str, text: str) -> Any:
     return _CONSTANTS[text]
 
 
-def _field(value: Value, name: str) -> Value:
+def _compile_field_access(value: Value, name: str) -> Value:
     key = name[1:]
 
-    def read(state: State) -> Any:
+    def read_field(state: RenderState) -> Any:
         found = value(state)
         if found is None or isinstance(found, dict):
             return None if found is None else found.get(key)
-        raise TemplateError(f"can't evaluate field {key} in {show(found)}")
+        raise TemplateError(f"can't evaluate field {key} in {format_like_go(found)}")
 
-    return read
+    return read_field
 
 
-def _call(name: str, arguments: Sequence[Value]) -> Value:
+def _compile_call(name: str, arguments: Sequence[Value]) -> Value:
     if name in ("and", "or"):
 
-        def decide(state: State) -> Any:
+        def short_circuit(state: RenderState) -> Any:
             found = None
             for argument in arguments:
                 found = argument(state)
@@ -205,13 +205,13 @@ def _call(name: str, arguments: Sequence[Value]) -> Value:
                     break
             return found
 
-        return decide
+        return short_circuit
 
-    def call(state: State) -> Any:
+    def call(state: RenderState) -> Any:
         function = state.functions.get(name) or FUNCTIONS.get(name)
         if function is None:
             raise TemplateError(f"function {name} is not defined")
-        state.step()
+        state.count_step()
         values = [argument(state) for argument in arguments]
         try:
             return function(*values)

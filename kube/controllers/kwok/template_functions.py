@@ -14,7 +14,7 @@ class TemplateError(ValueError):
     """A template cannot be rendered."""
 
 
-def show(value: Any) -> str:
+def format_like_go(value: Any) -> str:
     """Formats a value as Go prints it."""
     match value:
         case str():
@@ -26,9 +26,11 @@ def show(value: Any) -> str:
         case float():
             return f"{value:g}"
         case list() | tuple():
-            return f"[{' '.join(map(show, value))}]"
+            return f"[{' '.join(map(format_like_go, value))}]"
         case dict():
-            return f"map[{' '.join([f'{key}:{show(each)}' for key, each in sorted(value.items())])}]"
+            return (
+                f"map[{' '.join([f'{key}:{format_like_go(each)}' for key, each in sorted(value.items())])}]"
+            )
     return str(value)
 
 
@@ -46,7 +48,7 @@ def yaml(value: Any, indent: int = 0) -> str:
 def _printf(form: str, *values: Any) -> str:
     rest = iter(values)
 
-    def replaced(found: re.Match[str]) -> str:
+    def format_verb(found: re.Match[str]) -> str:
         flags, verb = found[1], found[2]
         if verb == "%":
             return "%"
@@ -54,12 +56,12 @@ def _printf(form: str, *values: Any) -> str:
             raise ValueError("the text gets too long")
         value = next(rest, None)
         if verb == "q":
-            return json.dumps(show(value))
+            return json.dumps(format_like_go(value))
         if verb in "dxXofeg" and isinstance(value, int | float):
             return f"%{flags}{verb}" % value
-        return f"%{flags}s" % show(value)
+        return f"%{flags}s" % format_like_go(value)
 
-    return re.sub(r"%([-+ 0#]*\d*(?:\.\d+)?)([a-zA-Z%])", replaced, form)
+    return re.sub(r"%([-+ 0#]*\d*(?:\.\d+)?)([a-zA-Z%])", format_verb, form)
 
 
 def _index(value: Any, *keys: Any) -> Any:
@@ -70,7 +72,7 @@ def _index(value: Any, *keys: Any) -> Any:
     return value
 
 
-def _number(value: Any) -> int:
+def _to_int(value: Any) -> int:
     if isinstance(value, str):
         return int(float(value)) if value else 0
     return int(value or 0)
@@ -107,8 +109,8 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "len": len,
     "index": _index,
     "slice": lambda value, start=0, end=None: value[start:end],
-    "print": lambda *values: "".join(map(show, values)),
-    "println": lambda *values: " ".join(map(show, values)) + "\n",
+    "print": lambda *values: "".join(map(format_like_go, values)),
+    "println": lambda *values: " ".join(map(format_like_go, values)) + "\n",
     "printf": _printf,
     # KWOK functions
     "Quote": quote,
@@ -118,9 +120,13 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "empty": lambda value: not value,
     "coalesce": lambda *values: next((value for value in values if value), None),
     "ternary": lambda yes, no, test: yes if test else no,
-    "quote": lambda *values: " ".join([json.dumps(show(value)) for value in values if value is not None]),
-    "squote": lambda *values: " ".join([f"'{show(value)}'" for value in values if value is not None]),
-    "toString": show,
+    "quote": lambda *values: " ".join(
+        [json.dumps(format_like_go(value)) for value in values if value is not None]
+    ),
+    "squote": lambda *values: " ".join(
+        [f"'{format_like_go(value)}'" for value in values if value is not None]
+    ),
+    "toString": format_like_go,
     "toJson": lambda value: json.dumps(value, separators=(",", ":")),
     "fromJson": json.loads,
     "upper": str.upper,
@@ -138,7 +144,7 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "repeat": _repeat,
     "indent": _indent,
     "nindent": lambda spaces, text: f"\n{_indent(spaces, text)}",
-    "join": lambda separator, values: separator.join(map(show, values)),
+    "join": lambda separator, values: separator.join(map(format_like_go, values)),
     "splitList": lambda separator, text: text.split(separator),
     "b64enc": lambda text: base64.b64encode(text.encode()).decode(),
     "b64dec": lambda text: base64.b64decode(text).decode(),
@@ -156,15 +162,15 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "hasKey": lambda values, key: key in values,
     "keys": lambda *maps: [key for each in maps for key in each],
     "values": lambda each: list(each.values()),
-    "int": _number,
-    "int64": _number,
+    "int": _to_int,
+    "int64": _to_int,
     "float64": float,
-    "add": lambda *values: sum(map(_number, values)),
-    "add1": lambda value: _number(value) + 1,
-    "sub": lambda first, second: _number(first) - _number(second),
-    "mul": lambda first, second: _number(first) * _number(second),
-    "div": lambda first, second: _number(first) // _number(second),
-    "mod": lambda first, second: _number(first) % _number(second),
-    "max": lambda *values: max(map(_number, values)),
-    "min": lambda *values: min(map(_number, values)),
+    "add": lambda *values: sum(map(_to_int, values)),
+    "add1": lambda value: _to_int(value) + 1,
+    "sub": lambda first, second: _to_int(first) - _to_int(second),
+    "mul": lambda first, second: _to_int(first) * _to_int(second),
+    "div": lambda first, second: _to_int(first) // _to_int(second),
+    "mod": lambda first, second: _to_int(first) % _to_int(second),
+    "max": lambda *values: max(map(_to_int, values)),
+    "min": lambda *values: min(map(_to_int, values)),
 }

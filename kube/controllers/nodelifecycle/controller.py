@@ -15,14 +15,31 @@ from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import Time, from_seconds
 from kube.base.logging import get_logger
 from kube.client.events import NORMAL, WARNING
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.framework.replacement import soonest
-from kube.controllers.nodelifecycle.health import Health, is_overdue, observe, unknown_conditions
-from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, not_ready, patch_status, to_mark_not_ready
-from kube.controllers.nodelifecycle.roster import Known, Roster
-from kube.controllers.nodelifecycle.taints import Changes, at_once, by_readiness, spared, write_taints
-from kube.controllers.nodelifecycle.zones import Rates, Zone, update_zones
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.framework.replacement import shortest_delay
+from kube.controllers.nodelifecycle.health import (
+    NodeHealth,
+    is_heartbeat_overdue,
+    mark_conditions_unknown,
+    update_health,
+)
+from kube.controllers.nodelifecycle.pods import (
+    BY_NODE,
+    INDEX,
+    filter_pods_to_mark_not_ready,
+    not_ready_condition,
+    patch_status,
+)
+from kube.controllers.nodelifecycle.roster import NodeTracker, ObservedNode
+from kube.controllers.nodelifecycle.taints import (
+    Changes,
+    immediate_taint_changes,
+    readiness_taint_changes,
+    remove_no_execute_changes,
+    write_taints,
+)
+from kube.controllers.nodelifecycle.zones import EvictionRates, Zone, update_zones
 
 _LOG: Final = get_logger(__name__)
 
@@ -31,7 +48,7 @@ MONITOR: Final = "monitor"
 TAINT: Final = "taint"
 NODE_PREFIX: Final = "node/"
 POD_PREFIX: Final = "pod/"
-LEAST_PAUSE: Final = 0.1
+MIN_PASS_INTERVAL: Final = 0.1
 """The minimum number of seconds between two monitoring passes."""
 TAINT_RETRY: Final = 0.05
 
@@ -44,7 +61,7 @@ class NodeLifecycleConfig(Struct, frozen=True, kw_only=True):
     monitor_period: float = 5.0
     monitor_grace_period: float = 50.0
     startup_grace_period: float = 60.0
-    rates: Rates = field(default_factory=Rates)
+    rates: EvictionRates = field(default_factory=EvictionRates)
     steady_nodes: frozenset[str] = frozenset()
     """The simulated nodes that send no heartbeats, and are therefore not monitored."""
 
@@ -65,38 +82,40 @@ class NodeLifecycleController:
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
         self._leases = environment.listers.lister(Lease)
-        self._roster = Roster(self._config.steady_nodes)
+        self._roster = NodeTracker(self._config.steady_nodes)
         self._known = self._roster.nodes
         self._zones: dict[str, Zone] = {}
         self._to_mark: dict[str, None] = {}
         """The nodes whose pods still have to be marked as not ready."""
         self._last_pass = float("-inf")
-        self._meter = Meter(environment.metrics, "node_collector")
+        self._meter = ControllerMetrics(environment.metrics, "node_collector")
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Node, self._node_changed),
-            Watch(Pod, self._pod_changed, INDEX),
-            Watch(Lease, self._lease_changed),
+            Watch(Node, self._keys_for_node),
+            Watch(Pod, self._keys_for_pod, INDEX),
+            Watch(Lease, self._on_lease_change),
         )
 
-    def _lease_changed(self, _: Lease | None, new: Lease | None) -> Iterable[str]:
+    def _on_lease_change(self, _: Lease | None, new: Lease | None) -> Iterable[str]:
         if new is not None and new.metadata.namespace == NODE_LEASES:
-            self._roster.renew(new, self._environment.monotonic())
+            self._roster.record_lease_renewal(new, self._environment.monotonic())
         return ()
 
-    def _node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
         if new is None:
             return (MONITOR,)
         key = f"{NODE_PREFIX}{new.metadata.name}"
         if old is None:
             return (MONITOR, key)
         name, ready = new.metadata.name, find_condition(new.status.conditions, NODE_READY)
-        self._roster.observe(name, ready, self._leases.get(NODE_LEASES, name), self._environment.monotonic())
+        self._roster.record_heartbeat(
+            name, ready, self._leases.get(NODE_LEASES, name), self._environment.monotonic()
+        )
         same = (
             old.spec.taints == new.spec.taints
             and old.spec.unschedulable == new.spec.unschedulable
-            and _statuses(old) == _statuses(new)
+            and _condition_statuses(old) == _condition_statuses(new)
         )
         if not same or old.metadata.labels != new.metadata.labels:
             self._environment.enqueue_after(MONITOR, self._config.monitor_period)
@@ -104,7 +123,7 @@ class NodeLifecycleController:
             return ()
         return (key,) if is_node_ready(old) == is_node_ready(new) else (MONITOR, key)
 
-    def _pod_changed(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         if new is None or not new.spec.node_name:
             return ()
         if old is not None and old.spec.node_name == new.spec.node_name:
@@ -116,50 +135,50 @@ class NodeLifecycleController:
 
     def differences(self) -> Iterable[str]:
         waiting = [name for zone in self._zones.values() for name in zone]
-        return left_behind({**self._known, **dict.fromkeys(waiting)}, self._nodes)
+        return describe_stale_keys({**self._known, **dict.fromkeys(waiting)}, self._nodes)
 
     async def reconcile(self, key: str) -> Result:
         if key == MONITOR:
-            return await self._monitor()
+            return await self._run_monitor_pass()
         if key == TAINT:
-            return await self._taint_pass()
+            return await self._apply_queued_taints()
         if key.startswith(NODE_PREFIX):
             if (node := self._nodes.get("", key.removeprefix(NODE_PREFIX))) is not None:
-                await self._taint(at_once, node)
+                await self._update_taints(immediate_taint_changes, node)
         else:
-            await self._pod_came(key.removeprefix(POD_PREFIX))
+            await self._sync_bound_pod(key.removeprefix(POD_PREFIX))
         return Result()
 
     @property
     def _now(self) -> Time:
         return from_seconds(self._environment.now())
 
-    async def _pod_came(self, key: str) -> None:
+    async def _sync_bound_pod(self, key: str) -> None:
         pod = self._pods.get_by_key(key)
         node = None if pod is None else self._nodes.get("", pod.spec.node_name)
         if pod is None or node is None or node.metadata.name not in self._known:
             return
         condition = find_condition(node.status.conditions, NODE_READY)
         if condition is not None and condition.status != "True":
-            await self._mark_pods((pod,))
+            await self._mark_pods_not_ready((pod,))
 
     # The monitoring pass over all nodes
 
-    async def _monitor(self) -> Result:
+    async def _run_monitor_pass(self) -> Result:
         now = self._environment.monotonic()
-        early = self._last_pass + min(LEAST_PAUSE, self._config.monitor_period) - now
+        early = self._last_pass + min(MIN_PASS_INTERVAL, self._config.monitor_period) - now
         if early > 0:
             return Result(early)
         self._last_pass = now
         try:
-            await self._look(now)
+            await self._monitor_node_health(now)
         finally:
             took = self._environment.monotonic() - now
             self._meter.observe("update_all_nodes_health_duration_seconds", took)
         self._environment.enqueue_after(TAINT, 0)
-        return Result(self._next_pass())
+        return Result(self._seconds_until_next_pass())
 
-    def _next_pass(self) -> float | None:
+    def _seconds_until_next_pass(self) -> float | None:
         """Returns the seconds until the next pass could have work to do, assuming that no node changes.
 
         Passes are aligned to multiples of the period, so the time at which a node is marked Unknown does not
@@ -173,59 +192,71 @@ class NodeLifecycleController:
             due = max(now, oldest + min(config.monitor_grace_period, config.startup_grace_period))
         return due - now + config.monitor_period - due % config.monitor_period
 
-    async def _look(self, now: float) -> None:
+    async def _monitor_node_health(self, now: float) -> None:
         """Updates the health of all nodes, along with their taints, their pods' readiness and the zone states."""
-        leases = self._leases.of_namespace(NODE_LEASES)
-        self._classify(self._nodes.list(), leases, now)
-        await self._all([partial(self._give_up, known) for known in self._overdue(now)])
+        leases = self._leases.objects_in_namespace(NODE_LEASES)
+        self._sync_known_nodes(self._nodes.list(), leases, now)
+        await self._gather_and_log_errors(
+            [partial(self._mark_node_unknown, known) for known in self._find_overdue_nodes(now)]
+        )
         unsettled = [self._known[name] for name in self._roster.unsettled]
-        to_taint = [known.node for known in unsettled if self._needs_taint(known)]
-        await self._all([partial(self._taint, by_readiness, node) for node in to_taint])
-        await self._all([partial(self._mark_pods_of, name) for name in tuple(self._to_mark)])
+        to_taint = [known.node for known in unsettled if self._queue_or_replace_taint(known)]
+        await self._gather_and_log_errors(
+            [partial(self._update_taints, readiness_taint_changes, node) for node in to_taint]
+        )
+        await self._gather_and_log_errors(
+            [partial(self._mark_node_pods_not_ready, name) for name in tuple(self._to_mark)]
+        )
         await self._handle_disruption(now)
 
-    def _classify(self, nodes: tuple[Node, ...], leases: Mapping[str, Lease], now: float) -> None:
+    def _sync_known_nodes(self, nodes: tuple[Node, ...], leases: Mapping[str, Lease], now: float) -> None:
         """Records new, changed and deleted nodes."""
-        for node in self._roster.changed(nodes):
+        for node in self._roster.iter_changed_nodes(nodes):
             name = node.metadata.name
             before = self._known.get(name)
             if before is not None and before.node is node:
                 continue
-            known = Known.of(node, Health(None, "", now) if before is None else before.health)
-            known.health = observe(known.health, known.ready, leases.get(name), now)
+            known = ObservedNode.from_node(
+                node, NodeHealth(None, "", now) if before is None else before.health
+            )
+            known.health = update_health(known.health, known.ready, leases.get(name), now)
             self._roster.put(known)
             if before is None:
-                self._say(node, "RegisteredNode", f"Registered Node {name} in Controller")
+                self._record_node_event(node, "RegisteredNode", f"Registered Node {name} in Controller")
             elif before.zone != known.zone:
-                self._zone(before.zone).remove(name)
+                self._get_or_create_zone(before.zone).remove_node(name)
         if len(self._known) == len(nodes):
             return
         names = {node.metadata.name for node in nodes}
         for name in [name for name in self._known if name not in names]:
             gone = self._known[name]
             self._roster.remove(name)
-            self._say(gone.node, "RemovingNode", f"Removing Node {name} from Controller")
+            self._record_node_event(gone.node, "RemovingNode", f"Removing Node {name} from Controller")
             self._to_mark.pop(name, None)
-            self._zone(gone.zone).remove(name)
+            self._get_or_create_zone(gone.zone).remove_node(name)
 
-    def _say(self, node: Node, reason: str, what: str) -> None:
+    def _record_node_event(self, node: Node, reason: str, what: str) -> None:
         message = f"Node {node.metadata.name} event: {what}"
-        self._environment.recorder.event(_reference(node), NORMAL, reason, message)
+        self._environment.recorder.event(_node_reference(node), NORMAL, reason, message)
 
-    def _zone(self, key: str) -> Zone:
+    def _get_or_create_zone(self, key: str) -> Zone:
         zone = self._zones.get(key)
         if zone is None:
             zone = self._zones[key] = Zone(self._config.rates, self._environment.monotonic())
             self._meter.inc("evictions_total", key, by=0)
         return zone
 
-    def _overdue(self, now: float) -> list[Known]:
+    def _find_overdue_nodes(self, now: float) -> list[ObservedNode]:
         """Returns the nodes whose last heartbeat is older than the grace period."""
         grace, startup = self._config.monitor_grace_period, self._config.startup_grace_period
-        silent = self._roster.silent_since(now - min(grace, startup))
-        return [each for each in silent if is_overdue(each.health, now, grace=grace, startup_grace=startup)]
+        silent = self._roster.find_nodes_silent_since(now - min(grace, startup))
+        return [
+            each
+            for each in silent
+            if is_heartbeat_overdue(each.health, now, grace=grace, startup_grace=startup)
+        ]
 
-    async def _has_renewed(self, known: Known) -> bool:
+    async def _recheck_lease(self, known: ObservedNode) -> bool:
         """Returns whether the server has a newer Lease than the cache, and records it as a heartbeat if so.
         Raises ApiError.
         """
@@ -233,16 +264,16 @@ class NodeLifecycleController:
         # In older clusters, this controller's role may not get Leases. The cached Lease is used in that case.
         with ignoring(is_not_found), ignoring(is_forbidden):
             lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASES)
-            known.health = observe(before, before.ready, lease, self._environment.monotonic())
+            known.health = update_health(before, before.ready, lease, self._environment.monotonic())
         return known.health is not before
 
-    async def _give_up(self, known: Known) -> None:
+    async def _mark_node_unknown(self, known: ObservedNode) -> None:
         node, since = known.node, self._environment.monotonic()
-        conditions = unknown_conditions(node, self._now)
+        conditions = mark_conditions_unknown(node, self._now)
         if conditions is node.status.conditions:
             return
         try:
-            if await self._has_renewed(known):
+            if await self._recheck_lease(known):
                 return
             wanted = replace(node, status=replace(node.status, conditions=conditions))
             written = await self._client.update_status(wanted)
@@ -252,44 +283,44 @@ class NodeLifecycleController:
             raise
         self._meter.observe("update_node_health_duration_seconds", self._environment.monotonic() - since)
         name, own = node.metadata.name, find_condition(written.status.conditions, NODE_READY)
-        self._roster.put(Known.of(written, replace(known.health, ready=own)))
+        self._roster.put(ObservedNode.from_node(written, replace(known.health, ready=own)))
         if known.is_ready:
             message = f"Node {name} status is now: NodeNotReady"
-            self._environment.recorder.event(_reference(node), NORMAL, "NodeNotReady", message)
+            self._environment.recorder.event(_node_reference(node), NORMAL, "NodeNotReady", message)
             self._to_mark[name] = None
 
-    def _needs_taint(self, known: Known) -> bool:
+    def _queue_or_replace_taint(self, known: ObservedNode) -> bool:
         """Returns whether a taint must be removed or replaced immediately. A new taint is queued in the
         node's zone instead.
         """
-        name, zone = known.node.metadata.name, self._zone(known.zone)
-        add, remove = by_readiness(known.node)
+        name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
+        add, remove = readiness_taint_changes(known.node)
         if known.is_ready:
-            zone.remove(name)
+            zone.remove_node(name)
             if not remove:
                 del self._roster.unsettled[name]
         elif add and not remove:
-            zone.remove(name)
-            zone.add(name)
+            zone.remove_node(name)
+            zone.enqueue_node(name)
         return bool(remove)
 
-    async def _taint(self, changes: Callable[[Node], Changes], node: Node) -> None:
+    async def _update_taints(self, changes: Callable[[Node], Changes], node: Node) -> None:
         await write_taints(self._client, node, changes, self._now)
 
-    async def _mark_pods_of(self, name: str) -> None:
+    async def _mark_node_pods_not_ready(self, name: str) -> None:
         if not self._known[name].is_ready:
-            await self._mark_pods(self._pods.by_index(BY_NODE, name))
+            await self._mark_pods_not_ready(self._pods.by_index(BY_NODE, name))
         self._to_mark.pop(name, None)
 
-    async def _mark_pods(self, pods: Iterable[Pod]) -> None:
-        marked = to_mark_not_ready(pods)
-        condition = not_ready(self._now)
+    async def _mark_pods_not_ready(self, pods: Iterable[Pod]) -> None:
+        marked = filter_pods_to_mark_not_ready(pods)
+        condition = not_ready_condition(self._now)
 
-        async def mark(pod: Pod) -> None:
+        async def mark_not_ready(pod: Pod) -> None:
             if await patch_status(self._client, pod, condition):
                 self._environment.recorder.event(pod, WARNING, "NodeNotReady", "Node is not ready")
 
-        for result in await self._all([partial(mark, pod) for pod in marked]):
+        for result in await self._gather_and_log_errors([partial(mark_not_ready, pod) for pod in marked]):
             if isinstance(result, Exception):
                 raise result
 
@@ -297,7 +328,7 @@ class NodeLifecycleController:
         ready: dict[str, list[bool]] = {}
         populated: dict[str, Zone] = {}
         for (key, is_counted, is_ready), nodes in self._roster.shares.items():
-            populated[key] = self._zone(key)
+            populated[key] = self._get_or_create_zone(key)
             if is_counted:
                 ready.setdefault(key, []).extend([is_ready] * nodes)
         self._zones = populated
@@ -307,32 +338,37 @@ class NodeLifecycleController:
                 known.health.probe = now
         elif verdict.entered_full:
             for name, known in self._known.items():
-                self._zone(known.zone).remove(name)
-            await self._all([partial(self._taint, spared, known.node) for known in self._known.values()])
+                self._get_or_create_zone(known.zone).remove_node(name)
+            await self._gather_and_log_errors(
+                [
+                    partial(self._update_taints, remove_no_execute_changes, known.node)
+                    for known in self._known.values()
+                ]
+            )
 
     # NoExecute tainting, rate-limited per zone
 
-    async def _taint_pass(self) -> Result:
+    async def _apply_queued_taints(self) -> Result:
         now = self._environment.monotonic()
         for zone in tuple(self._zones.values()):
-            while (name := zone.take(now)) is not None:
+            while (name := zone.pop_node_if_allowed(now)) is not None:
                 node = self._nodes.get("", name)
                 if node is None:
-                    zone.remove(name)
+                    zone.remove_node(name)
                     continue
                 try:
-                    await self._taint(by_readiness, node)
+                    await self._update_taints(readiness_taint_changes, node)
                     self._meter.inc("evictions_total", zone_key(node.metadata.labels))
                 except Exception:
-                    zone.remove(name)
-                    zone.add(name)
+                    zone.remove_node(name)
+                    zone.enqueue_node(name)
                     raise
-        wait = soonest(*(zone.wait(now) for zone in self._zones.values()))
+        wait = shortest_delay(*(zone.seconds_until_next_node(now) for zone in self._zones.values()))
         return Result(None if wait is None else max(wait, TAINT_RETRY))
 
     # Concurrent calls
 
-    async def _all(self, calls: Sequence[Callable[[], Any]]) -> Sequence[Any]:
+    async def _gather_and_log_errors(self, calls: Sequence[Callable[[], Any]]) -> Sequence[Any]:
         """Runs the calls concurrently. A failure is logged without stopping the pass, and is retried in the
         next pass.
         """
@@ -343,12 +379,12 @@ class NodeLifecycleController:
         return results
 
 
-def _statuses(node: Node) -> list[tuple[str, str]]:
+def _condition_statuses(node: Node) -> list[tuple[str, str]]:
     """Returns each condition's type and status, which determine the taints. The other fields change with
     every kubelet status update.
     """
     return [(condition.type, condition.status) for condition in node.status.conditions]
 
 
-def _reference(node: Node) -> ObjectReference:
+def _node_reference(node: Node) -> ObjectReference:
     return ObjectReference(api_version="v1", kind="Node", name=node.metadata.name, uid=node.metadata.uid)

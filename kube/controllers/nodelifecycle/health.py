@@ -18,7 +18,7 @@ KUBELETS_CONDITIONS: Final = (NODE_READY, MEMORY_PRESSURE, DISK_PRESSURE, PID_PR
 """The conditions that a kubelet reports."""
 
 
-class Health(Struct):
+class NodeHealth(Struct):
     """A node's last observed heartbeat. ``probe`` is the monotonic time at which it was seen."""
 
     ready: NodeCondition | None
@@ -26,7 +26,9 @@ class Health(Struct):
     probe: float
 
 
-def observe(health: Health, ready: NodeCondition | None, lease: Lease | None, now: float) -> Health:
+def update_health(
+    health: NodeHealth, ready: NodeCondition | None, lease: Lease | None, now: float
+) -> NodeHealth:
     """Returns the updated health if the Ready condition or the Lease shows a new heartbeat, and otherwise
     ``health`` itself.
     """
@@ -37,17 +39,17 @@ def observe(health: Health, ready: NodeCondition | None, lease: Lease | None, no
         heard = heard or saved is not ready
     elif saved is not ready:
         heard = heard or saved.last_heartbeat_time != ready.last_heartbeat_time
-    return Health(ready, renewed, now) if heard else health
+    return NodeHealth(ready, renewed, now) if heard else health
 
 
-def is_overdue(health: Health, now: float, *, grace: float, startup_grace: float) -> bool:
+def is_heartbeat_overdue(health: NodeHealth, now: float, *, grace: float, startup_grace: float) -> bool:
     """Returns whether the node's heartbeat is overdue. ``startup_grace`` applies until the node first posts a
     Ready condition.
     """
     return now > health.probe + (startup_grace if health.ready is None else grace)
 
 
-def unknown_conditions(node: Node, now: Time) -> tuple[NodeCondition, ...]:
+def mark_conditions_unknown(node: Node, now: Time) -> tuple[NodeCondition, ...]:
     """Returns the node's conditions with the kubelet's conditions set to Unknown. Returns the same tuple if
     they already are.
     """

@@ -15,12 +15,12 @@ from kube.controllers.framework.interface import delete
 BY_NODE: Final = "spec.nodeName"
 
 
-def _node_of(pod: Pod) -> Iterable[str]:
+def _index_by_node_name(pod: Pod) -> Iterable[str]:
     name = pod.spec.node_name
     return (name,) if name else ()
 
 
-INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_NODE: _node_of}
+INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_NODE: _index_by_node_name}
 
 
 async def patch_status(client: TypedClient, pod: Pod, condition: Mapping[str, Any], **status: Any) -> bool:
@@ -39,7 +39,7 @@ async def patch_status(client: TypedClient, pod: Pod, condition: Mapping[str, An
     return False
 
 
-async def evict(client: TypedClient, pod: Pod, reason: str, message: str, now: float) -> None:
+async def evict_pod(client: TypedClient, pod: Pod, reason: str, message: str, now: float) -> None:
     """Adds a DisruptionTarget condition to the pod and deletes it. A recreated pod of the same name is not affected."""
     condition = {
         "type": DISRUPTION_TARGET,
@@ -55,10 +55,10 @@ async def evict(client: TypedClient, pod: Pod, reason: str, message: str, now: f
         await delete(client, pod, preconditions=Preconditions(uid=pod.metadata.uid))
 
 
-def to_mark_not_ready(pods: Iterable[Pod]) -> Sequence[Pod]:
+def filter_pods_to_mark_not_ready(pods: Iterable[Pod]) -> Sequence[Pod]:
     ready = ((pod, find_condition(pod.status.conditions, POD_READY)) for pod in pods)
     return [pod for pod, condition in ready if condition is not None and condition.status != "False"]
 
 
-def not_ready(now: Time) -> dict[str, Any]:
+def not_ready_condition(now: Time) -> dict[str, Any]:
     return {"type": POD_READY, "status": "False", "lastTransitionTime": now}

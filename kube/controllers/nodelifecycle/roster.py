@@ -16,7 +16,7 @@ from kube.api.helpers.nodes import NODE_READY, zone_key
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node, NodeCondition
 from kube.apimachinery.meta.accessor import find_condition
-from kube.controllers.nodelifecycle.health import Health, observe
+from kube.controllers.nodelifecycle.health import NodeHealth, update_health
 
 EXCLUDED: Final = "node.kubernetes.io/exclude-disruption"
 _PROBE: Final = attrgetter("health.probe")
@@ -24,7 +24,7 @@ _PROBE: Final = attrgetter("health.probe")
 T = TypeVar("T")
 
 
-class Known(Struct):
+class ObservedNode(Struct):
     """The last observed state of a node."""
 
     node: Node
@@ -33,33 +33,33 @@ class Known(Struct):
     is_ready: bool
     is_counted: bool
     """Whether the node counts towards the disruption state of its zone."""
-    health: Health
+    health: NodeHealth
 
     @classmethod
-    def of(cls, node: Node, health: Health) -> Self:
+    def from_node(cls, node: Node, health: NodeHealth) -> Self:
         ready = find_condition(node.status.conditions, NODE_READY)
         is_ready = ready is not None and ready.status == "True"
         labels = node.metadata.labels
         return cls(node, zone_key(labels), ready, is_ready, EXCLUDED not in labels, health)
 
     @property
-    def share(self) -> tuple[str, bool, bool]:
+    def zone_count_key(self) -> tuple[str, bool, bool]:
         """The key under which the node is counted in the zone totals."""
         return self.zone, self.is_counted, self.is_ready
 
 
-class Roster:
+class NodeTracker:
     def __init__(self, unmonitored: Container[str] = ()) -> None:
         self._unmonitored = unmonitored
-        self.nodes: dict[str, Known] = {}
+        self.nodes: dict[str, ObservedNode] = {}
         self.unsettled: dict[str, None] = {}
         """The nodes that are not ready, or whose taints may be out of date."""
         self.shares: Counter[tuple[str, bool, bool]] = Counter()
         """The number of nodes for each (zone, is_counted, is_ready) combination."""
-        self._monitored: dict[str, Known] = {}
+        self._monitored: dict[str, ObservedNode] = {}
         self._listed: tuple[Node, ...] = ()
 
-    def put(self, known: Known) -> None:
+    def put(self, known: ObservedNode) -> None:
         """Adds or replaces a node."""
         name = known.node.metadata.name
         if name in self.nodes:
@@ -67,28 +67,30 @@ class Roster:
         self.nodes[name] = known
         if name not in self._unmonitored:
             self._monitored[name] = known
-        self.shares[known.share] += 1
+        self.shares[known.zone_count_key] += 1
         self.unsettled[name] = None
 
     def remove(self, name: str) -> None:
-        share = self.nodes.pop(name).share
+        share = self.nodes.pop(name).zone_count_key
         self.unsettled.pop(name, None)
         self._monitored.pop(name, None)
         self.shares[share] -= 1
         if not self.shares[share]:
             del self.shares[share]
 
-    def changed(self, nodes: tuple[Node, ...]) -> Iterator[Node]:
+    def iter_changed_nodes(self, nodes: tuple[Node, ...]) -> Iterator[Node]:
         """Yields the nodes that were added or changed since the last call whose iterator was exhausted."""
-        yield from _others(nodes, self._listed)
+        yield from _changed_elements(nodes, self._listed)
         self._listed = nodes
 
-    def observe(self, name: str, ready: NodeCondition | None, lease: Lease | None, now: float) -> None:
+    def record_heartbeat(
+        self, name: str, ready: NodeCondition | None, lease: Lease | None, now: float
+    ) -> None:
         """Records a heartbeat if the Ready condition or the Lease shows a new one."""
         if (known := self.nodes.get(name)) is not None:
-            known.health = observe(known.health, ready, lease, now)
+            known.health = update_health(known.health, ready, lease, now)
 
-    def renew(self, lease: Lease, now: float) -> None:
+    def record_lease_renewal(self, lease: Lease, now: float) -> None:
         known, renewed = self.nodes.get(lease.metadata.name), lease.spec.renew_time
         if known is not None and renewed and renewed != known.health.renew_time:
             known.health.renew_time, known.health.probe = renewed, now
@@ -97,12 +99,12 @@ class Roster:
         """Returns the time of the least recent heartbeat, or None if no node is monitored."""
         return min(map(_PROBE, self._monitored.values()), default=None)
 
-    def silent_since(self, moment: float) -> list[Known]:
+    def find_nodes_silent_since(self, moment: float) -> list[ObservedNode]:
         """Returns the nodes whose last heartbeat was before ``moment``."""
         return [known for known in self._monitored.values() if known.health.probe < moment]
 
 
-def _others(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
+def _changed_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
     """Yields the elements that are not the same object as at the same position in ``before``."""
     if len(now) != len(before):
         return iter(now)

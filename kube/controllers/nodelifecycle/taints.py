@@ -59,27 +59,27 @@ def no_execute_changes(node: Node, ready: str) -> Changes:
     return add, tuple(taint for taint in held if taint.key != wanted)
 
 
-def by_readiness(node: Node) -> Changes:
+def readiness_taint_changes(node: Node) -> Changes:
     """Returns the NoExecute taint changes required by the node's Ready condition."""
     condition = find_condition(node.status.conditions, nodes.NODE_READY)
     return ((), ()) if condition is None else no_execute_changes(node, condition.status)
 
 
-def spared(node: Node) -> Changes:
+def remove_no_execute_changes(node: Node) -> Changes:
     """Returns the changes that remove the NoExecute taints, regardless of the node's readiness."""
     return (), no_execute_changes(node, "True")[1]
 
 
-def at_once(node: Node) -> Changes:
+def immediate_taint_changes(node: Node) -> Changes:
     """Returns the changes that are not rate-limited, which are NoSchedule taints and the removal of NoExecute
     taints from a ready node. Removing only the NoSchedule taint first would let new pods be scheduled and
     then evicted.
     """
     add, remove = no_schedule_changes(node)
-    return add, (*remove, *spared(node)[1]) if nodes.is_node_ready(node) else remove
+    return add, (*remove, *remove_no_execute_changes(node)[1]) if nodes.is_node_ready(node) else remove
 
 
-def changed(
+def apply_taint_changes(
     held: Sequence[Taint], add: Sequence[Taint], remove: Sequence[Taint], now: Time
 ) -> tuple[Taint, ...]:
     found = tuple(held)
@@ -100,7 +100,7 @@ async def write_taints(
     name, uid = node.metadata.name, node.metadata.uid
     with ignoring(is_not_found):
         for attempt in range(ATTEMPTS):
-            wanted = changed(node.spec.taints, *changes(node), now)
+            wanted = apply_taint_changes(node.spec.taints, *changes(node), now)
             if wanted == node.spec.taints:
                 return node
             patch = {

@@ -12,11 +12,11 @@ INITIAL: Final = "Initial"
 NORMAL: Final = "Normal"
 PARTIAL: Final = "PartialDisruption"
 FULL: Final = "FullDisruption"
-FEW: Final = 2
+MAX_TOLERATED_UNHEALTHY: Final = 2
 """A zone with at most this many unhealthy nodes is never partially disrupted."""
 
 
-class Rates(Struct, frozen=True):
+class EvictionRates(Struct, frozen=True):
     """Eviction rates in nodes per second. A partially disrupted zone uses the secondary rate, or 0 if the
     zone is small.
     """
@@ -26,24 +26,24 @@ class Rates(Struct, frozen=True):
     large_zone: int = 50
     unhealthy_threshold: float = 0.55
 
-    def of(self, state: str, size: int) -> float:
+    def rate_for_zone(self, state: str, size: int) -> float:
         if state == PARTIAL:
             return self.secondary if size > self.large_zone else 0.0
         return self.normal
 
 
-def zone_state(ready: Sequence[bool], rates: Rates) -> str:
+def zone_state(ready: Sequence[bool], rates: EvictionRates) -> str:
     """Returns a zone's disruption state, given the readiness of each of its nodes."""
     healthy = sum(ready)
     unhealthy = len(ready) - healthy
     if not healthy and unhealthy:
         return FULL
-    if unhealthy > FEW and unhealthy / len(ready) >= rates.unhealthy_threshold:
+    if unhealthy > MAX_TOLERATED_UNHEALTHY and unhealthy / len(ready) >= rates.unhealthy_threshold:
         return PARTIAL
     return NORMAL
 
 
-class Limiter:
+class TokenBucket:
     """A token bucket rate limiter with a burst of one."""
 
     def __init__(self, rate: float, now: float) -> None:
@@ -51,19 +51,19 @@ class Limiter:
         self._tokens = 1.0
         self._at = now
 
-    def swap(self, rate: float, now: float) -> None:
+    def set_rate(self, rate: float, now: float) -> None:
         """Changes the rate without refilling the bucket."""
         self._refill(now)
         self.rate = rate
 
-    def take(self, now: float) -> bool:
+    def try_acquire(self, now: float) -> bool:
         self._refill(now)
         if self.rate <= 0 or self._tokens < 1 - 1e-9:
             return False
         self._tokens = max(self._tokens - 1, 0.0)
         return True
 
-    def wait(self, now: float) -> float | None:
+    def seconds_until_token(self, now: float) -> float | None:
         """Returns the seconds until the next token is available, or None if the rate is 0."""
         self._refill(now)
         return None if self.rate <= 0 else max(0.0, (1 - self._tokens) / self.rate)
@@ -76,9 +76,9 @@ class Limiter:
 class Zone:
     """A zone's disruption state and its queue of nodes to taint."""
 
-    def __init__(self, rates: Rates, now: float) -> None:
+    def __init__(self, rates: EvictionRates, now: float) -> None:
         self.state = INITIAL
-        self.limiter = Limiter(rates.normal, now)
+        self.limiter = TokenBucket(rates.normal, now)
         self._waiting: dict[str, None] = {}
         self._done: dict[str, None] = {}
 
@@ -86,32 +86,32 @@ class Zone:
         """Iterates over the queued and the already tainted nodes."""
         return iter((*self._waiting, *self._done))
 
-    def add(self, node: str) -> bool:
+    def enqueue_node(self, node: str) -> bool:
         """Queues a node, unless it has already been queued or tainted since its last removal."""
         if node in self._waiting or node in self._done:
             return False
         self._waiting[node] = None
         return True
 
-    def remove(self, node: str) -> None:
+    def remove_node(self, node: str) -> None:
         self._waiting.pop(node, None)
         self._done.pop(node, None)
 
-    def take(self, now: float) -> str | None:
+    def pop_node_if_allowed(self, now: float) -> str | None:
         """Dequeues the next node if the rate limit allows it, and otherwise returns None."""
-        if not self._waiting or not self.limiter.take(now):
+        if not self._waiting or not self.limiter.try_acquire(now):
             return None
         node = next(iter(self._waiting))
         del self._waiting[node]
         self._done[node] = None
         return node
 
-    def wait(self, now: float) -> float | None:
+    def seconds_until_next_node(self, now: float) -> float | None:
         """Returns the seconds until the next node may be tainted, or None if the queue is empty."""
-        return self.limiter.wait(now) if self._waiting else None
+        return self.limiter.seconds_until_token(now) if self._waiting else None
 
 
-class Verdict(Struct, frozen=True):
+class DisruptionTransition(Struct, frozen=True):
     """``entered_full`` means that all nodes now look dead, so tainting stops. ``left_full`` means that this
     state has ended.
     """
@@ -121,21 +121,21 @@ class Verdict(Struct, frozen=True):
 
 
 def update_zones(
-    zones: Mapping[str, Zone], ready: Mapping[str, Sequence[bool]], rates: Rates, now: float
-) -> Verdict:
+    zones: Mapping[str, Zone], ready: Mapping[str, Sequence[bool]], rates: EvictionRates, now: float
+) -> DisruptionTransition:
     """Sets each zone's state and eviction rate from the readiness of its nodes."""
     if not ready:
-        return Verdict()
+        return DisruptionTransition()
     states = {name: zone_state(nodes, rates) for name, nodes in ready.items()}
     all_are = all(state == FULL for state in states.values())
     all_were = all(zones[name].state == FULL for name in states)
     if all_are and all_were:
-        return Verdict()
+        return DisruptionTransition()
     for name, state in states.items():
         zone = zones[name]
         if all_are:
-            zone.limiter.swap(0.0, now)
+            zone.limiter.set_rate(0.0, now)
         elif all_were or zone.state != state:
-            zone.limiter.swap(rates.of(state, len(ready[name])), now)
+            zone.limiter.set_rate(rates.rate_for_zone(state, len(ready[name])), now)
         zone.state = state
-    return Verdict(entered_full=all_are, left_full=all_were)
+    return DisruptionTransition(entered_full=all_are, left_full=all_were)

@@ -23,18 +23,29 @@ from kube.apimachinery.meta.accessor import find_condition, has_condition, set_c
 from kube.apimachinery.time import from_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
-from kube.controllers.framework.metrics import Meter
-from kube.controllers.podautoscaler.rules import History, limited, memory, stabilized
-from kube.controllers.podautoscaler.sources import Answer, Failure, Pods, Question, ask
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.metrics import ControllerMetrics
+from kube.controllers.podautoscaler.rules import (
+    ScalingHistory,
+    apply_scaling_limits,
+    history_retention_seconds,
+    stabilize_recommendation,
+)
+from kube.controllers.podautoscaler.sources import (
+    MetricEvaluationError,
+    MetricQuery,
+    MetricResult,
+    TargetPods,
+    compute_replicas_for_metric,
+)
 
 PERIOD: Final = 15.0
 """The seconds between two metric queries."""
-ABLE: Final = "AbleToScale"
+ABLE_TO_SCALE: Final = "AbleToScale"
 ACTIVE: Final = "ScalingActive"
 LIMITED: Final = "ScalingLimited"
 DISABLED: Final = "ScalingDisabled"
-AT_ZERO: Final = "ScaledToZero"
+SCALED_TO_ZERO: Final = "ScaledToZero"
 """The condition that shows that the autoscaler scaled the target to zero. If a user did so, autoscaling is disabled."""
 _BELOW_MINIMUM: Final = "Current number of replicas below Spec.MinReplicas"
 
@@ -55,9 +66,9 @@ class _Evaluation:
         self.action = self.error = "none"
         """The ``action`` and ``error`` labels for upstream's metrics."""
 
-    def say(self, type_: str, status: bool, reason: str, message: str) -> bool:
+    def update_condition(self, type_: str, status: bool, reason: str, message: str) -> bool:
         """Sets a condition, and returns whether it differs from the condition in the stored status."""
-        if not status and type_ not in (LIMITED, AT_ZERO) and reason != DISABLED:
+        if not status and type_ not in (LIMITED, SCALED_TO_ZERO) and reason != DISABLED:
             self.error = "internal"
         condition = HorizontalPodAutoscalerCondition(
             type=type_, status=str(status), reason=reason, message=message
@@ -66,7 +77,7 @@ class _Evaluation:
         last = find_condition(self.autoscaler.status.conditions, type_)
         return last is None or (last.status, last.message) != (condition.status, message)
 
-    def status(
+    def build_status(
         self, current: int, desired: int | None = None, *, rescaled: bool = False
     ) -> HorizontalPodAutoscalerStatus:
         last = self.autoscaler.status
@@ -80,7 +91,9 @@ class _Evaluation:
         )
 
 
-def _keys(old: HorizontalPodAutoscaler | None, new: HorizontalPodAutoscaler | None) -> Iterable[str]:
+def _keys_for_autoscaler(
+    old: HorizontalPodAutoscaler | None, new: HorizontalPodAutoscaler | None
+) -> Iterable[str]:
     """Ignores status-only updates, so that the controller's own writes do not requeue an autoscaler."""
     return () if old is not None and new is not None and old.spec == new.spec else own_key(old, new)
 
@@ -99,15 +112,15 @@ class HorizontalPodAutoscalerController:
         self._environment = environment
         self._autoscalers = environment.listers.lister(HorizontalPodAutoscaler)
         self._pods = environment.listers.lister(Pod)
-        self._histories: dict[str, History] = {}
+        self._histories: dict[str, ScalingHistory] = {}
         self._selectors: dict[str, Selector] = {}
-        self._meter = Meter(environment.metrics, "horizontal_pod_autoscaler_controller")
+        self._meter = ControllerMetrics(environment.metrics, "horizontal_pod_autoscaler_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return Watch(HorizontalPodAutoscaler, _keys), Watch(Pod, lambda _old, _new: ())
+        return Watch(HorizontalPodAutoscaler, _keys_for_autoscaler), Watch(Pod, lambda _old, _new: ())
 
     def differences(self) -> Iterable[str]:
-        return left_behind(self._histories, self._autoscalers)
+        return describe_stale_keys(self._histories, self._autoscalers)
 
     async def reconcile(self, key: str) -> Result:
         autoscaler = self._autoscalers.get_by_key(key)
@@ -117,59 +130,61 @@ class HorizontalPodAutoscalerController:
             return Result()
         look = _Evaluation(autoscaler, self._environment.now(), self._environment.monotonic())
         try:
-            status = await self._look(key, look)
+            status = await self._reconcile_autoscaler(key, look)
         except Exception:
             look.error = "internal"
             raise
         finally:
             took, labels = self._environment.monotonic() - look.monotonic, (look.action, look.error)
-            self._meter.timed("reconciliations_total", "reconciliation_duration_seconds", took, *labels)
+            self._meter.count_and_observe(
+                "reconciliations_total", "reconciliation_duration_seconds", took, *labels
+            )
         if status != autoscaler.status:
             await self._client.update_status(replace(autoscaler, status=status))
         return Result(PERIOD)
 
-    async def _look(self, key: str, look: _Evaluation) -> HorizontalPodAutoscalerStatus:
+    async def _reconcile_autoscaler(self, key: str, look: _Evaluation) -> HorizontalPodAutoscalerStatus:
         spec = look.autoscaler.spec
         try:
-            row, scale = await self._scale(look.autoscaler)
+            row, scale = await self._get_target_scale(look.autoscaler)
         except (ApiError, NoScaleError) as error:
             message = f"the HPA controller was unable to get the target's current scale: {error}"
-            if look.say(ABLE, False, "FailedGetScale", message):
+            if look.update_condition(ABLE_TO_SCALE, False, "FailedGetScale", message):
                 self._recorder.event(look.autoscaler, WARNING, "FailedGetScale", str(error))
             return replace(look.autoscaler.status, conditions=look.conditions)
-        look.say(
-            ABLE,
+        look.update_condition(
+            ABLE_TO_SCALE,
             True,
             "SucceededGetScale",
             "the HPA controller was able to get the target's current scale",
         )
         current = scale.spec.replicas
-        history = self._histories.setdefault(key, History([(look.monotonic, current)]))
-        history.forget(look.monotonic - memory(spec))
+        history = self._histories.setdefault(key, ScalingHistory([(look.monotonic, current)]))
+        history.drop_before(look.monotonic - history_retention_seconds(spec))
         least = 1 if spec.min_replicas is None else spec.min_replicas
-        if not current and not _may_leave_zero(look.autoscaler, least):
+        if not current and not _can_scale_from_zero(look.autoscaler, least):
             message = "scaling is disabled since the replica count of the target is zero"
-            look.say(ACTIVE, False, DISABLED, message)
-            return look.status(0, 0)
+            look.update_condition(ACTIVE, False, DISABLED, message)
+            return look.build_status(0, 0)
         if current > spec.max_replicas:
             wanted, why = spec.max_replicas, "Current number of replicas above Spec.MaxReplicas"
         elif 0 < current < least:
             wanted, why = least, _BELOW_MINIMUM
         else:
-            answer = await self._ask(key, look, scale)
+            answer = await self._compute_replicas_for_metrics(key, look, scale)
             if answer is None:
-                return look.status(current)
+                return look.build_status(current)
             why = f"{answer.name} above target" if answer.replicas > current else "All metrics below target"
-            wanted = _normalized(look, history, current, answer.replicas)
+            wanted = _normalize_desired_replicas(look, history, current, answer.replicas)
             if not current and wanted < least:
                 wanted = least
             if not current and not answer.replicas:
                 why = _BELOW_MINIMUM
         if wanted == current:
-            return look.status(current, current)
+            return look.build_status(current, current)
         return await self._rescale(look, row, scale, wanted, why)
 
-    async def _scale(self, autoscaler: HorizontalPodAutoscaler) -> tuple[Resource, Scale]:
+    async def _get_target_scale(self, autoscaler: HorizontalPodAutoscaler) -> tuple[Resource, Scale]:
         """Returns the target's resource and its Scale. Raises ApiError or NoScaleError."""
         target = autoscaler.spec.scale_target_ref
         group = target.api_version.rpartition("/")[0]
@@ -200,69 +215,76 @@ class HorizontalPodAutoscalerController:
             if is_conflict(error):
                 raise
             message = f"the HPA controller was unable to update the target scale: {error}"
-            if look.say(ABLE, False, "FailedUpdateScale", message):
+            if look.update_condition(ABLE_TO_SCALE, False, "FailedUpdateScale", message):
                 self._recorder.event(autoscaler, WARNING, "FailedRescale", f"{text}; error: {error}")
-            return look.status(current)
+            return look.build_status(current)
         message = f"the HPA controller was able to update the target scale to {wanted}"
-        look.say(ABLE, True, "SucceededRescale", message)
+        look.update_condition(ABLE_TO_SCALE, True, "SucceededRescale", message)
         if wanted:
-            look.say(
-                AT_ZERO, False, "NotScaledToZero", "the HPA controller did not scale the workload to zero"
+            look.update_condition(
+                SCALED_TO_ZERO,
+                False,
+                "NotScaledToZero",
+                "the HPA controller did not scale the workload to zero",
             )
         else:
-            look.say(AT_ZERO, True, AT_ZERO, "the HPA controller scaled the workload to zero")
-        look.action = _action(current, wanted)
+            look.update_condition(
+                SCALED_TO_ZERO, True, SCALED_TO_ZERO, "the HPA controller scaled the workload to zero"
+            )
+        look.action = _action_label(current, wanted)
         self._recorder.event(autoscaler, NORMAL, "SuccessfulRescale", text)
         self._histories[meta_namespace_key(autoscaler)].changes.append((look.monotonic, wanted - current))
-        return look.status(current, wanted, rescaled=True)
+        return look.build_status(current, wanted, rescaled=True)
 
     # Metrics
 
-    async def _ask(self, key: str, look: _Evaluation, scale: Scale) -> Answer | None:
+    async def _compute_replicas_for_metrics(
+        self, key: str, look: _Evaluation, scale: Scale
+    ) -> MetricResult | None:
         """Returns the result of the metric that needs the most replicas, or None if failed metrics prevent a
         decision.
         """
         autoscaler = look.autoscaler
-        found = self._selected(key, look, scale.status.selector)
+        found = self._select_target_pods(key, look, scale.status.selector)
         if found is None:
             return None
-        pods = Pods(found, scale.status.selector, scale.spec.replicas, scale.status.replicas)
-        question = Question(self._client, autoscaler, pods, look.now)
-        answers: list[Answer] = []
-        failures: dict[int, Failure] = {}
+        pods = TargetPods(found, scale.status.selector, scale.spec.replicas, scale.status.replicas)
+        question = MetricQuery(self._client, autoscaler, pods, look.now)
+        answers: list[MetricResult] = []
+        failures: dict[int, MetricEvaluationError] = {}
         statuses: list[MetricStatus] = []
         for number, metric in enumerate(autoscaler.spec.metrics):
             since, labels = self._environment.monotonic(), ("none", "internal", metric.type)
             try:
-                answers.append(await ask(question, metric))
+                answers.append(await compute_replicas_for_metric(question, metric))
                 statuses.append(answers[-1].status)
-                action = _action(autoscaler.status.current_replicas or 0, answers[-1].replicas)
+                action = _action_label(autoscaler.status.current_replicas or 0, answers[-1].replicas)
                 labels = (action, "none", metric.type)
-            except Failure as error:
+            except MetricEvaluationError as error:
                 failures[number] = error
                 statuses.append(MetricStatus())
                 look.error = "internal"
             took = self._environment.monotonic() - since
-            self._meter.timed(
+            self._meter.count_and_observe(
                 "metric_computation_total", "metric_computation_duration_seconds", took, *labels
             )
         look.metrics = tuple(statuses)
         best = max(answers, key=lambda answer: answer.replicas, default=None)
         if best is None or (failures and best.replicas < scale.spec.replicas):
-            self._fail(look, tuple(failures.values()))
+            self._report_metric_failures(look, tuple(failures.values()))
             return None
         known = autoscaler.status.current_metrics
         for number, failure in failures.items():
             if number >= len(known) or known[number].type:  # the failure is new
                 self._recorder.event(autoscaler, WARNING, failure.reason, failure.cause)
         message = f"the HPA was able to successfully calculate a replica count from {best.name}"
-        look.say(ACTIVE, True, "ValidMetricFound", message)
+        look.update_condition(ACTIVE, True, "ValidMetricFound", message)
         return best
 
-    def _fail(self, look: _Evaluation, failures: Sequence[Failure]) -> None:
+    def _report_metric_failures(self, look: _Evaluation, failures: Sequence[MetricEvaluationError]) -> None:
         first = failures[0]
         message = f"the HPA was unable to compute the replica count: {first.cause}"
-        if look.say(ACTIVE, False, first.reason, message):
+        if look.update_condition(ACTIVE, False, first.reason, message):
             say = self._recorder.event
             for failure in failures:
                 say(look.autoscaler, WARNING, failure.reason, failure.cause)
@@ -270,20 +292,22 @@ class HorizontalPodAutoscalerController:
             text = f"invalid metrics ({count}), first error is: {first}"
             say(look.autoscaler, WARNING, "FailedComputeMetricsReplicas", text)
 
-    def _selected(self, key: str, look: _Evaluation, text: str) -> Sequence[Pod] | None:
+    def _select_target_pods(self, key: str, look: _Evaluation, text: str) -> Sequence[Pod] | None:
         """Returns the pods that match the Scale's selector. Returns None if the selector is missing or
         invalid, or if another autoscaler selects the same pods.
         """
         namespace = look.autoscaler.metadata.namespace
         if not text:
-            if look.say(ACTIVE, False, "InvalidSelector", "the HPA target's scale is missing a selector"):
-                self._complain(look, "SelectorRequired", "selector is required")
+            if look.update_condition(
+                ACTIVE, False, "InvalidSelector", "the HPA target's scale is missing a selector"
+            ):
+                self._record_failure_events(look, "SelectorRequired", "selector is required")
             return None
         try:
             selector = self._selectors[key] = parse(text)
         except SelectorError as error:
             message = f"couldn't convert selector into a corresponding internal selector object: {error}"
-            self._refuse(look, "InvalidSelector", message)
+            self._report_selector_error(look, "InvalidSelector", message)
             return None
         pods = self._pods.list(selector, namespace=namespace)
         rivals = [
@@ -293,36 +317,36 @@ class HorizontalPodAutoscalerController:
         ]
         if len(rivals) > 1:
             message = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(rivals)}]"
-            self._refuse(look, "AmbiguousSelector", message)
+            self._report_selector_error(look, "AmbiguousSelector", message)
             return None
         return pods
 
-    def _refuse(self, look: _Evaluation, reason: str, message: str) -> None:
-        if look.say(ACTIVE, False, reason, message):
-            self._complain(look, reason, message)
+    def _report_selector_error(self, look: _Evaluation, reason: str, message: str) -> None:
+        if look.update_condition(ACTIVE, False, reason, message):
+            self._record_failure_events(look, reason, message)
 
-    def _complain(self, look: _Evaluation, reason: str, message: str) -> None:
+    def _record_failure_events(self, look: _Evaluation, reason: str, message: str) -> None:
         for each in (reason, "FailedComputeMetricsReplicas"):
             self._recorder.event(look.autoscaler, WARNING, each, message)
 
 
-def _may_leave_zero(autoscaler: HorizontalPodAutoscaler, least: int) -> bool:
+def _can_scale_from_zero(autoscaler: HorizontalPodAutoscaler, least: int) -> bool:
     """Returns whether the autoscaler itself scaled the target to zero, and can scale up again without pod metrics."""
-    return has_condition(autoscaler.status.conditions, AT_ZERO) and (
+    return has_condition(autoscaler.status.conditions, SCALED_TO_ZERO) and (
         least > 0 or any(metric.type in ("Object", "External") for metric in autoscaler.spec.metrics)
     )
 
 
-def _action(current: int, wanted: int) -> str:
+def _action_label(current: int, wanted: int) -> str:
     if wanted == current:
         return "none"
     return "scale_up" if wanted > current else "scale_down"
 
 
-def _normalized(look: _Evaluation, history: History, current: int, wanted: int) -> int:
+def _normalize_desired_replicas(look: _Evaluation, history: ScalingHistory, current: int, wanted: int) -> int:
     spec = look.autoscaler.spec
-    stable, reason = stabilized(history, current, wanted, spec, look.monotonic)
-    look.say(ABLE, True, *reason)
-    found, reason = limited(history, current, stable, spec, look.monotonic)
-    look.say(LIMITED, found != stable, *reason)
+    stable, reason = stabilize_recommendation(history, current, wanted, spec, look.monotonic)
+    look.update_condition(ABLE_TO_SCALE, True, *reason)
+    found, reason = apply_scaling_limits(history, current, stable, spec, look.monotonic)
+    look.update_condition(LIMITED, found != stable, *reason)
     return found

@@ -13,23 +13,23 @@ from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.labels import SelectorError, from_label_selector
 from kube.client.interface import Options, Request
 from kube.client.typed import TypedClient
-from kube.controllers.podautoscaler.metrics import NO_RESOURCE, MetricError, Usage, milli
+from kube.controllers.podautoscaler.metrics import NO_RESOURCE, MetricError, Usage, quantity_to_milli
 
 _NOT_REGISTERED = "no custom metrics API (custom.metrics.k8s.io) registered"
 
 
-async def of_pods(
+async def get_pods_metric(
     client: TypedClient, namespace: str, selector: str, metric: MetricIdentifier
 ) -> dict[str, Usage]:
     """Returns the metric's value for each pod, by pod name. Raises MetricError."""
-    options = Options(label_selector=selector, metric_label_selector=_selector(metric))
-    values = await _custom(client, namespace, f"pods/*/{metric.name}", options)
+    options = Options(label_selector=selector, metric_label_selector=_format_metric_selector(metric))
+    values = await _query_custom_metrics(client, namespace, f"pods/*/{metric.name}", options)
     if not values:
         raise MetricError("no metrics returned from custom metrics API")
-    return {each.described_object.name: Usage(milli(each.value)) for each in values}
+    return {each.described_object.name: Usage(quantity_to_milli(each.value)) for each in values}
 
 
-async def of_object(
+async def get_object_metric(
     client: TypedClient, namespace: str, described: CrossVersionObjectReference, metric: MetricIdentifier
 ) -> int:
     """Returns an object's metric value in milli-units. Raises MetricError."""
@@ -42,42 +42,50 @@ async def of_object(
         if row is None:
             kind = f"{described.kind}.{group}" if group else described.kind
             why = f'no matches for kind "{described.kind}" in group "{group}"'
-            raise MetricError(_unable("custom", f"unable to map kind {kind} to resource: {why}"))
+            raise MetricError(_format_fetch_error("custom", f"unable to map kind {kind} to resource: {why}"))
         place = f"{row.group_resource}/{described.name}/{metric.name}"
-    values = await _custom(client, namespace, place, Options(metric_label_selector=_selector(metric)))
+    values = await _query_custom_metrics(
+        client, namespace, place, Options(metric_label_selector=_format_metric_selector(metric))
+    )
     if len(values) != 1:
         count = f"{len(values)} results when we asked for exactly one"
-        raise MetricError(_unable("custom", f"the custom metrics API server returned {count}"))
-    return milli(values[0].value)
+        raise MetricError(_format_fetch_error("custom", f"the custom metrics API server returned {count}"))
+    return quantity_to_milli(values[0].value)
 
 
-async def external(client: TypedClient, namespace: str, metric: MetricIdentifier) -> int:
+async def get_external_metric(client: TypedClient, namespace: str, metric: MetricIdentifier) -> int:
     """Returns the sum of an external metric's values in milli-units. Raises MetricError."""
     row = replace(EXTERNAL_METRICS, place=metric.name)
     try:
-        values = await _list(client, row, namespace, Options(label_selector=_selector(metric)))
+        values = await _list_metric_values(
+            client, row, namespace, Options(label_selector=_format_metric_selector(metric))
+        )
     except ApiError as error:
         why = error.message
-        if _is_unknown_path(error):
+        if _is_api_not_served(error):
             why = f"{NO_RESOURCE} (get {metric.name}.{row.group})"
-        raise MetricError(_unable("external", why)) from error
+        raise MetricError(_format_fetch_error("external", why)) from error
     if not values:
         raise MetricError("no metrics returned from external metrics API")
-    return sum(milli(each.value) for each in values)
+    return sum(quantity_to_milli(each.value) for each in values)
 
 
-async def _custom(client: TypedClient, namespace: str, place: str, options: Options) -> Sequence[Any]:
+async def _query_custom_metrics(
+    client: TypedClient, namespace: str, place: str, options: Options
+) -> Sequence[Any]:
     """Queries the newest version of the custom metrics API that the server supports. Raises MetricError."""
     for row in CUSTOM_METRICS:
         try:
-            return await _list(client, replace(row, place=place), namespace, options)
+            return await _list_metric_values(client, replace(row, place=place), namespace, options)
         except ApiError as error:
-            if not _is_unknown_path(error):
-                raise MetricError(_unable("custom", error.message)) from error
-    raise MetricError(_unable("custom", _NOT_REGISTERED))
+            if not _is_api_not_served(error):
+                raise MetricError(_format_fetch_error("custom", error.message)) from error
+    raise MetricError(_format_fetch_error("custom", _NOT_REGISTERED))
 
 
-async def _list(client: TypedClient, row: MetricValues, namespace: str, options: Options) -> Sequence[Any]:
+async def _list_metric_values(
+    client: TypedClient, row: MetricValues, namespace: str, options: Options
+) -> Sequence[Any]:
     request = Request(
         verb="list",
         resource=row,
@@ -88,18 +96,18 @@ async def _list(client: TypedClient, row: MetricValues, namespace: str, options:
     return tuple(await client.transport.call(request))
 
 
-def _is_unknown_path(error: ApiError) -> bool:
+def _is_api_not_served(error: ApiError) -> bool:
     """Returns whether the API group version is not served at all. A server that only lacks the metric returns
     a different message.
     """
     return is_not_found(error) and error.message.startswith(NO_RESOURCE)
 
 
-def _unable(api: str, why: str) -> str:
+def _format_fetch_error(api: str, why: str) -> str:
     return f"unable to fetch metrics from {api} metrics API: {why}"
 
 
-def _selector(metric: MetricIdentifier) -> str:
+def _format_metric_selector(metric: MetricIdentifier) -> str:
     """Raises MetricError."""
     try:
         return str(from_label_selector(metric.selector))

@@ -38,26 +38,26 @@ class Usage(Struct, frozen=True):
     window: float = 60.0
 
 
-def milli(quantity: Quantity) -> int:
-    return in_milli(parse_quantity(quantity))
+def quantity_to_milli(quantity: Quantity) -> int:
+    return nano_to_milli(parse_quantity(quantity))
 
 
-def in_milli(nano: int) -> int:
+def nano_to_milli(nano: int) -> int:
     """Converts nano-units to milli-units, rounding up."""
     return -(-nano // _MILLI)
 
 
-def from_milli(amount: int, resource: str = "") -> Quantity:
+def milli_to_quantity(amount: int, resource: str = "") -> Quantity:
     return from_nano(amount * _MILLI, Format.BINARY_SI if resource == "memory" else Format.DECIMAL_SI)
 
 
-async def usages(
+async def get_resource_usage(
     client: TypedClient, namespace: str, selector: str, resource: str, container: str = ""
 ) -> dict[str, Usage]:
     """Returns each pod's usage by pod name, for one container or summed over all. Raises MetricError."""
     prefix = f"unable to get metrics for resource {resource}"
     try:
-        found = await _pod_metrics(client, namespace, selector)
+        found = await _list_pod_metrics(client, namespace, selector)
     except ApiError as error:
         why = error.message
         if is_not_found(error):
@@ -65,20 +65,22 @@ async def usages(
         raise MetricError(f"{prefix}: unable to fetch metrics from resource metrics API: {why}") from error
     if not found:
         raise MetricError(f"{prefix}: no metrics returned from resource metrics API")
-    return dict(_usages(found, resource, container))
+    return dict(_sum_container_usage(found, resource, container))
 
 
-async def _pod_metrics(client: TypedClient, namespace: str, selector: str) -> Sequence[PodMetrics]:
+async def _list_pod_metrics(client: TypedClient, namespace: str, selector: str) -> Sequence[PodMetrics]:
     """Lists PodMetrics from v1beta1, falling back to v1, which has the same fields. Raises ApiError."""
     with ignoring(is_not_found):
         return (await client.list(POD_METRICS, namespace=namespace, label_selector=selector)).items
     return (await client.list(POD_METRICS_V1, namespace=namespace, label_selector=selector)).items
 
 
-def _usages(found: Iterable[PodMetrics], resource: str, container: str) -> Iterable[tuple[str, Usage]]:
+def _sum_container_usage(
+    found: Iterable[PodMetrics], resource: str, container: str
+) -> Iterable[tuple[str, Usage]]:
     for each in found:
         amounts = [one.usage.get(resource) for one in each.containers if container in ("", one.name)]
-        used = [milli(amount) for amount in amounts if amount is not None]
+        used = [quantity_to_milli(amount) for amount in amounts if amount is not None]
         if used and len(used) == len(amounts):
             time = 0.0 if each.timestamp is None else to_seconds(each.timestamp)
             yield each.metadata.name, Usage(sum(used), time, duration_seconds(each.window))

@@ -13,17 +13,17 @@ from kube.api.helpers.resources import is_pod_level_requests_set, is_restartable
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
-from kube.controllers.podautoscaler.metrics import MetricError, Usage, in_milli, milli
+from kube.controllers.podautoscaler.metrics import MetricError, Usage, nano_to_milli, quantity_to_milli
 
 CPU_INITIALIZATION: Final = 300.0
 """For this many seconds after a pod starts, its CPU usage counts only if it was measured while the pod was ready."""
 READINESS_DELAY: Final = 30.0
 """A pod that became unready within this many seconds of starting is assumed never to have been ready."""
-MOST: Final = 2**31 - 1
+MAX_REPLICAS: Final = 2**31 - 1
 _NO_PODS: Final = "no pods returned by selector while calculating replica count"
 
 
-class Target(Struct, frozen=True):
+class ScalingTarget(Struct, frozen=True):
     """A metric target, given as either ``utilization`` in percent of requests or an ``average`` per pod.
     ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the tolerances.
     """
@@ -35,17 +35,17 @@ class Target(Struct, frozen=True):
     down: float = 0.1
     up: float = 0.1
 
-    def accepts(self, ratio: float) -> bool:
+    def is_within_tolerance(self, ratio: float) -> bool:
         return 1 - self.down <= ratio <= 1 + self.up
 
 
-class Proposal(Struct, frozen=True):
+class ReplicaProposal(Struct, frozen=True):
     replicas: int
     average: int
     utilization: int | None = None
 
 
-class _Groups(Struct):
+class _PodsByReadiness(Struct):
     """Pods grouped by readiness. ``used`` maps the name of each ready pod to its usage."""
 
     used: dict[str, int]
@@ -53,7 +53,7 @@ class _Groups(Struct):
     missing: list[str]
 
 
-def _is_unready(pod: Pod, usage: Usage, now: float) -> bool:
+def _is_cpu_sample_unready(pod: Pod, usage: Usage, now: float) -> bool:
     """Returns whether the pod is still starting, so that its CPU usage must be ignored."""
     condition, started = find_condition(pod.status.conditions, POD_READY), pod.status.start_time
     if condition is None or started is None:
@@ -64,8 +64,10 @@ def _is_unready(pod: Pod, usage: Usage, now: float) -> bool:
     return condition.status == "False" and to_seconds(started) + READINESS_DELAY > changed
 
 
-def _group(pods: Iterable[Pod], usages: Mapping[str, Usage], resource: str, now: float) -> _Groups:
-    groups = _Groups({}, [], [])
+def _group_pods(
+    pods: Iterable[Pod], usages: Mapping[str, Usage], resource: str, now: float
+) -> _PodsByReadiness:
+    groups = _PodsByReadiness({}, [], [])
     for pod in pods:
         name = pod.metadata.name
         if pod.metadata.deletion_timestamp is not None or pod.status.phase == "Failed":
@@ -74,14 +76,14 @@ def _group(pods: Iterable[Pod], usages: Mapping[str, Usage], resource: str, now:
             groups.unready.append(name)
         elif name not in usages:
             groups.missing.append(name)
-        elif resource == "cpu" and _is_unready(pod, usages[name], now):
+        elif resource == "cpu" and _is_cpu_sample_unready(pod, usages[name], now):
             groups.unready.append(name)
         else:
             groups.used[name] = usages[name].value
     return groups
 
 
-def request(pod: Pod, target: Target) -> int:
+def get_resource_request(pod: Pod, target: ScalingTarget) -> int:
     """Returns the resource request of the pod, or of the target container. Raises MetricError if a request is
     missing.
     """
@@ -90,7 +92,7 @@ def request(pod: Pod, target: Target) -> int:
         whole = pod_requests(pod).get(target.resource)
         if whole is None:
             raise MetricError(f"missing pod-level request for {target.resource} in Pod {name}")
-        return in_milli(whole)
+        return nano_to_milli(whole)
     sidecars = [each for each in pod.spec.init_containers if is_restartable_init_container(each)]
     containers = [each for each in (*pod.spec.containers, *sidecars) if target.container in ("", each.name)]
     if not containers:
@@ -100,26 +102,28 @@ def request(pod: Pod, target: Target) -> int:
         amount = each.resources.requests.get(target.resource)
         if amount is None:
             raise MetricError(f"missing request for {target.resource} in container {each.name} of Pod {name}")
-        total += milli(amount)
+        total += quantity_to_milli(amount)
     return total
 
 
-def propose(
-    pods: Sequence[Pod], usages: Mapping[str, Usage], current: int, target: Target, now: float
-) -> Proposal:
+def propose_replicas(
+    pods: Sequence[Pod], usages: Mapping[str, Usage], current: int, target: ScalingTarget, now: float
+) -> ReplicaProposal:
     """Computes the replica count from per-pod usage. Pods without metrics are assumed to have values that
     dampen the change. Raises MetricError.
     """
     if not pods:
         raise MetricError(_NO_PODS)
-    groups = _group(pods, usages, target.resource, now)
+    groups = _group_pods(pods, usages, target.resource, now)
     if not groups.used:
         raise MetricError("did not receive metrics for targeted pods (pods might be unready)")
     requested = (
-        {} if target.utilization is None else {pod.metadata.name: request(pod, target) for pod in pods}
+        {}
+        if target.utilization is None
+        else {pod.metadata.name: get_resource_request(pod, target) for pod in pods}
     )
 
-    def measure(used: Mapping[str, int]) -> tuple[float, int, int | None]:
+    def compute_usage_ratio(used: Mapping[str, int]) -> tuple[float, int, int | None]:
         """Returns the usage ratio relative to the target, the average usage and the utilization."""
         total = sum(used.values())
         average = total // len(used)
@@ -131,11 +135,11 @@ def propose(
         utilization = total * 100 // whole
         return utilization / target.utilization, average, utilization
 
-    ratio, average, utilization = measure(groups.used)
+    ratio, average, utilization = compute_usage_ratio(groups.used)
     grows_beside_unready = bool(groups.unready) and ratio > 1
     if not grows_beside_unready and not groups.missing:
-        replicas = current if target.accepts(ratio) else ceil(ratio * len(groups.used))
-        return Proposal(replicas, average, utilization)
+        replicas = current if target.is_within_tolerance(ratio) else ceil(ratio * len(groups.used))
+        return ReplicaProposal(replicas, average, utilization)
     used = dict(groups.used)
     for name in groups.missing:
         if ratio < 1:
@@ -147,33 +151,35 @@ def propose(
             used[name] = 0
     if grows_beside_unready:
         used |= dict.fromkeys(groups.unready, 0)
-    damped, _, _ = measure(used)
+    damped, _, _ = compute_usage_ratio(used)
     replicas = ceil(damped * len(used))
     turns = (ratio < 1 < damped) or (damped < 1 < ratio)
     goes_back = (damped < 1 and replicas > current) or (damped > 1 and replicas < current)
-    if target.accepts(damped) or turns or goes_back:
+    if target.is_within_tolerance(damped) or turns or goes_back:
         replicas = current
-    return Proposal(replicas, average, utilization)
+    return ReplicaProposal(replicas, average, utilization)
 
 
-def propose_for_whole(pods: Sequence[Pod], value: int, whole: int, current: int, target: Target) -> int:
+def replicas_for_value_target(
+    pods: Sequence[Pod], value: int, whole: int, current: int, target: ScalingTarget
+) -> int:
     """Returns the replica count for a metric with a total ``value`` and the target total ``whole``. Raises
     MetricError.
     """
     ratio = value / whole
     if not current:
-        return min(ceil(ratio), MOST)
-    if target.accepts(ratio):
+        return min(ceil(ratio), MAX_REPLICAS)
+    if target.is_within_tolerance(ratio):
         return current
     if not pods:
         raise MetricError(f"unable to calculate ready pods: {_NO_PODS}")
     ready = sum(pod.status.phase == "Running" and is_pod_ready(pod) for pod in pods)
-    return min(ceil(ratio * ready), MOST)
+    return min(ceil(ratio * ready), MAX_REPLICAS)
 
 
-def propose_for_share(value: int, existing: int, target: Target) -> Proposal:
+def replicas_for_average_target(value: int, existing: int, target: ScalingTarget) -> ReplicaProposal:
     """Computes the replica count for a total ``value`` that is averaged over ``existing`` pods."""
     replicas = existing
-    if not existing or not target.accepts(value / (target.average * existing)):
-        replicas = min(ceil(value / target.average), MOST)
-    return Proposal(replicas, ceil(value / existing) if existing else value)
+    if not existing or not target.is_within_tolerance(value / (target.average * existing)):
+        replicas = min(ceil(value / target.average), MAX_REPLICAS)
+    return ReplicaProposal(replicas, ceil(value / existing) if existing else value)

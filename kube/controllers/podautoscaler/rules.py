@@ -28,21 +28,21 @@ STABILIZED_UP: Final = ("ScaleUpStabilized", _RECENT.format("lower", "lowest"))
 STABILIZED_DOWN: Final = ("ScaleDownStabilized", _RECENT.format("higher", "highest"))
 
 
-class History(Struct):
+class ScalingHistory(Struct):
     """The recent recommendations as (time, replicas) pairs, and the recent scaling events as (time, change) pairs."""
 
     recommendations: list[tuple[float, int]] = field(default_factory=list)
     changes: list[tuple[float, int]] = field(default_factory=list)
 
-    def forget(self, before: float) -> None:
+    def drop_before(self, before: float) -> None:
         self.recommendations = [each for each in self.recommendations if each[0] >= before]
         self.changes = [each for each in self.changes if each[0] >= before]
 
-    def recent(self, since: float, wanted: int) -> list[int]:
+    def recommendations_since(self, since: float, wanted: int) -> list[int]:
         return [wanted, *(number for time, number in self.recommendations if time > since)]
 
 
-def memory(spec: HorizontalPodAutoscalerSpec) -> int:
+def history_retention_seconds(spec: HorizontalPodAutoscalerSpec) -> int:
     """Returns how many seconds of history the autoscaler's rules need."""
     rules = () if spec.behavior is None else (spec.behavior.scale_up, spec.behavior.scale_down)
     seconds = [DOWNSCALE_WINDOW]
@@ -55,31 +55,34 @@ def memory(spec: HorizontalPodAutoscalerSpec) -> int:
     return max(seconds)
 
 
-def stabilized(
-    history: History, current: int, wanted: int, spec: HorizontalPodAutoscalerSpec, now: float
+def stabilize_recommendation(
+    history: ScalingHistory, current: int, wanted: int, spec: HorizontalPodAutoscalerSpec, now: float
 ) -> tuple[int, Reason]:
     """Applies the stabilization windows to ``wanted``, and records it as a new recommendation."""
     behavior = spec.behavior
     if behavior is None:
-        found = max(history.recent(now - DOWNSCALE_WINDOW, wanted))
+        found = max(history.recommendations_since(now - DOWNSCALE_WINDOW, wanted))
         reason = STABILIZED_DOWN
     else:
-        up = _window(behavior.scale_up, 0)
-        down = _window(behavior.scale_down, DOWNSCALE_WINDOW)
-        at_least, at_most = min(history.recent(now - up, wanted)), max(history.recent(now - down, wanted))
+        up = _stabilization_window(behavior.scale_up, 0)
+        down = _stabilization_window(behavior.scale_down, DOWNSCALE_WINDOW)
+        at_least, at_most = (
+            min(history.recommendations_since(now - up, wanted)),
+            max(history.recommendations_since(now - down, wanted)),
+        )
         found = min(max(current, at_least), at_most)
         reason = STABILIZED_UP if wanted >= current else STABILIZED_DOWN
     history.recommendations.append((now, wanted))
     return found, STABLE if found == wanted else reason
 
 
-def _window(rules: HPAScalingRules | None, default: int) -> int:
+def _stabilization_window(rules: HPAScalingRules | None, default: int) -> int:
     seconds = None if rules is None else rules.stabilization_window_seconds
     return default if seconds is None else seconds
 
 
-def limited(
-    history: History, current: int, wanted: int, spec: HorizontalPodAutoscalerSpec, now: float
+def apply_scaling_limits(
+    history: ScalingHistory, current: int, wanted: int, spec: HorizontalPodAutoscalerSpec, now: float
 ) -> tuple[int, Reason]:
     """Clamps ``wanted`` to the replica bounds and the scaling rate limits."""
     least, most = 1 if spec.min_replicas is None else spec.min_replicas, spec.max_replicas
@@ -89,17 +92,19 @@ def limited(
     if behavior is None or wanted > current:
         reach = max(2 * current, 4)
         if behavior is not None:
-            reach = max(current, _reach(history, current, behavior.scale_up, now, 1))
+            reach = max(current, _compute_scale_limit(history, current, behavior.scale_up, now, 1))
         if wanted > min(most, reach):
             return (reach, TOO_FAST_UP) if reach < most else (most, TOO_MANY)
     elif wanted < current:
-        reach = min(current, _reach(history, current, behavior.scale_down, now, -1))
+        reach = min(current, _compute_scale_limit(history, current, behavior.scale_down, now, -1))
         if wanted < max(least, reach):
             return (reach, TOO_FAST_DOWN) if reach > least else (least, TOO_FEW)
     return wanted, IN_RANGE
 
 
-def _reach(history: History, current: int, rules: HPAScalingRules | None, now: float, sign: int) -> int:
+def _compute_scale_limit(
+    history: ScalingHistory, current: int, rules: HPAScalingRules | None, now: float, sign: int
+) -> int:
     """Returns the furthest replica count that the policies allow now. ``sign`` is 1 for scaling up and -1 for
     scaling down.
     """

@@ -11,14 +11,14 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.controllers.framework import pod_ranking
 from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
-from kube.controllers.framework.interface import Environment, Result, Watch, left_behind, own_key
-from kube.controllers.framework.metrics import Meter
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager, check_selector
-from kube.controllers.framework.pacing import Pacing
+from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
-from kube.controllers.framework.replacement import Replacements, recently_rejected, soonest
-from kube.controllers.replicaset.kinds import REPLICA_SET, REPLICATION_CONTROLLER, Kind
-from kube.controllers.replicaset.status import new_status
+from kube.controllers.framework.replacement import ReplacementBackoff, any_recently_rejected, shortest_delay
+from kube.controllers.replicaset.kinds import REPLICA_SET, REPLICATION_CONTROLLER, ReplicaOwnerKind
+from kube.controllers.replicaset.status import calculate_status
 
 
 class ReplicaSetController:
@@ -26,7 +26,7 @@ class ReplicaSetController:
 
     workers = 5
 
-    def __init__(self, environment: Environment, kind: Kind = REPLICA_SET) -> None:
+    def __init__(self, environment: Environment, kind: ReplicaOwnerKind = REPLICA_SET) -> None:
         self.name = kind.name
         self._kind = kind
         self._environment = environment
@@ -34,9 +34,9 @@ class ReplicaSetController:
         self._pods = environment.listers.lister(Pod)
         self._control = PodControl(environment)
         self._refs = RefManager(environment.client, environment.gather)
-        self._pacing = Pacing(environment.monotonic)
-        self._replacements = Replacements(environment.monotonic)
-        self._meter = Meter(environment.metrics, "replicaset_controller")
+        self._pacing = ReconcileThrottle(environment.monotonic)
+        self._replacements = ReplacementBackoff(environment.monotonic)
+        self._meter = ControllerMetrics(environment.metrics, "replicaset_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
         kind = self._kind
@@ -47,7 +47,7 @@ class ReplicaSetController:
         )
 
     def differences(self) -> Iterable[str]:
-        return left_behind((*self._pacing, *self._replacements), self._owners)
+        return describe_stale_keys((*self._pacing, *self._replacements), self._owners)
 
     async def reconcile(self, key: str) -> Result:
         owner = self._owners.get_by_key(key)
@@ -55,7 +55,7 @@ class ReplicaSetController:
             self._pacing.forget(key)
             self._replacements.forget(key)
             return Result()
-        if (early := self._pacing.pause(key, owner.metadata.generation)) is not None:
+        if (early := self._pacing.defer_if_throttled(key, owner.metadata.generation)) is not None:
             return early
         return await self._sync(key, owner)
 
@@ -68,21 +68,22 @@ class ReplicaSetController:
         error: Exception | None = None
         pause: float | None = None
         if len(active) < (owner.spec.replicas or 0) and (
-            self._replacements.is_recent(key) or recently_rejected(pods, self._environment.now())
+            self._replacements.was_recently_replaced(key)
+            or any_recently_rejected(pods, self._environment.now())
         ):
-            pause = self._replacements.wait(key) or None
+            pause = self._replacements.reserve_or_get_delay(key) or None
         if owner.metadata.deletion_timestamp is None and pause is None:
             error = await self._manage_replicas(owner, active)
-        status, wait = new_status(
+        status, wait = calculate_status(
             self._kind, owner, active, terminating, error=error, now=self._environment.now()
         )
         more = abs(len(active) - (owner.spec.replicas or 0)) > BURST
-        self._pacing.walked(key, owner.metadata.generation, len(pods), more=more)
+        self._pacing.record_scan(key, owner.metadata.generation, len(pods), more=more)
         if status != owner.status:
             await self._environment.client.update_status(replace(owner, status=status))
         if error is not None:
             raise error
-        return Result(soonest(wait, pause))
+        return Result(shortest_delay(wait, pause))
 
     async def _manage_replicas(self, owner: Any, active: Sequence[Pod]) -> Exception | None:
         wanted = owner.spec.replicas or 0
@@ -92,13 +93,15 @@ class ReplicaSetController:
             return (await self._control.create(owner, [pod] * min(-excess, BURST))).error
         if excess > 0:
             now = self._environment.now()
-            doomed = pod_ranking.pods_to_delete(active, self._related(owner), min(excess, BURST), now)
-            for ratio in pod_ranking.age_ratios(doomed, active, now) if wanted else ():
+            doomed = pod_ranking.pods_to_delete(
+                active, self._find_related_pods(owner), min(excess, BURST), now
+            )
+            for ratio in pod_ranking.deletion_age_ratios(doomed, active, now) if wanted else ():
                 self._meter.observe("sorting_deletion_age_ratio", ratio)
             return (await self._control.delete(owner, doomed)).error
         return None
 
-    def _related(self, owner: Any) -> list[Pod]:
+    def _find_related_pods(self, owner: Any) -> list[Pod]:
         """Returns the pods of all ReplicaSets that have the same controller as ``owner``."""
         above = controller_of(owner.metadata)
         siblings = (owner,) if above is None else self._owners.by_index(BY_CONTROLLER, above.uid)

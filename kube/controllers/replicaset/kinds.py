@@ -8,10 +8,10 @@ from msgspec import Struct
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetCondition
 from kube.api.types.core_v1 import ReplicationController, ReplicationControllerCondition
 from kube.apimachinery.labels import Selector, from_set
-from kube.controllers.framework.ownership import selector_of
+from kube.controllers.framework.ownership import parse_owner_selector
 
 
-class Kind(Struct, frozen=True):
+class ReplicaOwnerKind(Struct, frozen=True):
     """Describes ReplicaSet or ReplicationController. ``counts_terminating`` says whether its status has
     terminatingReplicas.
     """
@@ -25,17 +25,17 @@ class Kind(Struct, frozen=True):
     counts_terminating: bool
 
 
-REPLICA_SET: Final = Kind(
+REPLICA_SET: Final = ReplicaOwnerKind(
     name="replicaset",
     type=ReplicaSet,
     kind="ReplicaSet",
     group="apps",
-    selector=selector_of,
+    selector=parse_owner_selector,
     condition=ReplicaSetCondition,
     counts_terminating=True,
 )
 
-REPLICATION_CONTROLLER: Final = Kind(
+REPLICATION_CONTROLLER: Final = ReplicaOwnerKind(
     name="replicationcontroller",
     type=ReplicationController,
     kind="ReplicationController",

@@ -9,13 +9,19 @@ from kube.api.helpers.pods import POD_READY
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition, remove_condition, set_condition
 from kube.apimachinery.time import elapsed, from_seconds, to_seconds
-from kube.controllers.replicaset.kinds import Kind
+from kube.controllers.replicaset.kinds import ReplicaOwnerKind
 
 REPLICA_FAILURE: Final = "ReplicaFailure"
 
 
-def new_status(
-    kind: Kind, owner: Any, active: Sequence[Pod], terminating: int, *, error: Exception | None, now: float
+def calculate_status(
+    kind: ReplicaOwnerKind,
+    owner: Any,
+    active: Sequence[Pod],
+    terminating: int,
+    *,
+    error: Exception | None,
+    now: float,
 ) -> tuple[Any, float | None]:
     """Returns the status, and the seconds until the next ready pod becomes available, if any."""
     template = owner.spec.template
@@ -53,13 +59,15 @@ def new_status(
         ready_replicas=ready,
         available_replicas=available,
         observed_generation=owner.metadata.generation,
-        conditions=_conditions(kind, owner, len(active), error, now),
+        conditions=_update_failure_condition(kind, owner, len(active), error, now),
         **counts,
     )
     return status, wait
 
 
-def _conditions(kind: Kind, owner: Any, active: int, error: Exception | None, now: float) -> Any:
+def _update_failure_condition(
+    kind: ReplicaOwnerKind, owner: Any, active: int, error: Exception | None, now: float
+) -> Any:
     """Adds or removes the ReplicaFailure condition, which keeps its first message for as long as the failure lasts."""
     conditions = owner.status.conditions
     failure = find_condition(conditions, REPLICA_FAILURE)

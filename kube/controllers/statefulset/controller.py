@@ -15,35 +15,49 @@ from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
-from kube.controllers.framework.history import RevisionHistory, revision_keys, template_of
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
-from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, selector_of
-from kube.controllers.framework.pacing import Pacing
-from kube.controllers.framework.pod_control import BURST, slow_start
-from kube.controllers.framework.replacement import Replacements, is_rejected, soonest
-from kube.controllers.statefulset.identity import (
-    claim_name,
-    claims_for,
-    has_identity,
-    identified,
-    new_pod,
-    ordinal_of,
+from kube.controllers.framework.history import RevisionHistory, decode_template, make_revision_key_func
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    describe_stale_keys,
+    own_key,
 )
-from kube.controllers.statefulset.plan import Plan, View, new_status, next_availability, plan, revision_of
+from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, parse_owner_selector
+from kube.controllers.framework.pacing import ReconcileThrottle
+from kube.controllers.framework.pod_control import BURST, slow_start_batch_sizes
+from kube.controllers.framework.replacement import ReplacementBackoff, failed_before_running, shortest_delay
+from kube.controllers.statefulset.identity import (
+    build_pod,
+    build_pvcs,
+    get_ordinal,
+    has_identity_label,
+    pvc_name,
+    with_identity_labels,
+)
+from kube.controllers.statefulset.plan import (
+    StatefulSetPlan,
+    StatefulSetSnapshot,
+    calculate_status,
+    get_pod_revision,
+    plan_next_step,
+    seconds_until_available,
+)
 from kube.controllers.statefulset.retention import (
-    deletes_claims,
-    deletes_when_scaled,
+    deletes_pvcs_on_scale_down,
+    desired_owner_references,
     has_other_controller,
-    is_stale,
-    owners,
+    is_owned_by_previous_pod,
+    policy_deletes_pvcs,
 )
 
 REVISION_HASH: Final = "controller.kubernetes.io/hash"
-PACE: Final = 1e-4
+DELAY_PER_POD: Final = 1e-4
 """The reconcile delay per pod, in seconds. Checking a pod takes longer here than in other controllers."""
 
 
-class ClaimLeavingError(NotYetError):
+class PVCTerminatingError(NotYetError):
     """A PVC that a new pod needs is being deleted."""
 
 
@@ -62,23 +76,23 @@ class StatefulSetController:
         self._refs = RefManager(environment.client, environment.gather)
         revisions = environment.listers.lister(ControllerRevision)
         self._history = RevisionHistory(environment.client, self._refs, revisions, REVISION_HASH)
-        self._pacing = Pacing(environment.monotonic, pace=PACE)
-        self._replacements = Replacements(environment.monotonic)
+        self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD)
+        self._replacements = ReplacementBackoff(environment.monotonic)
         self._evicted: dict[str, set[str]] = {}
         """The pods that were evicted before they ran, by StatefulSet key. They may be deleted before a
         reconcile sees them.
         """
 
     def watches(self) -> Sequence[Watch[Any]]:
-        observe = partial(DependentObserver, "StatefulSet", "apps", self._sets, selector_of)
+        observe = partial(DependentObserver, "StatefulSet", "apps", self._sets, parse_owner_selector)
         return (
             Watch(StatefulSet, own_key, OWNER_INDEXES),
-            Watch(Pod, partial(self._pod_keys, observe()), INDEXES),
-            Watch(ControllerRevision, revision_keys(observe()), INDEXES),
-            Watch(PersistentVolumeClaim, self._claim_keys),
+            Watch(Pod, partial(self._keys_for_pod, observe()), INDEXES),
+            Watch(ControllerRevision, make_revision_key_func(observe()), INDEXES),
+            Watch(PersistentVolumeClaim, self._keys_for_pvc),
         )
 
-    def _pod_keys(
+    def _keys_for_pod(
         self, observe: DependentObserver[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
         """Enqueues a pod's StatefulSet. Deleting an unowned pod also enqueues the StatefulSet that may be
@@ -87,7 +101,7 @@ class StatefulSetController:
         found = tuple(observe(old, new))
         if old is None or new is not None:
             return found
-        if is_rejected(old) and has_condition(old.status.conditions, DISRUPTION_TARGET):
+        if failed_before_running(old) and has_condition(old.status.conditions, DISRUPTION_TARGET):
             for key in found:
                 self._evicted.setdefault(key, set()).add(old.metadata.name)
         if found:
@@ -96,7 +110,7 @@ class StatefulSetController:
         waiting = self._sets.get(namespace, name)
         return () if waiting is None else (meta_namespace_key(waiting),)
 
-    def _claim_keys(
+    def _keys_for_pvc(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         """Enqueues the StatefulSets that may have to recreate a deleted PVC."""
@@ -111,7 +125,7 @@ class StatefulSetController:
         ]
 
     def differences(self) -> Iterable[str]:
-        return left_behind((*self._pacing, *self._replacements, *self._evicted), self._sets)
+        return describe_stale_keys((*self._pacing, *self._replacements, *self._evicted), self._sets)
 
     async def reconcile(self, key: str) -> Result:
         stateful_set = self._sets.get_by_key(key)
@@ -120,15 +134,15 @@ class StatefulSetController:
             self._replacements.forget(key)
             self._evicted.pop(key, None)
             return Result()
-        if (early := self._pacing.pause(key, stateful_set.metadata.generation)) is not None:
+        if (early := self._pacing.defer_if_throttled(key, stateful_set.metadata.generation)) is not None:
             return early
         return Result(await self._sync(key, stateful_set))
 
     async def _sync(self, key: str, stateful_set: StatefulSet) -> float | None:
         """Returns the seconds until the StatefulSet is requeued."""
-        selector = selector_of(stateful_set)
+        selector = parse_owner_selector(stateful_set)
         check_selector(stateful_set, selector)
-        update, surplus, old = await self._history.of(stateful_set)
+        update, surplus, old = await self._history.sync_revisions(stateful_set)
         revisions = {each.metadata.name: each for each in (*old, *surplus, update)}
         current = revisions.get(stateful_set.status.current_revision, update)
         pods = await self._refs.claim(
@@ -136,42 +150,42 @@ class StatefulSetController:
             selector,
             self._pods,
             Pod,
-            is_member=lambda pod: ordinal_of(stateful_set, pod) is not None,
+            is_member=lambda pod: get_ordinal(stateful_set, pod) is not None,
         )
-        numbered = {number: pod for pod in pods if (number := ordinal_of(stateful_set, pod)) is not None}
-        view = View(
+        numbered = {number: pod for pod in pods if (number := get_ordinal(stateful_set, pod)) is not None}
+        view = StatefulSetSnapshot(
             stateful_set, numbered, current.metadata.name, update.metadata.name, self._environment.now()
         )
-        templates = {each.metadata.name: template_of(each) for each in (current, update)}
-        step = plan(view)
-        wait = self._postpone(key, step)
-        revised, error = await self._carry_out(view, step, templates)
-        self._pacing.walked(key, stateful_set.metadata.generation, len(pods))
-        status = new_status(view, revised)
+        templates = {each.metadata.name: decode_template(each) for each in (current, update)}
+        step = plan_next_step(view)
+        wait = self._apply_replacement_backoff(key, step)
+        revised, error = await self._apply_plan(view, step, templates)
+        self._pacing.record_scan(key, stateful_set.metadata.generation, len(pods))
+        status = calculate_status(view, revised)
         if status != replace(stateful_set.status, conditions=()):
             await self._client.update_status(replace(stateful_set, status=status))
         if error is not None:
             raise error
-        await self._truncate(
-            stateful_set, (*old, *surplus), {view.current, view.update, *map(revision_of, pods)}
+        await self._truncate_history(
+            stateful_set, (*old, *surplus), {view.current, view.update, *map(get_pod_revision, pods)}
         )
-        return soonest(wait, next_availability(view))
+        return shortest_delay(wait, seconds_until_available(view))
 
-    def _postpone(self, key: str, step: Plan) -> float | None:
+    def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
         """Removes replacements of rejected pods from the plan while they are in backoff. Returns the seconds
         until the first is due.
         """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())
-        names = [pod.metadata.name for pod in step.ended if is_rejected(pod)]
+        names = [pod.metadata.name for pod in step.ended if failed_before_running(pod)]
         names += [name for name in created if name in evicted]
-        waits = {name: self._replacements.wait(key, name) for name in names}
+        waits = {name: self._replacements.reserve_or_get_delay(key, name) for name in names}
         evicted.difference_update(name for name, wait in waits.items() if not wait)
         step.ended = [pod for pod in step.ended if not waits.get(pod.metadata.name)]
         step.create = [ordinal for name, ordinal in created.items() if not waits.get(name)]
-        return soonest(*(wait or None for wait in waits.values()))
+        return shortest_delay(*(wait or None for wait in waits.values()))
 
-    async def _truncate(
+    async def _truncate_history(
         self, stateful_set: StatefulSet, old: Iterable[ControllerRevision], live: set[str]
     ) -> None:
         """Deletes unused revisions beyond the history limit, oldest first."""
@@ -184,108 +198,115 @@ class StatefulSetController:
 
     # Pods
 
-    async def _carry_out(
-        self, view: View, step: Plan, templates: dict[str, PodTemplateSpec]
+    async def _apply_plan(
+        self, view: StatefulSetSnapshot, step: StatefulSetPlan, templates: dict[str, PodTemplateSpec]
     ) -> tuple[int, Exception | None]:
         """Executes the plan. Returns the number of pods that were deleted for an update, and the first error."""
         stateful_set = view.stateful_set
         calls: list[Callable[[], Awaitable[object]]] = []
         for ordinal in step.create:
             revision = view.revision_for(ordinal)
-            pod = new_pod(stateful_set, templates[revision], revision, ordinal)
-            calls.append(partial(self._create, stateful_set, pod, ordinal))
+            pod = build_pod(stateful_set, templates[revision], revision, ordinal)
+            calls.append(partial(self._create_pod, stateful_set, pod, ordinal))
         calls += [
-            partial(self._keep, stateful_set, pod)
+            partial(self._repair_pod, stateful_set, pod)
             for pod in step.keep
-            if self._needs_update(stateful_set, pod)
+            if self._pod_needs_repair(stateful_set, pod)
         ]
-        calls += [partial(self._own_claims, stateful_set, pod) for pod in step.scaled_down]
-        error = await self._run(calls)
+        calls += [partial(self._update_pvc_owners, stateful_set, pod) for pod in step.scaled_down]
+        error = await self._run_with_slow_start(calls)
         if error is None:
             doomed = (*step.ended, *step.delete)[:BURST]
-            error = await self._run([partial(self._delete, stateful_set, pod) for pod in doomed])
+            error = await self._run_with_slow_start(
+                [partial(self._delete_pod, stateful_set, pod) for pod in doomed]
+            )
         if error is None:
-            error = await self._run([partial(self._delete, stateful_set, pod) for pod in step.revise])
+            error = await self._run_with_slow_start(
+                [partial(self._delete_pod, stateful_set, pod) for pod in step.revise]
+            )
             return len(step.revise), error
         return 0, error
 
-    async def _run(self, calls: Sequence[Callable[[], Awaitable[object]]]) -> Exception | None:
+    async def _run_with_slow_start(
+        self, calls: Sequence[Callable[[], Awaitable[object]]]
+    ) -> Exception | None:
         """Runs the calls in slow-start batches, and returns the first error without starting further batches."""
         done = 0
-        for size in slow_start(len(calls)):
+        for size in slow_start_batch_sizes(len(calls)):
             for result in await self._environment.gather(calls[done : done + size]):
                 if isinstance(result, Exception):
                     return result
             done += size
         return None
 
-    async def _create(self, stateful_set: StatefulSet, pod: Pod, ordinal: int) -> None:
-        if deletes_when_scaled(stateful_set):
-            held = self._held_claims(stateful_set, pod)
-            if any(each is not None and is_stale(each, pod) for each in held):
+    async def _create_pod(self, stateful_set: StatefulSet, pod: Pod, ordinal: int) -> None:
+        if deletes_pvcs_on_scale_down(stateful_set):
+            held = self._get_pod_pvcs(stateful_set, pod)
+            if any(each is not None and is_owned_by_previous_pod(each, pod) for each in held):
                 return  # deleting the PVC requeues the StatefulSet
         try:
-            await self._create_claims(stateful_set, pod, ordinal)
+            await self._create_missing_pvcs(stateful_set, pod, ordinal)
             pod = await self._client.create(pod)
         except (ApiError, NotYetError) as error:
             if not (isinstance(error, ApiError) and is_already_exists(error)):
-                self._say("Create", stateful_set, f"Pod {pod.metadata.name}", error)
+                self._record_event("Create", stateful_set, f"Pod {pod.metadata.name}", error)
             raise
-        self._say("Create", stateful_set, f"Pod {pod.metadata.name}", None)
-        await self._own_claims(stateful_set, pod)
+        self._record_event("Create", stateful_set, f"Pod {pod.metadata.name}", None)
+        await self._update_pvc_owners(stateful_set, pod)
 
-    async def _delete(self, stateful_set: StatefulSet, pod: Pod) -> None:
+    async def _delete_pod(self, stateful_set: StatefulSet, pod: Pod) -> None:
         try:
             await self._client.delete(Pod, pod.metadata.name, namespace=pod.metadata.namespace)
         except ApiError as error:
             if not is_not_found(error):
-                self._say("Delete", stateful_set, f"Pod {pod.metadata.name}", error)
+                self._record_event("Delete", stateful_set, f"Pod {pod.metadata.name}", error)
                 raise
-        self._say("Delete", stateful_set, f"Pod {pod.metadata.name}", None)
+        self._record_event("Delete", stateful_set, f"Pod {pod.metadata.name}", None)
 
-    def _needs_update(self, stateful_set: StatefulSet, pod: Pod) -> bool:
+    def _pod_needs_repair(self, stateful_set: StatefulSet, pod: Pod) -> bool:
         """Returns whether the pod lacks an identity label or a PVC, or a PVC has the wrong owners."""
-        if not has_identity(pod):
+        if not has_identity_label(pod):
             return True
         is_pending = pod.status.phase == "Pending"
         is_settled = stateful_set.status.observed_generation == stateful_set.metadata.generation
-        if is_settled and not is_pending and not deletes_claims(stateful_set):
+        if is_settled and not is_pending and not policy_deletes_pvcs(stateful_set):
             return False
-        held = self._held_claims(stateful_set, pod)
+        held = self._get_pod_pvcs(stateful_set, pod)
         return (None in held and is_pending) or any(
-            claim is not None and owners(claim, stateful_set, pod) != claim.metadata.owner_references
+            claim is not None
+            and desired_owner_references(claim, stateful_set, pod) != claim.metadata.owner_references
             for claim in held
         )
 
-    def _held_claims(self, stateful_set: StatefulSet, pod: Pod) -> list[PersistentVolumeClaim | None]:
+    def _get_pod_pvcs(self, stateful_set: StatefulSet, pod: Pod) -> list[PersistentVolumeClaim | None]:
         """Returns the pod's PVCs from the cache, with None for each missing PVC."""
         metadata = pod.metadata
         return [
-            self._claims.get(metadata.namespace, claim_name(template, metadata.name))
+            self._claims.get(metadata.namespace, pvc_name(template, metadata.name))
             for template in stateful_set.spec.volume_claim_templates
         ]
 
-    async def _keep(self, stateful_set: StatefulSet, pod: Pod) -> None:
+    async def _repair_pod(self, stateful_set: StatefulSet, pod: Pod) -> None:
         """Repairs an existing pod's PVCs, and the identity labels of an adopted pod."""
-        ordinal = ordinal_of(stateful_set, pod)
+        ordinal = get_ordinal(stateful_set, pod)
         assert ordinal is not None
         if pod.status.phase == "Pending" and pod.metadata.deletion_timestamp is None:
-            await self._create_claims(stateful_set, pod, ordinal)
-        await self._own_claims(stateful_set, pod)
-        if not has_identity(pod):
-            await self._client.update(identified(pod, ordinal))
-            self._say("Update", stateful_set, f"Pod {pod.metadata.name}", None)
+            await self._create_missing_pvcs(stateful_set, pod, ordinal)
+        await self._update_pvc_owners(stateful_set, pod)
+        if not has_identity_label(pod):
+            await self._client.update(with_identity_labels(pod, ordinal))
+            self._record_event("Update", stateful_set, f"Pod {pod.metadata.name}", None)
 
     # PVCs
 
-    async def _create_claims(self, stateful_set: StatefulSet, pod: Pod, ordinal: int) -> None:
-        """Creates the pod's missing PVCs. Raises ApiError or ``ClaimLeavingError``."""
-        for claim in claims_for(stateful_set, ordinal).values():
+    async def _create_missing_pvcs(self, stateful_set: StatefulSet, pod: Pod, ordinal: int) -> None:
+        """Creates the pod's missing PVCs. Raises ApiError or ``PVCTerminatingError``."""
+        for claim in build_pvcs(stateful_set, ordinal).values():
             name = claim.metadata.name
             held = self._claims.get(claim.metadata.namespace, name)
             if held is not None:
                 if held.metadata.deletion_timestamp is not None:
-                    raise ClaimLeavingError(f"pvc {name} is being deleted")
+                    raise PVCTerminatingError(f"pvc {name} is being deleted")
                 continue
             what = f"Claim {name} Pod {pod.metadata.name}"
             try:
@@ -293,16 +314,16 @@ class StatefulSetController:
             except ApiError as error:
                 if is_already_exists(error):
                     continue
-                self._say("Create", stateful_set, what.replace(" Pod", " for Pod"), error)
+                self._record_event("Create", stateful_set, what.replace(" Pod", " for Pod"), error)
                 raise
-            self._say("Create", stateful_set, what, None, "success")
+            self._record_event("Create", stateful_set, what, None, "success")
 
-    async def _own_claims(self, stateful_set: StatefulSet, pod: Pod) -> None:
+    async def _update_pvc_owners(self, stateful_set: StatefulSet, pod: Pod) -> None:
         """Updates the owner references of the pod's PVCs according to the retention policy."""
-        for claim in self._held_claims(stateful_set, pod):
+        for claim in self._get_pod_pvcs(stateful_set, pod):
             if claim is None:
                 continue
-            references = owners(claim, stateful_set, pod)
+            references = desired_owner_references(claim, stateful_set, pod)
             if references == claim.metadata.owner_references:
                 continue
             if has_other_controller(claim, stateful_set, pod):
@@ -314,7 +335,7 @@ class StatefulSetController:
             metadata = replace(claim.metadata, owner_references=references)
             await self._client.update(replace(claim, metadata=metadata))
 
-    def _say(
+    def _record_event(
         self,
         verb: str,
         stateful_set: StatefulSet,

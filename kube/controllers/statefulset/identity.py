@@ -21,29 +21,29 @@ from kube.controllers.framework.pod_control import pod_from_template
 
 POD_NAME: Final = "statefulset.kubernetes.io/pod-name"
 POD_INDEX: Final = "apps.kubernetes.io/pod-index"
-MOST_DIGITS: Final = 9
+MAX_ORDINAL_DIGITS: Final = 9
 
 
-def ordinal_of(stateful_set: StatefulSet, pod: Pod) -> int | None:
+def get_ordinal(stateful_set: StatefulSet, pod: Pod) -> int | None:
     """Returns the pod's ordinal, or None if its name is not the StatefulSet's name followed by a number."""
     parent, _, digits = pod.metadata.name.rpartition("-")
-    is_number = digits.isascii() and digits.isdecimal() and len(digits) <= MOST_DIGITS
+    is_number = digits.isascii() and digits.isdecimal() and len(digits) <= MAX_ORDINAL_DIGITS
     return int(digits) if parent == stateful_set.metadata.name and is_number else None
 
 
-def ordinals(stateful_set: StatefulSet) -> range:
+def desired_ordinals(stateful_set: StatefulSet) -> range:
     """Returns the ordinals that the StatefulSet should have."""
     spec = stateful_set.spec
     start = 0 if spec.ordinals is None else spec.ordinals.start
     return range(start, start + (1 if spec.replicas is None else spec.replicas))
 
 
-def claim_name(template: PersistentVolumeClaim, pod: str) -> str:
+def pvc_name(template: PersistentVolumeClaim, pod: str) -> str:
     """Returns the name of the PVC that the named pod gets from the template."""
     return f"{template.metadata.name}-{pod}"
 
 
-def claims_for(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentVolumeClaim]:
+def build_pvcs(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentVolumeClaim]:
     metadata, selector = stateful_set.metadata, stateful_set.spec.selector
     matched = {} if selector is None else selector.match_labels
     return {
@@ -51,7 +51,7 @@ def claims_for(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentV
             template,
             metadata=replace(
                 template.metadata,
-                name=claim_name(template, f"{metadata.name}-{ordinal}"),
+                name=pvc_name(template, f"{metadata.name}-{ordinal}"),
                 namespace=metadata.namespace,
                 labels={**template.metadata.labels, **matched},
             ),
@@ -60,9 +60,11 @@ def claims_for(stateful_set: StatefulSet, ordinal: int) -> dict[str, PersistentV
     }
 
 
-def _with_claims(stateful_set: StatefulSet, ordinal: int, volumes: tuple[Volume, ...]) -> tuple[Volume, ...]:
+def _add_pvc_volumes(
+    stateful_set: StatefulSet, ordinal: int, volumes: tuple[Volume, ...]
+) -> tuple[Volume, ...]:
     """Returns the volumes with the ordinal's PVC volumes prepended, replacing any volumes of the same name."""
-    claims = claims_for(stateful_set, ordinal)
+    claims = build_pvcs(stateful_set, ordinal)
     if not claims:
         return volumes
     own = tuple(
@@ -75,7 +77,7 @@ def _with_claims(stateful_set: StatefulSet, ordinal: int, volumes: tuple[Volume,
     return (*own, *(volume for volume in volumes if volume.name not in claims))
 
 
-def new_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision: str, ordinal: int) -> Pod:
+def build_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision: str, ordinal: int) -> Pod:
     """Builds the pod for an ordinal. ``revision`` is the name of the template's ControllerRevision."""
     name = f"{stateful_set.metadata.name}-{ordinal}"
     pod = pod_from_template(template, stateful_set)
@@ -84,17 +86,17 @@ def new_pod(stateful_set: StatefulSet, template: PodTemplateSpec, revision: str,
         pod.spec,
         hostname=name,
         subdomain=stateful_set.spec.service_name,
-        volumes=_with_claims(stateful_set, ordinal, pod.spec.volumes),
+        volumes=_add_pvc_volumes(stateful_set, ordinal, pod.spec.volumes),
     )
     metadata: ObjectMeta = replace(pod.metadata, name=name, labels=labels)
     return replace(pod, metadata=metadata, spec=spec)
 
 
-def has_identity(pod: Pod) -> bool:
+def has_identity_label(pod: Pod) -> bool:
     """Returns whether the pod has its pod-name label, which an adopted pod may lack."""
     return pod.metadata.labels.get(POD_NAME) == pod.metadata.name
 
 
-def identified(pod: Pod, ordinal: int) -> Pod:
+def with_identity_labels(pod: Pod, ordinal: int) -> Pod:
     labels = {**pod.metadata.labels, POD_NAME: pod.metadata.name, POD_INDEX: str(ordinal)}
     return replace(pod, metadata=replace(pod.metadata, labels=labels))

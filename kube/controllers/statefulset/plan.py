@@ -13,15 +13,15 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import elapsed, to_seconds
 from kube.controllers.framework.history import HASH_LABEL
 from kube.controllers.framework.pod_control import BURST
-from kube.controllers.framework.scaled import scaled_value
-from kube.controllers.statefulset.identity import ordinals
+from kube.controllers.framework.scaled import resolve_int_or_percent
+from kube.controllers.statefulset.identity import desired_ordinals
 
 PARALLEL: Final = "Parallel"
 ON_DELETE: Final = "OnDelete"
-ENDED: Final = ("Failed", "Succeeded")
+TERMINAL_PHASES: Final = ("Failed", "Succeeded")
 
 
-class Plan(Struct):
+class StatefulSetPlan(Struct):
     """The next actions for a StatefulSet. ``create`` holds ordinals. Pods in ``keep`` get their labels and
     PVCs checked, and pods in ``scaled_down`` only their PVCs. Pods in ``ended`` have terminated and are
     deleted for replacement. Pods in ``revise`` are deleted for a rolling update.
@@ -35,7 +35,7 @@ class Plan(Struct):
     revise: list[Pod] = field(default_factory=list)
 
 
-class View(Struct, frozen=True):
+class StatefulSetSnapshot(Struct, frozen=True):
     """The state of a StatefulSet. ``pods`` is keyed by ordinal. ``current`` and ``update`` name the revisions
     before and after an update.
     """
@@ -57,7 +57,7 @@ class View(Struct, frozen=True):
         """Returns the revision for a new pod. During an update, ordinals below the partition keep the current
         revision.
         """
-        strategy, start = self.stateful_set.spec.update_strategy, ordinals(self.stateful_set).start
+        strategy, start = self.stateful_set.spec.update_strategy, desired_ordinals(self.stateful_set).start
         if strategy.rolling_update is not None:
             is_old = ordinal < start + (strategy.rolling_update.partition or 0)
         else:
@@ -66,25 +66,27 @@ class View(Struct, frozen=True):
         return self.current if is_old else self.update
 
 
-def plan(view: View) -> Plan:
+def plan_next_step(view: StatefulSetSnapshot) -> StatefulSetPlan:
     """Plans the next actions. Unless the policy is Parallel, each pod must be available before the next is touched."""
-    found = Plan()
+    found = StatefulSetPlan()
     if view.stateful_set.metadata.deletion_timestamp is None:
         in_order = view.stateful_set.spec.pod_management_policy != PARALLEL
-        if _fill(view, found, in_order=in_order) and _shrink(view, found, in_order=in_order):
-            _roll(view, found)
+        if _plan_missing_pods(view, found, in_order=in_order) and _plan_scale_down(
+            view, found, in_order=in_order
+        ):
+            _plan_rolling_update(view, found)
     return found
 
 
-def _fill(view: View, found: Plan, *, in_order: bool) -> bool:
+def _plan_missing_pods(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_order: bool) -> bool:
     """Plans the creation of missing pods and the replacement of terminated ones. Returns whether planning may
     continue.
     """
-    for ordinal in ordinals(view.stateful_set):
+    for ordinal in desired_ordinals(view.stateful_set):
         pod = view.pods.get(ordinal)
         if pod is None:
             found.create.append(ordinal)
-        elif pod.status.phase in ENDED:
+        elif pod.status.phase in TERMINAL_PHASES:
             if pod.metadata.deletion_timestamp is None:
                 found.ended.append(pod)
         else:
@@ -96,9 +98,9 @@ def _fill(view: View, found: Plan, *, in_order: bool) -> bool:
     return True
 
 
-def _shrink(view: View, found: Plan, *, in_order: bool) -> bool:
+def _plan_scale_down(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_order: bool) -> bool:
     """Plans the deletion of surplus pods, highest ordinal first. Returns whether planning may continue."""
-    wanted = ordinals(view.stateful_set)
+    wanted = desired_ordinals(view.stateful_set)
     surplus = [pod for ordinal, pod in sorted(view.pods.items(), reverse=True) if ordinal not in wanted]
     found.scaled_down.extend(surplus)
     if not in_order:
@@ -113,47 +115,47 @@ def _shrink(view: View, found: Plan, *, in_order: bool) -> bool:
     return False
 
 
-def _roll(view: View, found: Plan) -> None:
+def _plan_rolling_update(view: StatefulSetSnapshot, found: StatefulSetPlan) -> None:
     """Plans the deletion of pods with outdated revisions, highest ordinal first."""
     strategy = view.stateful_set.spec.update_strategy
     if strategy.type == ON_DELETE:
         return
-    wanted, rolling = ordinals(view.stateful_set), strategy.rolling_update
+    wanted, rolling = desired_ordinals(view.stateful_set), strategy.rolling_update
     first = 0 if rolling is None or rolling.partition is None else rolling.partition
     pods = [view.pods.get(ordinal) for ordinal in reversed(wanted)]
     candidates = pods[: max(0, len(pods) - first)]
     if rolling is None or rolling.max_unavailable is None:
         for pod in candidates:
-            if pod is not None and _is_old(view, pod):
+            if pod is not None and _is_outdated(view, pod):
                 found.revise.append(pod)
                 return
             if not view.is_available(pod):
                 return
         return
-    allowed = max(1, scaled_value(rolling.max_unavailable, len(wanted), round_up=False))
+    allowed = max(1, resolve_int_or_percent(rolling.max_unavailable, len(wanted), round_up=False))
     allowed -= sum(not view.is_available(pod) for pod in pods)
-    old = [pod for pod in candidates if pod is not None and _is_old(view, pod)]
+    old = [pod for pod in candidates if pod is not None and _is_outdated(view, pod)]
     # Replacing an already unavailable pod costs no availability. Such pods only get here with the Parallel
     # policy.
     found.revise.extend(pod for pod in old if not view.is_available(pod))
     found.revise.extend([pod for pod in old if view.is_available(pod)][: max(0, allowed)])
 
 
-def _is_old(view: View, pod: Pod) -> bool:
-    return pod.metadata.deletion_timestamp is None and revision_of(pod) != view.update
+def _is_outdated(view: StatefulSetSnapshot, pod: Pod) -> bool:
+    return pod.metadata.deletion_timestamp is None and get_pod_revision(pod) != view.update
 
 
-def revision_of(pod: Pod) -> str:
+def get_pod_revision(pod: Pod) -> str:
     return pod.metadata.labels.get(HASH_LABEL, "")
 
 
-def new_status(view: View, revised: int) -> StatefulSetStatus:
+def calculate_status(view: StatefulSetSnapshot, revised: int) -> StatefulSetStatus:
     """Computes the status. ``revised`` is the number of pods that were just deleted for a rolling update."""
     pods: Sequence[Pod] = tuple(view.pods.values())
-    live = [revision_of(pod) for pod in pods if pod.metadata.deletion_timestamp is None]
+    live = [get_pod_revision(pod) for pod in pods if pod.metadata.deletion_timestamp is None]
     ready = [pod for pod in pods if pod.status.phase == "Running" and is_pod_ready(pod)]
     min_ready = view.stateful_set.spec.min_ready_seconds
-    old, wanted = view.stateful_set.status, len(ordinals(view.stateful_set))
+    old, wanted = view.stateful_set.status, len(desired_ordinals(view.stateful_set))
     updated, current = live.count(view.update), live.count(view.current) - revised
     name = view.current
     if updated == len(ready) == len(pods) == wanted:
@@ -171,7 +173,7 @@ def new_status(view: View, revised: int) -> StatefulSetStatus:
     )
 
 
-def next_availability(view: View) -> float | None:
+def seconds_until_available(view: StatefulSetSnapshot) -> float | None:
     """Returns the seconds until the next ready pod becomes available, or None if no pod is waiting."""
     min_ready = view.stateful_set.spec.min_ready_seconds
     waits = []

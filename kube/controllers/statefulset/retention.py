@@ -8,31 +8,31 @@ from kube.api.types.apps_v1 import StatefulSet
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import OwnerReference
-from kube.controllers.statefulset.identity import ordinal_of, ordinals
+from kube.controllers.statefulset.identity import desired_ordinals, get_ordinal
 
 DELETE: Final = "Delete"
 
 
-def _names(reference: OwnerReference, obj: Any) -> bool:
+def _refers_to_name(reference: OwnerReference, obj: Any) -> bool:
     """Returns whether the reference matches the object's kind and name, ignoring the UID."""
     found = (reference.api_version, reference.kind, reference.name)
     return found == (obj.api_version, obj.kind, obj.metadata.name)
 
 
-def is_stale(claim: PersistentVolumeClaim, pod: Pod) -> bool:
+def is_owned_by_previous_pod(claim: PersistentVolumeClaim, pod: Pod) -> bool:
     """Returns whether the PVC is owned by an earlier pod of the same name, and is therefore about to be deleted."""
     return any(
-        _names(reference, pod) and reference.uid != pod.metadata.uid
+        _refers_to_name(reference, pod) and reference.uid != pod.metadata.uid
         for reference in claim.metadata.owner_references
     )
 
 
-def deletes_claims(stateful_set: StatefulSet) -> bool:
+def policy_deletes_pvcs(stateful_set: StatefulSet) -> bool:
     policy = stateful_set.spec.persistent_volume_claim_retention_policy
     return policy is not None and DELETE in (policy.when_deleted, policy.when_scaled)
 
 
-def deletes_when_scaled(stateful_set: StatefulSet) -> bool:
+def deletes_pvcs_on_scale_down(stateful_set: StatefulSet) -> bool:
     policy = stateful_set.spec.persistent_volume_claim_retention_policy
     return policy is not None and policy.when_scaled == DELETE
 
@@ -40,25 +40,34 @@ def deletes_when_scaled(stateful_set: StatefulSet) -> bool:
 def has_other_controller(claim: PersistentVolumeClaim, stateful_set: StatefulSet, pod: Pod) -> bool:
     """Returns whether another controller manages the PVC, in which case the retention policy is ignored."""
     return any(
-        reference.controller and not _names(reference, stateful_set) and not _names(reference, pod)
+        reference.controller
+        and not _refers_to_name(reference, stateful_set)
+        and not _refers_to_name(reference, pod)
         for reference in claim.metadata.owner_references
     )
 
 
-def owners(claim: PersistentVolumeClaim, stateful_set: StatefulSet, pod: Pod) -> tuple[OwnerReference, ...]:
+def desired_owner_references(
+    claim: PersistentVolumeClaim, stateful_set: StatefulSet, pod: Pod
+) -> tuple[OwnerReference, ...]:
     """Returns the owner references that the PVC should have under the retention policy."""
     held, policy = claim.metadata.owner_references, stateful_set.spec.persistent_volume_claim_retention_policy
-    if not held and not deletes_claims(stateful_set):
+    if not held and not policy_deletes_pvcs(stateful_set):
         return held
-    if is_stale(claim, pod) or any(
-        _names(reference, stateful_set) and reference.uid != stateful_set.metadata.uid for reference in held
+    if is_owned_by_previous_pod(claim, pod) or any(
+        _refers_to_name(reference, stateful_set) and reference.uid != stateful_set.metadata.uid
+        for reference in held
     ):
         return held
     others = tuple(
-        reference for reference in held if not _names(reference, stateful_set) and not _names(reference, pod)
+        reference
+        for reference in held
+        if not _refers_to_name(reference, stateful_set) and not _refers_to_name(reference, pod)
     )
     if policy is None or has_other_controller(claim, stateful_set, pod):
         return others
-    if deletes_when_scaled(stateful_set) and ordinal_of(stateful_set, pod) not in ordinals(stateful_set):
+    if deletes_pvcs_on_scale_down(stateful_set) and get_ordinal(stateful_set, pod) not in desired_ordinals(
+        stateful_set
+    ):
         return (*others, owner_reference(pod))
     return (*others, owner_reference(stateful_set)) if policy.when_deleted == DELETE else others

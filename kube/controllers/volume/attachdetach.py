@@ -7,31 +7,38 @@ pkg/controller/volume/attachdetach.
 from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from kube.api.helpers.csi_translation import translated
+from kube.api.helpers.csi_translation import translate_pv_to_csi
 from kube.api.helpers.nodes import ATTACH_DETACH_ANNOTATION
-from kube.api.helpers.volumes import BOUND, claims_of
+from kube.api.helpers.volumes import BOUND, iter_pod_pvcs
 from kube.api.types.core_v1 import AttachedVolume, Node, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import CSIDriver, VolumeAttachment
 from kube.apimachinery.errors import ignoring, is_already_exists
 from kube.apimachinery.time import to_seconds
 from kube.client.cache.lister import Lister
 from kube.client.events import NORMAL, WARNING
-from kube.client.keys import key_of
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, left_behind, own_key
-from kube.controllers.framework.metrics import Meter
+from kube.client.keys import object_key
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    describe_stale_keys,
+    own_key,
+)
+from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.nodelifecycle.pods import BY_NODE
 from kube.controllers.nodelifecycle.pods import INDEX as NODE_INDEX
 from kube.controllers.volume.attachment import (
-    failed,
-    inline_disks,
-    is_answered,
-    is_own,
-    is_shared,
-    multi_attach_error,
-    new_attachment,
-    succeeded,
-    timed_out,
-    unique_name,
+    allows_multi_attach,
+    attach_failed_message,
+    attach_succeeded_message,
+    attach_timeout_message,
+    build_volume_attachment,
+    has_attach_result,
+    inline_volumes_by_name,
+    is_created_by_controller,
+    multi_attach_message,
+    unique_volume_name,
     volume_key,
 )
 from kube.controllers.volume.mounted import MAX_WAIT_FOR_UNMOUNT, MountedVolumes
@@ -64,7 +71,7 @@ class AttachDetachController:
         self._recorder = environment.recorder
         self._now = environment.monotonic
         self._wall_clock = environment.now
-        self._operations = Meter(environment.metrics, "storage_operation")
+        self._operations = ControllerMetrics(environment.metrics, "storage_operation")
         self._pods: Lister[Pod] = lister(Pod)
         self._claims: Lister[PersistentVolumeClaim] = lister(PersistentVolumeClaim)
         self._volumes: Lister[PersistentVolume] = lister(PersistentVolume)
@@ -79,33 +86,37 @@ class AttachDetachController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Pod, self._pod_keys, {**INDEX, **NODE_INDEX, BY_DISK: inline_disks}),
-            Watch(PersistentVolumeClaim, _claim_keys),
+            Watch(Pod, self._keys_for_pod, {**INDEX, **NODE_INDEX, BY_DISK: inline_volumes_by_name}),
+            Watch(PersistentVolumeClaim, _keys_for_pvc),
             Watch(PersistentVolume, own_key),
-            Watch(VolumeAttachment, _attachment_keys, {OF_VOLUME: volume_key, OF_NODE: _node_of}),
-            Watch(Node, self._node_keys),
+            Watch(
+                VolumeAttachment, _keys_for_attachment, {OF_VOLUME: volume_key, OF_NODE: _index_by_node_name}
+            ),
+            Watch(Node, self._keys_for_node),
             Watch(CSIDriver),
         )
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues the volumes of a pod that was bound to a node or has terminated."""
         pod = old if new is None else new
         assert pod is not None
-        if not pod.spec.node_name or (old and new and _uses_volumes(old) == _uses_volumes(new)):
+        if not pod.spec.node_name or (
+            old and new and _needs_volumes_attached(old) == _needs_volumes_attached(new)
+        ):
             return ()
-        found = (self._claims.get(pod.metadata.namespace, name) for name, _ in claims_of(pod))
+        found = (self._claims.get(pod.metadata.namespace, name) for name, _ in iter_pod_pvcs(pod))
         claimed = [claim.spec.volume_name for claim in found if claim is not None and claim.spec.volume_name]
-        return (*claimed, *inline_disks(pod))
+        return (*claimed, *inline_volumes_by_name(pod))
 
-    def _node_keys(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
         """Enqueues the volumes that may now be detachable from the node, or all its pods' volumes when the
         node becomes managed.
         """
         if old is not None and new is None:
-            self._mounted.note_deleted(old)
-        if new is not None and _is_managed(new) and not _is_managed(old):
+            self._mounted.record_deleted_node(old)
+        if new is not None and _is_controller_managed(new) and not _is_controller_managed(old):
             pods = self._pods.by_index(BY_NODE, new.metadata.name)
-            return [name for pod in pods for name in self._pod_keys(None, pod)]
+            return [name for pod in pods for name in self._keys_for_pod(None, pod)]
         if old is None or (
             new is not None
             and old.status.volumes_in_use == new.status.volumes_in_use
@@ -117,45 +128,45 @@ class AttachDetachController:
 
     async def reconcile(self, key: str) -> Result:
         """Detaches before attaching, because most volumes can be attached to only one node."""
-        volume = self._find(key)
-        users = {} if volume is None else self._users_of(key, volume)
+        volume = self._find_csi_volume(key)
+        users = {} if volume is None else self._find_pods_by_node(key, volume)
         attachments = {each.spec.node_name: each for each in self._attachments.by_index(OF_VOLUME, key)}
         leaving = {node for node, each in attachments.items() if each.metadata.deletion_timestamp is not None}
-        for attachment in self._unused(key, volume, users, attachments, leaving):
+        for attachment in self._find_unused_attachments(key, volume, users, attachments, leaving):
             await self._detach(volume, attachment)
             leaving.add(attachment.spec.node_name)
         warned = self._warned.pop(key, {})
         if volume is not None:
             found = {
                 node: warned.get(node, "")
-                if node in leaving or (leaving and not is_shared(volume))
-                else await self._provide(volume, node, users, attachments, warned.get(node, ""))
+                if node in leaving or (leaving and not allows_multi_attach(volume))
+                else await self._ensure_attached(volume, node, users, attachments, warned.get(node, ""))
                 for node in users
             }
             if any(found.values()):
                 self._warned[key] = found
         waits = self._since.get(key, {}).items()
-        return Result(requeue_after=min(map(self._time_left, waits), default=None))
+        return Result(requeue_after=min(map(self._seconds_until_timeout, waits), default=None))
 
-    def _time_left(self, wait: tuple[tuple[str, bool], float]) -> float:
+    def _seconds_until_timeout(self, wait: tuple[tuple[str, bool], float]) -> float:
         (_, is_used), start = wait
         limit = MAX_WAIT_FOR_ATTACHER if is_used else MAX_WAIT_FOR_UNMOUNT
         left = start + limit - self._now()
         return left if left > 0 else limit
 
-    def _find(self, key: str) -> PersistentVolume | None:
+    def _find_csi_volume(self, key: str) -> PersistentVolume | None:
         """Returns the volume for a key, translated to its CSI form."""
         volume = self._volumes.get("", key)
         if volume is not None:
-            return translated(volume)
+            return translate_pv_to_csi(volume)
         for pod in self._pods.by_index(BY_DISK, key):
-            return inline_disks(pod)[key]
+            return inline_volumes_by_name(pod)[key]
         for attachment in self._attachments.by_index(OF_VOLUME, key):
             spec = attachment.spec.source.inline_volume_spec
             return None if spec is None else PersistentVolume(spec=spec)
         return None
 
-    def _users_of(self, key: str, volume: PersistentVolume) -> Users:
+    def _find_pods_by_node(self, key: str, volume: PersistentVolume) -> Users:
         source, reference = volume.spec.csi, volume.spec.claim_ref
         driver = None if source is None else self._drivers.get("", source.driver)
         if source is None or (driver is not None and driver.spec.attach_required is False):
@@ -166,23 +177,25 @@ class AttachDetachController:
             claim = self._claims.get(reference.namespace, reference.name)
             if claim is None or claim.status.phase != BOUND or claim.spec.volume_name != volume.metadata.name:
                 return {}
-            pods = self._pods.by_index(BY_CLAIM, key_of(reference.namespace, reference.name))
+            pods = self._pods.by_index(BY_CLAIM, object_key(reference.namespace, reference.name))
         users: dict[str, list[Pod]] = {}
         for pod in pods:
-            if _uses_volumes(pod) and self._has_users(pod.spec.node_name):
+            if _needs_volumes_attached(pod) and self._should_track_node_pods(pod.spec.node_name):
                 users.setdefault(pod.spec.node_name, []).append(pod)
         return users
 
-    def _has_users(self, name: str) -> bool:
+    def _should_track_node_pods(self, name: str) -> bool:
         """Returns whether the pods on this node count as volume users. A deleted node keeps its volumes until
         its pods are deleted.
         """
         node = self._nodes.get("", name)
-        return any(self._attachments.by_index(OF_NODE, name)) if node is None else _is_managed(node)
+        return (
+            any(self._attachments.by_index(OF_NODE, name)) if node is None else _is_controller_managed(node)
+        )
 
     # Detaching
 
-    def _unused(
+    def _find_unused_attachments(
         self,
         key: str,
         volume: PersistentVolume | None,
@@ -198,36 +211,42 @@ class AttachDetachController:
         source = None if volume is None else volume.spec.csi
         now, before = self._now(), self._since.pop(key, {})
         for node, attachment in attachments.items():
-            if node in leaving or not is_own(attachment):
+            if node in leaving or not is_created_by_controller(attachment):
                 continue
             start = before.get((node, node in users), now)
             if volume is not None and node in users:
-                if not is_answered(attachment):
-                    waits[node, True] = self._complain(volume, users[node], start)
+                if not has_attach_result(attachment):
+                    waits[node, True] = self._warn_if_attacher_timed_out(volume, users[node], start)
                 continue
             waits[node, False] = start
-            if source is None or not self._mounted.must_stay(unique_name(source), node, start, now):
+            if source is None or not self._mounted.must_stay_attached(
+                unique_volume_name(source), node, start, now
+            ):
                 unused.append(attachment)
         if waits:
             self._since[key] = waits
-        self._mounted.forget(lambda name: not any(self._attachments.by_index(OF_NODE, name)))
+        self._mounted.prune_deleted_nodes(lambda name: not any(self._attachments.by_index(OF_NODE, name)))
         return unused
 
     async def _detach(self, volume: PersistentVolume | None, attachment: VolumeAttachment) -> None:
         if volume is not None:
-            await self._report(volume, attachment.spec.node_name, is_attached=False)
+            await self._update_volumes_attached(volume, attachment.spec.node_name, is_attached=False)
         await delete(self._client, attachment)
 
     # Attaching
 
-    def _complain(self, volume: PersistentVolume, pods: Sequence[Pod], since: float) -> float:
+    def _warn_if_attacher_timed_out(
+        self, volume: PersistentVolume, pods: Sequence[Pod], since: float
+    ) -> float:
         """Warns the pods if the attacher has timed out. Returns the start time for the next timeout."""
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since
-        self._warn(pods, failed(volume, timed_out(volume.spec.csi)))
+        self._record_attach_failure(
+            pods, attach_failed_message(volume, attach_timeout_message(volume.spec.csi))
+        )
         return self._now()
 
-    async def _provide(
+    async def _ensure_attached(
         self,
         volume: PersistentVolume,
         node: str,
@@ -241,32 +260,38 @@ class AttachDetachController:
         another node.
         """
         attachment = attachments.get(node)
-        if attachment is None and attachments and not is_shared(volume):
+        if attachment is None and attachments and not allows_multi_attach(volume):
             if warned or not any(each.status.attached for each in attachments.values()):
                 return warned
             others = [pod for other in attachments for pod in users.get(other, ())]
             for pod in users[node]:
-                self._warn((pod,), multi_attach_error(volume, others, pod.metadata.namespace))
+                self._record_attach_failure(
+                    (pod,), multi_attach_message(volume, others, pod.metadata.namespace)
+                )
             return "multi-attach"
         if attachment is None:
             assert volume.spec.csi is not None
-            attachments[node] = made = new_attachment(volume, volume.spec.csi, node)
+            attachments[node] = made = build_volume_attachment(volume, volume.spec.csi, node)
             with ignoring(is_already_exists):
                 await self._client.create(made)
         elif attachment.status.attached:
-            if await self._report(volume, node, is_attached=True):
-                self._measure(volume, attachment, "success")
+            if await self._update_volumes_attached(volume, node, is_attached=True):
+                self._observe_attach_duration(volume, attachment, "success")
                 for pod in users[node]:
-                    self._recorder.event(pod, NORMAL, "SuccessfulAttachVolume", succeeded(volume))
+                    self._recorder.event(
+                        pod, NORMAL, "SuccessfulAttachVolume", attach_succeeded_message(volume)
+                    )
         elif attachment.status.attach_error is not None:
-            text = failed(volume, attachment.status.attach_error.message)
+            text = attach_failed_message(volume, attachment.status.attach_error.message)
             if text != warned:
-                self._measure(volume, attachment, "fail-unknown")
-                self._warn(users[node], text)
+                self._observe_attach_duration(volume, attachment, "fail-unknown")
+                self._record_attach_failure(users[node], text)
             return text
         return ""
 
-    def _measure(self, volume: PersistentVolume, attachment: VolumeAttachment, status: str) -> None:
+    def _observe_attach_duration(
+        self, volume: PersistentVolume, attachment: VolumeAttachment, status: str
+    ) -> None:
         """Records the time since the VolumeAttachment was created in the storage operation metric."""
         created, stored = attachment.metadata.creation_timestamp, self._volumes.get("", volume.metadata.name)
         took = 0.0 if created is None else max(0.0, self._wall_clock() - to_seconds(created))
@@ -275,20 +300,22 @@ class AttachDetachController:
         labels = plugin, "volume_attach", status, str(is_migrated).lower()
         self._operations.observe("duration_seconds", took, *labels)
 
-    def _warn(self, pods: Iterable[Pod], text: str) -> None:
+    def _record_attach_failure(self, pods: Iterable[Pod], text: str) -> None:
         for pod in pods:
             self._recorder.event(pod, WARNING, "FailedAttachVolume", text)
 
-    async def _report(self, volume: PersistentVolume, name: str, *, is_attached: bool) -> bool:
+    async def _update_volumes_attached(
+        self, volume: PersistentVolume, name: str, *, is_attached: bool
+    ) -> bool:
         """Updates the node's ``status.volumesAttached``, which its kubelet reads. Returns whether it changed."""
         source, node = volume.spec.csi, self._nodes.get("", name)
         if source is None or node is None:
             return False
         attached = node.status.volumes_attached
-        others = tuple(each for each in attached if each.name != unique_name(source))
+        others = tuple(each for each in attached if each.name != unique_volume_name(source))
         if is_attached == (others != attached):
             return False
-        found = (*others, AttachedVolume(name=unique_name(source))) if is_attached else others
+        found = (*others, AttachedVolume(name=unique_volume_name(source))) if is_attached else others
         volumes = [{"name": each.name, "devicePath": each.device_path} for each in found]
         patch = {
             "metadata": {"resourceVersion": node.metadata.resource_version},
@@ -302,27 +329,29 @@ class AttachDetachController:
         removed with their attachments.
         """
         for known in (self._since, self._warned):
-            yield from left_behind({key: known[key] for key in known if "^" not in key}, self._volumes)
+            yield from describe_stale_keys(
+                {key: known[key] for key in known if "^" not in key}, self._volumes
+            )
 
 
-def _is_managed(node: Node | None) -> bool:
+def _is_controller_managed(node: Node | None) -> bool:
     """Returns whether the node's kubelet delegates attaching volumes to this controller."""
     return node is not None and ATTACH_DETACH_ANNOTATION in node.metadata.annotations
 
 
-def _uses_volumes(pod: Pod) -> bool:
+def _needs_volumes_attached(pod: Pod) -> bool:
     return bool(pod.spec.node_name) and not is_terminated(pod)
 
 
-def _claim_keys(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> Iterable[str]:
+def _keys_for_pvc(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> Iterable[str]:
     claim = old if new is None else new
     return (claim.spec.volume_name,) if claim is not None and claim.spec.volume_name else ()
 
 
-def _node_of(attachment: VolumeAttachment) -> tuple[str, ...]:
+def _index_by_node_name(attachment: VolumeAttachment) -> tuple[str, ...]:
     return (attachment.spec.node_name,)
 
 
-def _attachment_keys(old: VolumeAttachment | None, new: VolumeAttachment | None) -> Iterable[str]:
+def _keys_for_attachment(old: VolumeAttachment | None, new: VolumeAttachment | None) -> Iterable[str]:
     attachment = old if new is None else new
     return () if attachment is None else volume_key(attachment)

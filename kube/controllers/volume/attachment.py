@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from hashlib import sha256
 from typing import Final
 
-from kube.api.helpers.csi_translation import of_inline
+from kube.api.helpers.csi_translation import translate_inline_to_csi
 from kube.api.types.core_v1 import CSIPersistentVolumeSource, PersistentVolume, Pod
 from kube.api.types.storage_v1 import VolumeAttachment, VolumeAttachmentSource, VolumeAttachmentSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -17,12 +17,12 @@ SHARED: Final = {"ReadOnlyMany", "ReadWriteMany"}
 """The access modes that allow a volume to be attached to several nodes."""
 
 
-def is_shared(volume: PersistentVolume) -> bool:
+def allows_multi_attach(volume: PersistentVolume) -> bool:
     modes = volume.spec.access_modes
     return not modes or bool(SHARED.intersection(modes))
 
 
-def new_attachment(
+def build_volume_attachment(
     volume: PersistentVolume, source: CSIPersistentVolumeSource, node: str
 ) -> VolumeAttachment:
     """Builds the VolumeAttachment for a volume and node. A volume without a UID is a pod's inline volume."""
@@ -43,20 +43,20 @@ def volume_key(attachment: VolumeAttachment) -> tuple[str, ...]:
     if source.persistent_volume_name is not None:
         return (source.persistent_volume_name,)
     inline = None if source.inline_volume_spec is None else source.inline_volume_spec.csi
-    return () if inline is None else (unique_name(inline),)
+    return () if inline is None else (unique_volume_name(inline),)
 
 
-def inline_disks(pod: Pod) -> dict[str, PersistentVolume]:
+def inline_volumes_by_name(pod: Pod) -> dict[str, PersistentVolume]:
     """Returns the pod's inline volumes of migrated in-tree plugins, by unique name."""
-    volumes = (of_inline(volume, pod.metadata.namespace) for volume in pod.spec.volumes)
+    volumes = (translate_inline_to_csi(volume, pod.metadata.namespace) for volume in pod.spec.volumes)
     return {
-        unique_name(volume.spec.csi): volume
+        unique_volume_name(volume.spec.csi): volume
         for volume in volumes
         if volume is not None and volume.spec.csi is not None
     }
 
 
-def is_own(attachment: VolumeAttachment) -> bool:
+def is_created_by_controller(attachment: VolumeAttachment) -> bool:
     """Returns whether the attachment's name has the form that this controller generates. Other attachments
     belong to users.
     """
@@ -64,29 +64,29 @@ def is_own(attachment: VolumeAttachment) -> bool:
     return prefix == "csi" and len(digest) == _DIGEST_LENGTH
 
 
-def is_answered(attachment: VolumeAttachment) -> bool:
+def has_attach_result(attachment: VolumeAttachment) -> bool:
     return attachment.status.attached or attachment.status.attach_error is not None
 
 
-def unique_name(source: CSIPersistentVolumeSource) -> str:
+def unique_volume_name(source: CSIPersistentVolumeSource) -> str:
     """Returns the volume's name as it appears in a node's ``volumesAttached`` and ``volumesInUse``."""
     return f"kubernetes.io/csi/{source.driver}^{source.volume_handle}"
 
 
-def succeeded(volume: PersistentVolume) -> str:
+def attach_succeeded_message(volume: PersistentVolume) -> str:
     return f'AttachVolume.Attach succeeded for volume "{volume.metadata.name}" '
 
 
-def failed(volume: PersistentVolume, error: str) -> str:
+def attach_failed_message(volume: PersistentVolume, error: str) -> str:
     return f'AttachVolume.Attach failed for volume "{volume.metadata.name}" : {error}'
 
 
-def timed_out(source: CSIPersistentVolumeSource) -> str:
+def attach_timeout_message(source: CSIPersistentVolumeSource) -> str:
     attacher = f"external-attacher of {source.driver} CSI driver"
     return f"timed out waiting for {attacher} to attach volume {source.volume_handle}"
 
 
-def multi_attach_error(volume: PersistentVolume, others: Sequence[Pod], namespace: str) -> str:
+def multi_attach_message(volume: PersistentVolume, others: Sequence[Pod], namespace: str) -> str:
     """Formats the Multi-Attach error. ``others`` are the pods that use the volume on other nodes. Pods
     outside ``namespace`` are counted but not named.
     """

@@ -24,15 +24,15 @@ from kube.api.helpers.volumes import (
     STORAGE_CLASS,
     STORAGE_PROVISIONER,
     WAIT_FOR_FIRST_CONSUMER,
-    capacity,
-    class_of_claim,
+    get_mismatch_reason,
+    is_binding_candidate,
     is_bound_to,
-    is_candidate,
-    mismatch,
+    pvc_storage_class,
+    storage_capacity,
 )
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.api.types.storage_v1 import StorageClass
-from kube.apimachinery.quantity import Quantity, QuantityError, canonical
+from kube.apimachinery.quantity import Quantity, QuantityError, canonicalize
 from kube.client.events import NORMAL, WARNING
 from kube.controllers.volume.migration import IN_TREE
 
@@ -57,7 +57,7 @@ class ClaimStep(Struct, frozen=True, kw_only=True):
     event: EventText | None = None
 
 
-def best_match(
+def find_best_volume(
     claim: PersistentVolumeClaim, volumes: Iterable[PersistentVolume], *, delayed: bool
 ) -> PersistentVolume | None:
     """Returns the matching volume with the fewest access modes. Ties go to a volume pre-bound to this PVC,
@@ -69,23 +69,23 @@ def best_match(
     found = [
         volume
         for volume in volumes
-        if is_candidate(volume, claim)
+        if is_binding_candidate(volume, claim)
         and wanted <= set(volume.spec.access_modes)
         and not (delayed and volume.spec.claim_ref is None)
     ]
 
-    def order(volume: PersistentVolume) -> Any:
+    def preference_key(volume: PersistentVolume) -> Any:
         return (
             len(volume.spec.access_modes),
             volume.spec.claim_ref is None,
-            capacity(volume),
+            storage_capacity(volume),
             volume.metadata.name,
         )
 
-    return min(found, key=order, default=None)
+    return min(found, key=preference_key, default=None)
 
 
-def next_step(
+def next_claim_step(
     claim: PersistentVolumeClaim,
     named: PersistentVolume | None,
     volumes: Iterable[PersistentVolume],
@@ -96,13 +96,13 @@ def next_step(
     the candidates. ``waiting`` holds the names of unscheduled pods that use the PVC.
     """
     if BIND_COMPLETED in claim.metadata.annotations:
-        return _of_bound(claim, named)
+        return _step_for_bound_claim(claim, named)
     if claim.spec.volume_name:
-        return _of_named(claim, named)
-    name = class_of_claim(claim)
+        return _step_for_prebound_claim(claim, named)
+    name = pvc_storage_class(claim)
     of_claim = next((each for each in classes if each.metadata.name == name), None)
     delayed = of_claim is not None and of_claim.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
-    volume = best_match(claim, volumes, delayed=delayed)
+    volume = find_best_volume(claim, volumes, delayed=delayed)
     if volume is not None:
         return ClaimStep(volume=volume)
     has_class = claim.spec.storage_class_name is not None or STORAGE_CLASS in claim.metadata.annotations
@@ -111,14 +111,14 @@ def next_step(
     ):
         return ClaimStep(storage_class=default)
     if delayed and SELECTED_NODE not in claim.metadata.annotations:
-        return ClaimStep(phase=PENDING, event=_delay(waiting))
+        return ClaimStep(phase=PENDING, event=_delayed_binding_event(waiting))
     if name:
-        return _provision(name, of_claim)
+        return _plan_provisioning(name, of_claim)
     message = "no persistent volumes available for this claim and no storage class is set"
     return ClaimStep(phase=PENDING, event=(NORMAL, "FailedBinding", message))
 
 
-def _delay(waiting: Sequence[str]) -> EventText:
+def _delayed_binding_event(waiting: Sequence[str]) -> EventText:
     if not waiting:
         message = "waiting for first consumer to be created before binding"
         return NORMAL, "WaitForFirstConsumer", message
@@ -126,7 +126,7 @@ def _delay(waiting: Sequence[str]) -> EventText:
     return NORMAL, "WaitForPodScheduled", f"waiting for {pods} to be scheduled"
 
 
-def _provision(name: str, storage_class: StorageClass | None) -> ClaimStep:
+def _plan_provisioning(name: str, storage_class: StorageClass | None) -> ClaimStep:
     if storage_class is None:
         message = f'storageclass.storage.k8s.io "{name}" not found'
         return ClaimStep(event=(WARNING, "ProvisioningFailed", message))
@@ -143,7 +143,7 @@ def _provision(name: str, storage_class: StorageClass | None) -> ClaimStep:
     return ClaimStep(provisioner=provisioner, event=(NORMAL, "ExternalProvisioning", message))
 
 
-def _of_named(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimStep:
+def _step_for_prebound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimStep:
     """Returns the next step for a PVC that requests a specific volume."""
     if volume is None:
         return ClaimStep(phase=PENDING)
@@ -152,14 +152,14 @@ def _of_named(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> 
     if volume.spec.claim_ref is not None:
         message = f'volume "{volume.metadata.name}" already bound to a different claim.'
         return ClaimStep(phase=PENDING, event=(WARNING, "FailedBinding", message))
-    fault = mismatch(volume, claim)
+    fault = get_mismatch_reason(volume, claim)
     if fault:
         message = f'Cannot bind to requested volume "{volume.metadata.name}": {fault}'
         return ClaimStep(phase=PENDING, event=(WARNING, "VolumeMismatch", message))
     return ClaimStep(volume=volume)
 
 
-def _of_bound(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimStep:
+def _step_for_bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimStep:
     if volume is not None and (
         volume.spec.claim_ref is None or volume.spec.claim_ref.uid == claim.metadata.uid
     ):
@@ -177,7 +177,7 @@ def _of_bound(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> 
     return ClaimStep(phase=LOST, event=event)
 
 
-def phase_of(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
+def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
     """Returns the volume's next phase. ``claim`` is the PVC that matches its claimRef UID, or None if that
     PVC was deleted.
 
@@ -197,7 +197,7 @@ def phase_of(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> s
     return RELEASED if provisioned and volume.spec.persistent_volume_reclaim_policy == "Delete" else AVAILABLE
 
 
-def fault_of_deletion(volume: PersistentVolume) -> str | None:
+def get_deletion_error(volume: PersistentVolume) -> str | None:
     """Returns the reason why this controller cannot delete the volume, or "" if it can. Returns None if the
     volume's driver or provisioner is responsible.
     """
@@ -218,14 +218,14 @@ def fault_of_deletion(volume: PersistentVolume) -> str | None:
 # The following functions return an updated object, or the original object if nothing changes.
 
 
-def _annotated(obj: PersistentVolumeClaim, annotations: dict[str, str]) -> PersistentVolumeClaim:
+def _with_annotations(obj: PersistentVolumeClaim, annotations: dict[str, str]) -> PersistentVolumeClaim:
     held = obj.metadata.annotations
     if annotations.items() <= held.items():
         return obj
     return replace(obj, metadata=replace(obj.metadata, annotations={**held, **annotations}))
 
 
-def unbound_volume(volume: PersistentVolume) -> PersistentVolume:
+def clear_claim_ref(volume: PersistentVolume) -> PersistentVolume:
     """Returns the volume without its claimRef. If a user pre-bound the volume, only the UID is cleared."""
     metadata, reference = volume.metadata, volume.spec.claim_ref
     if reference is None:
@@ -238,19 +238,21 @@ def unbound_volume(volume: PersistentVolume) -> PersistentVolume:
     )
 
 
-def bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim:
+def bind_claim_to_volume(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim:
     name = volume.metadata.name
     chosen = {} if claim.spec.volume_name == name else {BOUND_BY_CONTROLLER: "yes"}
-    bound = _annotated(claim, {**chosen, BIND_COMPLETED: "yes"})
+    bound = _with_annotations(claim, {**chosen, BIND_COMPLETED: "yes"})
     return bound if not chosen else replace(bound, spec=replace(claim.spec, volume_name=name))
 
 
-def asking_claim(claim: PersistentVolumeClaim, provisioner: str) -> PersistentVolumeClaim:
+def set_provisioner_annotations(claim: PersistentVolumeClaim, provisioner: str) -> PersistentVolumeClaim:
     """Returns the PVC with the annotations that request a volume from the provisioner."""
-    return _annotated(claim, {LEGACY_STORAGE_PROVISIONER: provisioner, STORAGE_PROVISIONER: provisioner})
+    return _with_annotations(
+        claim, {LEGACY_STORAGE_PROVISIONER: provisioner, STORAGE_PROVISIONER: provisioner}
+    )
 
 
-def claim_in_phase(
+def set_claim_phase(
     claim: PersistentVolumeClaim, phase: str, volume: PersistentVolume | None = None
 ) -> PersistentVolumeClaim:
     """Returns the PVC with this phase, and with its status fields copied from the volume."""
@@ -271,6 +273,6 @@ def claim_in_phase(
 def _usable_capacity(volume: PersistentVolume) -> Mapping[str, Quantity]:
     size = volume.metadata.annotations.get(PRE_RESIZE_CAPACITY)
     try:
-        return volume.spec.capacity if size is None else {"storage": Quantity(canonical(size))}
+        return volume.spec.capacity if size is None else {"storage": Quantity(canonicalize(size))}
     except QuantityError:
         return volume.spec.capacity

@@ -14,15 +14,15 @@ from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
-from kube.controllers.framework.metrics import Meter
+from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.volume.pods import BY_CLAIM, INDEX
 
 
-class ClaimError(NotYetError):
+class EphemeralPVCError(NotYetError):
     """The server rejected the PVC, or an unrelated PVC already has its name."""
 
 
-def _pod_key(old: Pod | None, new: Pod | None) -> Iterable[str]:
+def _keys_for_pod(old: Pod | None, new: Pod | None) -> Iterable[str]:
     if old is not None or new is None or not has_ephemeral_volume(new):
         return ()
     return own_key(old, new)
@@ -39,12 +39,12 @@ class EphemeralVolumeController:
         self._recorder = environment.recorder
         self._pods = environment.listers.lister(Pod)
         self._claims = environment.listers.lister(PersistentVolumeClaim)
-        self._meter = Meter(environment.metrics, "ephemeral_volume_controller")
+        self._meter = ControllerMetrics(environment.metrics, "ephemeral_volume_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Pod, _pod_key, INDEX), Watch(PersistentVolumeClaim, self._claim_keys))
+        return (Watch(Pod, _keys_for_pod, INDEX), Watch(PersistentVolumeClaim, self._keys_for_pvc))
 
-    def _claim_keys(
+    def _keys_for_pvc(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         """Enqueues the pods that use a deleted PVC."""
@@ -59,26 +59,26 @@ class EphemeralVolumeController:
         for volume in pod.spec.volumes:
             if volume.ephemeral is not None:
                 try:
-                    await self._ensure_claim(pod, volume)
-                except ClaimError as error:
+                    await self._ensure_pvc(pod, volume)
+                except EphemeralPVCError as error:
                     message = f"ephemeral volume {volume.name}: {error}"
                     self._recorder.event(pod, WARNING, "FailedBinding", message)
                     raise
         return Result()
 
-    async def _ensure_claim(self, pod: Pod, volume: Volume) -> None:
-        """Creates the volume's PVC unless it exists. Raises ``ClaimError``."""
+    async def _ensure_pvc(self, pod: Pod, volume: Volume) -> None:
+        """Creates the volume's PVC unless it exists. Raises ``EphemeralPVCError``."""
         namespace, name = pod.metadata.namespace, f"{pod.metadata.name}-{volume.name}"
         held = self._claims.get(namespace, name)
         if held is not None:
             if not is_controlled_by(held, pod):
                 ours = f"pod {namespace}/{pod.metadata.name} (pod is not owner)"
-                raise ClaimError(f"PVC {namespace}/{name} was not created for {ours}")
+                raise EphemeralPVCError(f"PVC {namespace}/{name} was not created for {ours}")
             return
         assert volume.ephemeral is not None
         template = volume.ephemeral.volume_claim_template
         if template is None:
-            raise ClaimError("volumeClaimTemplate is missing")
+            raise EphemeralPVCError("volumeClaimTemplate is missing")
         metadata = ObjectMeta(
             name=name,
             namespace=namespace,
@@ -91,4 +91,4 @@ class EphemeralVolumeController:
             await self._client.create(PersistentVolumeClaim(metadata=metadata, spec=template.spec))
         except ApiError as error:
             self._meter.inc("create_failures_total")
-            raise ClaimError(f"create PVC {name}: {error}") from error
+            raise EphemeralPVCError(f"create PVC {name}: {error}") from error

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from kube.api.helpers.csi_migration import migrated_plugin
-from kube.api.helpers.volumes import BOUND, request
+from kube.api.helpers.volumes import BOUND, requested_storage
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.apimachinery.quantity import parse_quantity
 from kube.client.events import NORMAL
@@ -19,15 +19,17 @@ RESIZER: Final = "volume.kubernetes.io/storage-resizer"
 """The PVC annotation that names the driver responsible for resizing its volume."""
 
 
-def _size(claim: PersistentVolumeClaim) -> int:
+def _current_capacity(claim: PersistentVolumeClaim) -> int:
     return parse_quantity(claim.status.capacity.get("storage", "0"))
 
 
-def _larger(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> Iterable[str]:
+def _keys_for_expanded_pvc(
+    old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
+) -> Iterable[str]:
     """Enqueues a bound PVC whose storage request has increased."""
-    if new is None or new.status.phase != BOUND or request(new) <= _size(new):
+    if new is None or new.status.phase != BOUND or requested_storage(new) <= _current_capacity(new):
         return ()
-    return () if old is not None and request(new) <= request(old) else own_key(old, new)
+    return () if old is not None and requested_storage(new) <= requested_storage(old) else own_key(old, new)
 
 
 class ExpandController:
@@ -43,11 +45,11 @@ class ExpandController:
         self._volumes = environment.listers.lister(PersistentVolume)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(PersistentVolumeClaim, _larger), Watch(PersistentVolume))
+        return (Watch(PersistentVolumeClaim, _keys_for_expanded_pvc), Watch(PersistentVolume))
 
     async def reconcile(self, key: str) -> Result:
         claim = self._claims.get_by_key(key)
-        if claim is None or not _larger(None, claim):
+        if claim is None or not _keys_for_expanded_pvc(None, claim):
             return Result()
         volume = self._volumes.get("", claim.spec.volume_name)
         reference = None if volume is None else volume.spec.claim_ref

@@ -19,9 +19,9 @@ from kube.api.helpers.volumes import (
     SELECTED_NODE,
     STORAGE_PROVISIONER,
     WAIT_FOR_FIRST_CONSUMER,
-    capacity,
-    class_of_claim,
-    request,
+    pvc_storage_class,
+    requested_storage,
+    storage_capacity,
 )
 from kube.api.types.core_v1 import (
     HostPathVolumeSource,
@@ -62,7 +62,7 @@ support them.
 """
 
 
-def is_asked_for(claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> bool:
+def should_provision(claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> bool:
     """Returns whether the PVC is waiting for this provisioner. With WaitForFirstConsumer, the scheduler must
     have selected a node.
     """
@@ -78,7 +78,7 @@ def is_asked_for(claim: PersistentVolumeClaim, storage_class: StorageClass | Non
     )
 
 
-def new_volume(
+def build_volume(
     claim: PersistentVolumeClaim, storage_class: StorageClass, node: Node | None
 ) -> PersistentVolume:
     """Builds a volume for the PVC. It is pinned to the node unless its access modes allow several nodes."""
@@ -87,7 +87,7 @@ def new_volume(
     path = f"{LOCAL_PATH}/{name}_{metadata.namespace}_{metadata.name}"
     affinity = None
     if node is not None and not SHARED.intersection(spec.access_modes):
-        affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=(_only(node),)))
+        affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=(_node_selector_term(node),)))
     return PersistentVolume(
         metadata=ObjectMeta(name=name, annotations={PROVISIONED_BY: storage_class.provisioner}),
         spec=PersistentVolumeSpec(
@@ -98,7 +98,7 @@ def new_volume(
             mount_options=storage_class.mount_options,
             node_affinity=affinity,
             persistent_volume_reclaim_policy=storage_class.reclaim_policy or "Delete",
-            storage_class_name=class_of_claim(claim),
+            storage_class_name=pvc_storage_class(claim),
             volume_mode=spec.volume_mode,
         ),
     )
@@ -122,14 +122,14 @@ class LocalPathProvisioner:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PersistentVolumeClaim, self._claim_keys),
-            Watch(PersistentVolume, _released),
+            Watch(PersistentVolumeClaim, self._keys_for_pvc),
+            Watch(PersistentVolume, _keys_for_released_volume),
             Watch(StorageClass),
             Watch(Node),
-            Watch(Namespace, _first_namespace),
+            Watch(Namespace, _keys_for_default_namespace),
         )
 
-    def _claim_keys(
+    def _keys_for_pvc(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         if new is None or new.metadata.annotations.get(STORAGE_PROVISIONER) not in PROVISIONERS:
@@ -138,46 +138,46 @@ class LocalPathProvisioner:
 
     async def reconcile(self, key: str) -> Result:
         if not key:
-            await self._install()
+            await self._create_default_storage_class()
         elif "/" in key:
             claim = self._claims.get_by_key(key)
             if claim is not None and claim.metadata.deletion_timestamp is None:
-                await self._serve(claim)
+                await self._sync_pvc(claim)
         else:
             volume = self._volumes.get("", key)
-            if volume is not None and _released(None, volume):
+            if volume is not None and _keys_for_released_volume(None, volume):
                 await delete(self._client, volume)
         return Result()
 
-    async def _install(self) -> None:
+    async def _create_default_storage_class(self) -> None:
         """Creates the default StorageClass, unless the cluster already has one or more classes."""
         if not any(True for _ in self._classes):
             with ignoring(is_already_exists):
                 await self._client.create(STANDARD)
 
-    async def _serve(self, claim: PersistentVolumeClaim) -> None:
-        storage_class = self._classes.get("", class_of_claim(claim))
+    async def _sync_pvc(self, claim: PersistentVolumeClaim) -> None:
+        storage_class = self._classes.get("", pvc_storage_class(claim))
         volume = self._volumes.get("", f"pvc-{claim.metadata.uid}")
-        if volume is None and storage_class is not None and is_asked_for(claim, storage_class):
-            await self._provision(claim, storage_class)
+        if volume is None and storage_class is not None and should_provision(claim, storage_class):
+            await self._provision_volume(claim, storage_class)
         elif volume is not None and claim.status.phase == BOUND:
-            await self._grow(claim, volume)
+            await self._expand_volume(claim, volume)
 
-    async def _provision(self, claim: PersistentVolumeClaim, storage_class: StorageClass) -> None:
+    async def _provision_volume(self, claim: PersistentVolumeClaim, storage_class: StorageClass) -> None:
         text = f'External provisioner is provisioning volume for claim "{claim.metadata.namespace}/{claim.metadata.name}"'
         self._recorder.event(claim, NORMAL, "Provisioning", text)
         selected = claim.metadata.annotations.get(SELECTED_NODE, "")
         node = self._nodes.get("", selected)
         if selected and node is None:
-            await self._reschedule(claim, selected)
+            await self._clear_selected_node(claim, selected)
             return
-        volume = new_volume(claim, storage_class, node)
+        volume = build_volume(claim, storage_class, node)
         with ignoring(is_already_exists):
             await self._client.create(volume)
         text = f"Successfully provisioned volume {volume.metadata.name}"
         self._recorder.event(claim, NORMAL, "ProvisioningSucceeded", text)
 
-    async def _reschedule(self, claim: PersistentVolumeClaim, node: str) -> None:
+    async def _clear_selected_node(self, claim: PersistentVolumeClaim, node: str) -> None:
         """Clears the selected node, which does not exist, so that the scheduler picks another."""
         metadata = claim.metadata
         text = f'failed to get target node: node "{node}" not found'
@@ -187,12 +187,12 @@ class LocalPathProvisioner:
             PersistentVolumeClaim, metadata.name, patch, type="merge", namespace=metadata.namespace
         )
 
-    async def _grow(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
+    async def _expand_volume(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
         """Expands the volume and the PVC to the requested size."""
         size = {"storage": claim.spec.resources.requests["storage"]}
-        if request(claim) <= parse_quantity(claim.status.capacity.get("storage", "0")):
+        if requested_storage(claim) <= parse_quantity(claim.status.capacity.get("storage", "0")):
             return
-        if request(claim) > capacity(volume):
+        if requested_storage(claim) > storage_capacity(volume):
             await self._client.update(replace(volume, spec=replace(volume.spec, capacity=size)))
         await self._client.update_status(
             replace(claim, status=replace(claim.status, capacity=size, allocated_resources=size))
@@ -200,7 +200,7 @@ class LocalPathProvisioner:
         self._recorder.event(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
 
 
-def _released(_: PersistentVolume | None, volume: PersistentVolume | None) -> tuple[str, ...]:
+def _keys_for_released_volume(_: PersistentVolume | None, volume: PersistentVolume | None) -> tuple[str, ...]:
     """Enqueues a released volume that this provisioner should delete."""
     if (
         volume is None
@@ -213,14 +213,14 @@ def _released(_: PersistentVolume | None, volume: PersistentVolume | None) -> tu
     return (volume.metadata.name,)
 
 
-def _first_namespace(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
+def _keys_for_default_namespace(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
     """Triggers the installation of the default StorageClass at startup, when the ``default`` namespace is
     first seen.
     """
     return ("",) if old is None and new is not None and new.metadata.name == "default" else ()
 
 
-def _only(node: Node) -> NodeSelectorTerm:
+def _node_selector_term(node: Node) -> NodeSelectorTerm:
     """Returns a term that selects only this node. It matches by name if the node lacks the hostname label, as
     user-created nodes may.
     """

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Final
 
-from kube.api.helpers.volumes import BOUND, class_of_claim
+from kube.api.helpers.volumes import BOUND, pvc_storage_class
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
@@ -20,23 +20,23 @@ _PLUGINS: Final = {
 """The plugin name for each non-CSI volume source."""
 
 
-def _plugin(volume: PersistentVolume) -> str:
+def _plugin_name(volume: PersistentVolume) -> str:
     spec = volume.spec
     if spec.csi is not None:
         return f"kubernetes.io/csi:{spec.csi.driver}"
     return next((name for source, name in _PLUGINS.items() if getattr(spec, source) is not None), "N/A")
 
 
-def _class_of(volume: PersistentVolume) -> tuple[str]:
+def _volume_metric_labels(volume: PersistentVolume) -> tuple[str]:
     return (volume.spec.storage_class_name,)
 
 
-def _labels_of(claim: PersistentVolumeClaim) -> tuple[str, str, str]:
+def _pvc_metric_labels(claim: PersistentVolumeClaim) -> tuple[str, str, str]:
     attributes = claim.spec.volume_attributes_class_name or ""
-    return claim.metadata.namespace, class_of_claim(claim), attributes
+    return claim.metadata.namespace, pvc_storage_class(claim), attributes
 
 
-def _count(
+def _count_by_labels(
     objects: Iterable[Any], labels: Callable[[Any], tuple[str, ...]], is_bound: bool | None
 ) -> list[tuple[tuple[str, ...], float]]:
     """Counts objects per label set. ``is_bound`` selects bound or unbound objects, and None selects all."""
@@ -44,7 +44,7 @@ def _count(
     return list(Counter(map(labels, chosen)).items())
 
 
-def register(
+def register_volume_metrics(
     metrics: Metrics, volumes: Lister[PersistentVolume], claims: Lister[PersistentVolumeClaim]
 ) -> None:
     of_claims = ("namespace", "storage_class", "volume_attributes_class")
@@ -53,15 +53,22 @@ def register(
             "total_pv_count",
             "Persistent volumes.",
             volumes,
-            lambda volume: (_plugin(volume), volume.spec.volume_mode or "Filesystem"),
+            lambda volume: (_plugin_name(volume), volume.spec.volume_mode or "Filesystem"),
             ("plugin_name", "volume_mode"),
             None,
         ),
-        ("bound_pv_count", "Volumes with a claim.", volumes, _class_of, ("storage_class",), True),
-        ("unbound_pv_count", "Volumes without a claim.", volumes, _class_of, ("storage_class",), False),
-        ("bound_pvc_count", "Claims with a volume.", claims, _labels_of, of_claims, True),
-        ("unbound_pvc_count", "Claims without a volume.", claims, _labels_of, of_claims, False),
+        ("bound_pv_count", "Volumes with a claim.", volumes, _volume_metric_labels, ("storage_class",), True),
+        (
+            "unbound_pv_count",
+            "Volumes without a claim.",
+            volumes,
+            _volume_metric_labels,
+            ("storage_class",),
+            False,
+        ),
+        ("bound_pvc_count", "Claims with a volume.", claims, _pvc_metric_labels, of_claims, True),
+        ("unbound_pvc_count", "Claims without a volume.", claims, _pvc_metric_labels, of_claims, False),
     )
     for name, text, objects, labels_of, labels, is_bound in table:
-        read = partial(_count, objects, labels_of, is_bound)
-        metrics.reading(f"pv_collector_{name}", text, read, labels=labels)
+        read = partial(_count_by_labels, objects, labels_of, is_bound)
+        metrics.register_callback(f"pv_collector_{name}", text, read, labels=labels)

@@ -20,27 +20,27 @@ _OWN_FINALIZER: Final = "kubernetes.io/pv-controller"
 _DRIVER_FINALIZER: Final = "external-provisioner.volume.kubernetes.io/finalizer"
 
 
-def marked_claim(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
+def update_claim_migration(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
     """Returns the PVC with an up-to-date migrated-to annotation, or the same object if nothing changes."""
     annotations = claim.metadata.annotations
     provisioner = annotations.get(STORAGE_PROVISIONER, annotations.get(LEGACY_STORAGE_PROVISIONER))
-    marked: PersistentVolumeClaim = _marked(claim, provisioner)
+    marked: PersistentVolumeClaim = _set_migrated_to_annotation(claim, provisioner)
     return marked
 
 
-def marked_volume(volume: PersistentVolume) -> PersistentVolume:
+def update_volume_migration(volume: PersistentVolume) -> PersistentVolume:
     """Returns the volume with an up-to-date migrated-to annotation and finalizers, or the same object if
     nothing changes.
     """
     provisioner = volume.metadata.annotations.get(PROVISIONED_BY)
-    marked: PersistentVolume = _marked(volume, provisioner)
-    kept = _finalizers(volume, provisioner or "")
+    marked: PersistentVolume = _set_migrated_to_annotation(volume, provisioner)
+    kept = _desired_finalizers(volume, provisioner or "")
     if kept == volume.metadata.finalizers:
         return marked
     return replace(marked, metadata=replace(marked.metadata, finalizers=kept))
 
 
-def _marked(obj: Any, provisioner: str | None) -> Any:
+def _set_migrated_to_annotation(obj: Any, provisioner: str | None) -> Any:
     annotations, driver = obj.metadata.annotations, DRIVERS.get(provisioner or "")
     if provisioner is None or annotations.get(MIGRATED_TO) == driver:
         return obj
@@ -49,7 +49,7 @@ def _marked(obj: Any, provisioner: str | None) -> Any:
     return replace(obj, metadata=replace(obj.metadata, annotations=found))
 
 
-def _finalizers(volume: PersistentVolume, provisioner: str) -> tuple[str, ...]:
+def _desired_finalizers(volume: PersistentVolume, provisioner: str) -> tuple[str, ...]:
     held = volume.metadata.finalizers
     if not provisioner.startswith(IN_TREE):
         return held

@@ -18,17 +18,17 @@ class MountedVolumes:
         self._of_deleted: dict[str, tuple[str, ...]] = {}
         """The volumes that each deleted node had mounted, by node name."""
 
-    def note_deleted(self, node: Node) -> None:
+    def record_deleted_node(self, node: Node) -> None:
         self._of_deleted.pop(node.metadata.name, None)  # drop the entry of an earlier node with this name
         if node.status.volumes_in_use:
             self._of_deleted[node.metadata.name] = node.status.volumes_in_use
 
-    def forget(self, is_free: Callable[[str], bool]) -> None:
+    def prune_deleted_nodes(self, is_free: Callable[[str], bool]) -> None:
         """Drops the records of deleted nodes for which ``is_free`` reports that no volumes are attached."""
         for name in [name for name in self._of_deleted if is_free(name)]:
             del self._of_deleted[name]
 
-    def must_stay(self, volume: str, node_name: str, since: float, now: float) -> bool:
+    def must_stay_attached(self, volume: str, node_name: str, since: float, now: float) -> bool:
         """Returns whether the volume must stay attached. ``volume`` is its unique name, and ``since`` is when
         its last pod on the node terminated.
         """

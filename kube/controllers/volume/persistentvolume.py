@@ -13,32 +13,32 @@ from kube.api.helpers.volumes import (
     FAILED,
     PENDING,
     RELEASED,
-    bound_volume,
-    class_of_claim,
-    class_of_volume,
-    has_same_mode,
+    has_same_volume_mode,
     is_fully_bound,
+    pv_storage_class,
+    pvc_storage_class,
+    with_claim_ref,
 )
 from kube.api.types.core_v1 import ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.errors import ignoring, is_not_found
 from kube.client.events import NORMAL, WARNING
-from kube.client.keys import key_of, meta_namespace_key
+from kube.client.keys import meta_namespace_key, object_key
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
-from kube.controllers.framework.metrics import Meter
+from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.volume.binding import (
-    asking_claim,
-    bound_claim,
-    claim_in_phase,
-    fault_of_deletion,
-    next_step,
-    phase_of,
-    unbound_volume,
+    bind_claim_to_volume,
+    clear_claim_ref,
+    get_deletion_error,
+    next_claim_step,
+    next_volume_phase,
+    set_claim_phase,
+    set_provisioner_annotations,
 )
-from kube.controllers.volume.metrics import register
-from kube.controllers.volume.migration import MIGRATED_TO, marked_claim, marked_volume
-from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_terminated, users_of
+from kube.controllers.volume.metrics import register_volume_metrics
+from kube.controllers.volume.migration import MIGRATED_TO, update_claim_migration, update_volume_migration
+from kube.controllers.volume.pods import BY_CLAIM, INDEX, find_pods_using_claim, is_terminated
 
 UNBOUND = "unbound"
 """An index of unbound PVCs by their requested volume name, or else by their StorageClass."""
@@ -50,17 +50,17 @@ RETRY_SECONDS = 15.0
 """The delay before recycling is retried for a volume that pods still use."""
 
 
-def _wanted(claim: PersistentVolumeClaim) -> Iterable[str]:
-    return () if is_fully_bound(claim) else (claim.spec.volume_name or class_of_claim(claim),)
+def _index_unbound_claim(claim: PersistentVolumeClaim) -> Iterable[str]:
+    return () if is_fully_bound(claim) else (claim.spec.volume_name or pvc_storage_class(claim),)
 
 
 def _claim_key(volume: PersistentVolume) -> tuple[str, ...]:
     reference = volume.spec.claim_ref
-    return () if reference is None else (key_of(reference.namespace, reference.name),)
+    return () if reference is None else (object_key(reference.namespace, reference.name),)
 
 
-def _free_class(volume: PersistentVolume) -> tuple[str, ...]:
-    return (class_of_volume(volume),) if volume.spec.claim_ref is None else ()
+def _index_unclaimed_by_class(volume: PersistentVolume) -> tuple[str, ...]:
+    return (pv_storage_class(volume),) if volume.spec.claim_ref is None else ()
 
 
 class PersistentVolumeController:
@@ -77,18 +77,22 @@ class PersistentVolumeController:
         self._volumes = environment.listers.lister(PersistentVolume)
         self._classes = environment.listers.lister(StorageClass)
         self._pods = environment.listers.lister(Pod)
-        self._meter = Meter(environment.metrics, "retroactive_storageclass")
-        register(environment.metrics, self._volumes, self._claims)
+        self._meter = ControllerMetrics(environment.metrics, "retroactive_storageclass")
+        register_volume_metrics(environment.metrics, self._volumes, self._claims)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PersistentVolumeClaim, self._claim_keys, {UNBOUND: _wanted}),
-            Watch(PersistentVolume, self._volume_keys, {OF_CLAIM: _claim_key, FREE: _free_class}),
-            Watch(StorageClass, self._class_keys),
+            Watch(PersistentVolumeClaim, self._keys_for_pvc, {UNBOUND: _index_unbound_claim}),
+            Watch(
+                PersistentVolume,
+                self._keys_for_volume,
+                {OF_CLAIM: _claim_key, FREE: _index_unclaimed_by_class},
+            ),
+            Watch(StorageClass, self._keys_for_storage_class),
             Watch(Pod, None, INDEX),
         )
 
-    def _claim_keys(
+    def _keys_for_pvc(
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         (key,) = own_key(old, new)
@@ -96,21 +100,25 @@ class PersistentVolumeController:
             return (key,)
         return [volume.metadata.name for volume in self._volumes.by_index(OF_CLAIM, key)]
 
-    def _volume_keys(self, old: PersistentVolume | None, new: PersistentVolume | None) -> Iterable[str]:
+    def _keys_for_volume(self, old: PersistentVolume | None, new: PersistentVolume | None) -> Iterable[str]:
         volume = old if new is None else new
         assert volume is not None
         name = volume.metadata.name
         keys = {name: None, **dict.fromkeys(_claim_key(volume))}
         if volume.spec.claim_ref is None:
-            wanting = (each for wish in (name, class_of_volume(volume)) for each in self._wanting(wish))
+            wanting = (
+                each
+                for wish in (name, pv_storage_class(volume))
+                for each in self._find_unbound_claim_keys(wish)
+            )
             keys |= dict.fromkeys(wanting)
         return keys
 
-    def _class_keys(self, old: StorageClass | None, new: StorageClass | None) -> Iterable[str]:
+    def _keys_for_storage_class(self, old: StorageClass | None, new: StorageClass | None) -> Iterable[str]:
         (name,) = own_key(old, new)
-        return (*self._wanting(name), *self._wanting(""))
+        return (*self._find_unbound_claim_keys(name), *self._find_unbound_claim_keys(""))
 
-    def _wanting(self, wish: str) -> Iterable[str]:
+    def _find_unbound_claim_keys(self, wish: str) -> Iterable[str]:
         return map(meta_namespace_key, self._claims.by_index(UNBOUND, wish))
 
     async def reconcile(self, key: str) -> Result:
@@ -125,27 +133,27 @@ class PersistentVolumeController:
     # PersistentVolumeClaims
 
     async def _sync_claim(self, claim: PersistentVolumeClaim) -> None:
-        claim = await self._update(claim, marked_claim(claim))
+        claim = await self._update_if_changed(claim, update_claim_migration(claim))
         find = self._volumes.by_index
-        step = next_step(
+        step = next_claim_step(
             claim,
             self._volumes.get("", claim.spec.volume_name),
-            (*find(OF_CLAIM, meta_namespace_key(claim)), *find(FREE, class_of_claim(claim))),
+            (*find(OF_CLAIM, meta_namespace_key(claim)), *find(FREE, pvc_storage_class(claim))),
             self._classes.list(),
-            [pod.metadata.name for pod in users_of(claim, self._pods) if not pod.spec.node_name],
+            [pod.metadata.name for pod in find_pods_using_claim(claim, self._pods) if not pod.spec.node_name],
         )
         if step.volume is not None:
             await self._bind(claim, step.volume)
         elif step.storage_class:
-            await self._give_class(claim, step.storage_class)
+            await self._assign_default_class(claim, step.storage_class)
         elif step.provisioner:
-            await self._update(claim, asking_claim(claim, step.provisioner))
+            await self._update_if_changed(claim, set_provisioner_annotations(claim, step.provisioner))
         elif step.phase:
-            await self._update_status(claim, claim_in_phase(claim, step.phase))
+            await self._update_status_if_changed(claim, set_claim_phase(claim, step.phase))
         if step.event is not None:
             self._recorder.event(claim, *step.event)
 
-    async def _give_class(self, claim: PersistentVolumeClaim, name: str) -> None:
+    async def _assign_default_class(self, claim: PersistentVolumeClaim, name: str) -> None:
         """Retroactively assigns the default StorageClass to a PVC that was created before that class."""
         self._meter.inc("total")
         try:
@@ -156,20 +164,20 @@ class PersistentVolumeController:
 
     async def _bind(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
         """Binds the PVC and the volume. Each write is idempotent, so a retry resumes after a failure."""
-        volume = await self._update(volume, bound_volume(volume, claim))
+        volume = await self._update_if_changed(volume, with_claim_ref(volume, claim))
         await self._set_phase(volume, BOUND)
-        claim = await self._update(claim, bound_claim(claim, volume))
-        await self._update_status(claim, claim_in_phase(claim, BOUND, volume))
+        claim = await self._update_if_changed(claim, bind_claim_to_volume(claim, volume))
+        await self._update_status_if_changed(claim, set_claim_phase(claim, BOUND, volume))
 
     # PersistentVolumes
 
     async def _sync_volume(self, volume: PersistentVolume) -> None:
-        volume = await self._update(volume, marked_volume(volume))
-        claim = await self._claim_of(volume)
-        phase = phase_of(volume, claim)
+        volume = await self._update_if_changed(volume, update_volume_migration(volume))
+        claim = await self._find_bound_claim(volume)
+        phase = next_volume_phase(volume, claim)
         if phase == PENDING:
             assert claim is not None
-            self._await_claim(volume, claim)
+            self._enqueue_claim_or_warn(volume, claim)
         elif phase == RELEASED:
             if volume.status.phase not in (RELEASED, FAILED):
                 volume = await self._set_phase(volume, RELEASED)
@@ -179,7 +187,7 @@ class PersistentVolumeController:
         else:
             await self._set_phase(volume, phase)
 
-    async def _claim_of(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
+    async def _find_bound_claim(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
         """Returns the PVC that matches the volume's claimRef UID. A cache miss is checked with the server
         before the volume is released.
         """
@@ -189,10 +197,10 @@ class PersistentVolumeController:
         claim = self._claims.get(reference.namespace, reference.name)
         is_here = claim is not None and claim.metadata.uid == reference.uid
         if not is_here and volume.status.phase not in (RELEASED, FAILED):
-            claim = await self._read_claim(reference)
+            claim = await self._fetch_claim(reference)
         return claim if claim is not None and claim.metadata.uid == reference.uid else None
 
-    async def _read_claim(self, reference: ObjectReference) -> PersistentVolumeClaim | None:
+    async def _fetch_claim(self, reference: ObjectReference) -> PersistentVolumeClaim | None:
         if not reference.name:
             raise NotYetError("the claimRef has a uid, but no name")
         with ignoring(is_not_found):
@@ -201,8 +209,8 @@ class PersistentVolumeController:
             )
         return None
 
-    def _await_claim(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> None:
-        if has_same_mode(volume, claim):
+    def _enqueue_claim_or_warn(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> None:
+        if has_same_volume_mode(volume, claim):
             self._enqueue_after(meta_namespace_key(claim), 0)
             return
         due = "due to incompatible volumeMode."
@@ -213,7 +221,7 @@ class PersistentVolumeController:
         self._recorder.event(claim, WARNING, "VolumeMismatch", text)
 
     async def _unbind(self, volume: PersistentVolume) -> None:
-        await self._set_phase(await self._update(volume, unbound_volume(volume)), AVAILABLE)
+        await self._set_phase(await self._update_if_changed(volume, clear_claim_ref(volume)), AVAILABLE)
 
     async def _reclaim(self, volume: PersistentVolume) -> None:
         if MIGRATED_TO in volume.metadata.annotations:
@@ -222,27 +230,29 @@ class PersistentVolumeController:
         if policy == "Recycle":
             await self._recycle(volume)
         elif policy == "Delete" and volume.metadata.deletion_timestamp is None:
-            fault = fault_of_deletion(volume)
+            fault = get_deletion_error(volume)
             if fault:
-                await self._fail(volume, "VolumeFailedDelete", fault)
+                await self._mark_volume_failed(volume, "VolumeFailedDelete", fault)
             elif fault is not None:
                 await delete(self._client, volume)
 
     async def _recycle(self, volume: PersistentVolume) -> None:
         """Recycles a volume without running a recycler pod, because simulated volumes have no content."""
-        users = self._users_after_claim(volume)
+        users = self._find_leftover_pods(volume)
         if users:
             message = f"Volume is used by pods: {','.join(users)}"
             self._recorder.event(volume, NORMAL, "VolumeFailedRecycle", message)
             self._enqueue_after(volume.metadata.name, RETRY_SECONDS)
             return
         if volume.spec.host_path is None and volume.spec.nfs is None:
-            await self._fail(volume, "VolumeFailedRecycle", "No recycler plugin found for the volume!")
+            await self._mark_volume_failed(
+                volume, "VolumeFailedRecycle", "No recycler plugin found for the volume!"
+            )
             return
         self._recorder.event(volume, NORMAL, "VolumeRecycled", "Volume recycled")
         await self._unbind(volume)
 
-    def _users_after_claim(self, volume: PersistentVolume) -> list[str]:
+    def _find_leftover_pods(self, volume: PersistentVolume) -> list[str]:
         """Returns the pods that still use the volume after its PVC was deleted. Pods that use a new PVC of
         the same name are ignored.
         """
@@ -255,7 +265,7 @@ class PersistentVolumeController:
 
     # Writes
 
-    async def _fail(self, volume: PersistentVolume, reason: str, message: str) -> None:
+    async def _mark_volume_failed(self, volume: PersistentVolume, reason: str, message: str) -> None:
         if volume.status.phase != FAILED:
             await self._set_phase(volume, FAILED, message)
             self._recorder.event(volume, WARNING, reason, message)
@@ -266,9 +276,9 @@ class PersistentVolumeController:
             return volume
         return await self._client.update_status(replace(volume, status=status))
 
-    async def _update(self, old: Any, new: Any) -> Any:
+    async def _update_if_changed(self, old: Any, new: Any) -> Any:
         return old if new is old else await self._client.update(new)
 
-    async def _update_status(self, old: Any, new: Any) -> None:
+    async def _update_status_if_changed(self, old: Any, new: Any) -> None:
         if new is not old:
             await self._client.update_status(new)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from kube.api.helpers.pods import is_pod_terminal
-from kube.api.helpers.volumes import claim_keys
+from kube.api.helpers.volumes import pod_pvc_keys
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key
@@ -12,7 +12,7 @@ from kube.client.keys import meta_namespace_key
 BY_CLAIM: Final = "claim"
 
 
-INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_CLAIM: claim_keys}
+INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_CLAIM: pod_pvc_keys}
 
 
 def is_terminated(pod: Pod) -> bool:
@@ -32,7 +32,7 @@ def is_terminated(pod: Pod) -> bool:
     )
 
 
-def users_of(claim: PersistentVolumeClaim, pods: Lister[Pod]) -> list[Pod]:
+def find_pods_using_claim(claim: PersistentVolumeClaim, pods: Lister[Pod]) -> list[Pod]:
     found = pods.by_index(BY_CLAIM, meta_namespace_key(claim))
     return [pod for pod in found if not is_terminated(pod)]
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.volumes import BOUND, claim_keys, claims_of
+from kube.api.helpers.volumes import BOUND, iter_pod_pvcs, pod_pvc_keys
 from kube.api.types.core_v1 import (
     PersistentVolume,
     PersistentVolumeClaim,
@@ -41,21 +41,21 @@ _UNUSED: Final = PersistentVolumeClaimCondition(
 )
 
 
-def _own_key(finalizer: str) -> Any:
+def _make_finalizer_key_func(finalizer: str) -> Any:
     """Returns a ``Watch.keys`` function for objects that need the finalizer added, or that are being deleted
     and still have it.
     """
 
-    def keys(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
+    def keys_for_change(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
         if new is None:
             return ()
         is_deleting = new.metadata.deletion_timestamp is not None
         return own_key(old, new) if is_deleting == (finalizer in new.metadata.finalizers) else ()
 
-    return keys
+    return keys_for_change
 
 
-def _protected(obj: Any, finalizer: str) -> Any:
+def _with_desired_finalizer(obj: Any, finalizer: str) -> Any:
     """Returns the object with the finalizer added, or with it removed if the object is being deleted."""
     metadata = obj.metadata
     finalizers = tuple(each for each in metadata.finalizers if each != finalizer)
@@ -79,42 +79,42 @@ class ClaimProtection:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(PersistentVolumeClaim, own_key),
-            Watch(Pod, self._pod_keys, INDEX),
+            Watch(Pod, self._keys_for_pod, INDEX),
         )
 
-    def _pod_keys(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues the PVCs of a pod that was added, has terminated or was deleted."""
         if old is None or new is None:
             pod = old or new
             assert pod is not None
-            return claim_keys(pod)
+            return pod_pvc_keys(pod)
         if old.metadata.uid != new.metadata.uid:
-            return (*claim_keys(old), *claim_keys(new))
-        return claim_keys(new) if is_shut_down(new) or is_terminated(new) else ()
+            return (*pod_pvc_keys(old), *pod_pvc_keys(new))
+        return pod_pvc_keys(new) if is_shut_down(new) or is_terminated(new) else ()
 
     async def reconcile(self, key: str) -> Result:
         claim = self._claims.get_by_key(key)
         if claim is None:
             return Result()
-        if not _own_key(CLAIM_FINALIZER)(None, claim):
-            await self._report_use(key, claim)
+        if not _make_finalizer_key_func(CLAIM_FINALIZER)(None, claim):
+            await self._update_unused_condition(key, claim)
             return Result()
         if claim.metadata.deletion_timestamp is not None:
-            if any(_uses(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key)):
+            if any(_pod_may_mount_claim(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key)):
                 return Result()
             listed = await self._client.list(Pod, namespace=claim.metadata.namespace)
-            if any(_uses(pod, claim) for pod in listed.items):
+            if any(_pod_may_mount_claim(pod, claim) for pod in listed.items):
                 return NOT_CACHED
-        await self._client.update(_protected(claim, CLAIM_FINALIZER))
+        await self._client.update(_with_desired_finalizer(claim, CLAIM_FINALIZER))
         return Result()
 
-    async def _report_use(self, key: str, claim: PersistentVolumeClaim) -> None:
+    async def _update_unused_condition(self, key: str, claim: PersistentVolumeClaim) -> None:
         """Updates the Unused condition. Unbound PVCs are skipped, because the write would conflict with the
         binder's writes.
         """
         if claim.metadata.deletion_timestamp is not None or claim.status.phase != BOUND:
             return
-        is_used = any(_refers_to(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key))
+        is_used = any(_pod_needs_claim(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key))
         wanted = _IN_USE if is_used else _UNUSED
         held = find_condition(claim.status.conditions, wanted.type)
         if held is None or held.status != wanted.status:
@@ -126,22 +126,22 @@ class ClaimProtection:
                 )
 
 
-def _refers_to(pod: Pod, claim: PersistentVolumeClaim) -> bool:
+def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     """Returns whether the pod needs the PVC now or later. Unscheduled pods count, but terminated pods do not."""
     return not is_terminated(pod) and any(
         name == claim.metadata.name and (not is_ephemeral or is_controlled_by(claim, pod))
-        for name, is_ephemeral in claims_of(pod)
+        for name, is_ephemeral in iter_pod_pvcs(pod)
     )
 
 
-def _uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
+def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     """Returns whether a kubelet may have the volume mounted for the pod. A terminated pod counts until it is
     deleted, unless it owns the PVC.
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name
         and not (is_ephemeral and (is_shut_down(pod) or not is_controlled_by(claim, pod)))
-        for name, is_ephemeral in claims_of(pod)
+        for name, is_ephemeral in iter_pod_pvcs(pod)
     )
 
 
@@ -156,14 +156,14 @@ class VolumeProtection:
         self._volumes = environment.listers.lister(PersistentVolume)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(PersistentVolume, _own_key(VOLUME_FINALIZER)),)
+        return (Watch(PersistentVolume, _make_finalizer_key_func(VOLUME_FINALIZER)),)
 
     async def reconcile(self, key: str) -> Result:
         volume = self._volumes.get("", key)
-        if volume is None or not _own_key(VOLUME_FINALIZER)(None, volume):
+        if volume is None or not _make_finalizer_key_func(VOLUME_FINALIZER)(None, volume):
             return Result()
         if volume.metadata.deletion_timestamp is None or volume.status.phase != BOUND:
-            await self._client.update(_protected(volume, VOLUME_FINALIZER))
+            await self._client.update(_with_desired_finalizer(volume, VOLUME_FINALIZER))
         return Result()
 
 
@@ -183,27 +183,29 @@ class AttributesClassProtection:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(VolumeAttributesClass, _own_key(CLASS_FINALIZER)),
-            Watch(PersistentVolumeClaim, _left_classes),
-            Watch(PersistentVolume, _left_classes),
+            Watch(VolumeAttributesClass, _make_finalizer_key_func(CLASS_FINALIZER)),
+            Watch(PersistentVolumeClaim, _keys_for_released_classes),
+            Watch(PersistentVolume, _keys_for_released_classes),
         )
 
     async def reconcile(self, key: str) -> Result:
         found = self._classes.get("", key)
-        if found is None or not _own_key(CLASS_FINALIZER)(None, found):
+        if found is None or not _make_finalizer_key_func(CLASS_FINALIZER)(None, found):
             return Result()
         if found.metadata.deletion_timestamp is not None:
-            if any(key in _classes_of(user) for cache in self._users for user in cache):
+            if any(key in _referenced_class_names(user) for cache in self._users for user in cache):
                 return Result()
             claims = await self._client.list(PersistentVolumeClaim)
             volumes = await self._client.list(PersistentVolume)
-            if any(key in _classes_of(user) for listed in (claims, volumes) for user in listed.items):
+            if any(
+                key in _referenced_class_names(user) for listed in (claims, volumes) for user in listed.items
+            ):
                 return NOT_CACHED
-        await self._client.update(_protected(found, CLASS_FINALIZER))
+        await self._client.update(_with_desired_finalizer(found, CLASS_FINALIZER))
         return Result()
 
 
-def _classes_of(user: PersistentVolume | PersistentVolumeClaim) -> set[str]:
+def _referenced_class_names(user: PersistentVolume | PersistentVolumeClaim) -> set[str]:
     """Returns the VolumeAttributesClasses that a volume or PVC refers to in its spec or status."""
     names = {user.spec.volume_attributes_class_name}
     if isinstance(user, PersistentVolumeClaim):
@@ -213,5 +215,9 @@ def _classes_of(user: PersistentVolume | PersistentVolumeClaim) -> set[str]:
     return {name for name in names if name}
 
 
-def _left_classes(old: Any, new: Any) -> Iterable[str]:
-    return () if old is None else sorted(_classes_of(old) - (set() if new is None else _classes_of(new)))
+def _keys_for_released_classes(old: Any, new: Any) -> Iterable[str]:
+    return (
+        ()
+        if old is None
+        else sorted(_referenced_class_names(old) - (set() if new is None else _referenced_class_names(new)))
+    )

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from typing import Any, Final
 
 from kube.base.extras import install_command
-from kube.cri.containerd.messages import request
+from kube.cri.containerd.messages import encode_fields
 from kube.cri.interface import NotFoundError, RuntimeServiceError
 
 try:
@@ -52,7 +52,7 @@ class ContainerdClient:
         """Sets the endpoint, such as ``unix:///run/containerd/containerd.sock``. The first call connects to it."""
         self._channel = grpc.aio.insecure_channel(endpoint, _OPTIONS)
 
-    def _opened(self) -> "grpc.aio.Channel":
+    def _get_channel(self) -> "grpc.aio.Channel":
         """Returns the gRPC channel. Raises CallError if `open` has not been called."""
         if self._channel is None:
             raise CallError("Unavailable", "the runtime has not been started")
@@ -64,22 +64,22 @@ class ContainerdClient:
 
         Raises CallError.
         """
-        send: Any = self._opened().unary_unary(f"/runtime.v1.{method}")
+        send: Any = self._get_channel().unary_unary(f"/runtime.v1.{method}")
         try:
-            response: bytes = await send(request(*arguments), timeout=seconds)
+            response: bytes = await send(encode_fields(*arguments), timeout=seconds)
         except grpc.aio.AioRpcError as error:
-            raise _failure(error) from None
+            raise _to_call_error(error) from None
         return response
 
     async def stream(self, method: str) -> AsyncIterator[bytes]:
         """Yields the messages of a parameterless streaming method until the connection closes. Raises CallError."""
-        listen: Any = self._opened().unary_stream(f"/runtime.v1.{method}")
+        listen: Any = self._get_channel().unary_stream(f"/runtime.v1.{method}")
         call = listen(b"")
         try:
             async for message in call:
                 yield message
         except grpc.aio.AioRpcError as error:
-            raise _failure(error) from None
+            raise _to_call_error(error) from None
         finally:
             call.cancel()
 
@@ -88,7 +88,7 @@ class ContainerdClient:
             await self._channel.close()
 
 
-def _failure(error: grpc.aio.AioRpcError) -> CallError:
+def _to_call_error(error: grpc.aio.AioRpcError) -> CallError:
     code = error.code()
     name = "Canceled" if code is grpc.StatusCode.CANCELLED else code.name.title().replace("_", "")
     detail = error.details() or ""

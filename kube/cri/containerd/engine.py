@@ -104,27 +104,29 @@ _NETWORK: Final = {
 
 def missing_programs() -> list[str]:
     """Returns the programs that containerd needs and that are not installed on this host."""
-    names = programs.missing("containerd", "ctr", programs.ENGINE, path=os.environ.get("PATH", ""))
+    names = programs.find_missing_programs(
+        "containerd", "ctr", programs.ENGINE, path=os.environ.get("PATH", "")
+    )
     if not has_static_busybox():
         names.append(programs.STATIC_BUSYBOX)
-    if not _plugins():
+    if not _find_cni_plugin_dir():
         names.append(programs.CNI_PLUGINS)
     return names
 
 
-def _plugins() -> str:
+def _find_cni_plugin_dir() -> str:
     return next((f"/{folder}" for folder in PLUGINS if Path("/", folder, "ptp").exists()), "")
 
 
-class Engine:
+class ContainerdDaemon:
     def __init__(self, machine: Machine, clock: Clock, volumes: Path | None = None) -> None:
         """``volumes`` is the directory that holds the data of PVCs."""
         self.machine = machine
         self._volumes = volumes
         self._clock = clock
-        self._folder = machine.folder.absolute() / "containerd"
-        self._log = self._folder / "log"
-        self._hosts = self._folder / "hosts"
+        self._directory = machine.folder.absolute() / "containerd"
+        self._log = self._directory / "log"
+        self._hosts = self._directory / "hosts"
 
     @property
     def _socket(self) -> str:
@@ -140,49 +142,49 @@ class Engine:
         times out first.
         """
         await self.machine.start()
-        if self._answers():
+        if self._is_listening():
             return  # still running from an earlier process
-        self._folder.mkdir(exist_ok=True)
+        self._directory.mkdir(exist_ok=True)
         self._write_config()
         visible = [str(each.absolute()) for each in (self.machine.folder, self._volumes) if each is not None]
         await self.machine.run("sh", "-ec", _OWN_STATE, *visible)
         # Use no pipes, because containerd would keep them open and block their readers.
         starter = await self.machine.spawn(
-            *("sh", "-c", _RUN, str(self._folder)), stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL
+            *("sh", "-c", _RUN, str(self._directory)), stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL
         )
         await starter.wait()
         deadline = self._clock.monotonic() + _START_SECONDS
-        while not self._answers():
+        while not self._is_listening():
             *_, last = ("", *self._log.read_text("utf-8", "replace").splitlines())
             if last == _ENDED or self._clock.monotonic() > deadline:
                 await self.machine.close()
                 raise RuntimeServiceError(f"containerd failed to start: see {self._log}")
             await self._clock.sleep(0.01)
 
-    async def resolve_with(self, resolv_conf: str) -> None:
+    async def install_resolv_conf(self, resolv_conf: str) -> None:
         """Installs the node's ``/etc/resolv.conf``, which containerd uses to resolve registries. Raises
         MachineError.
         """
         await self.machine.run("sh", "-ec", _RESOLVER, stdin=resolv_conf.encode())
 
     def _write_config(self) -> None:
-        template = self._folder / "network.json"
+        template = self._directory / "network.json"
         template.write_text(json.dumps(_NETWORK, indent=2), "utf-8")
         values = {
-            "root": str(self._folder / "root"),
+            "root": str(self._directory / "root"),
             "disabled": [f"io.containerd.snapshotter.v1.{name}" for name in _UNUSED]
             + ["io.containerd.internal.v1.opt"],
             "pause": PAUSE,
             "hosts": str(self._hosts),
-            "plugins": _plugins(),
+            "plugins": _find_cni_plugin_dir(),
             "networks": "/run/cni",
             "template": str(template),
             "engine": shutil.which("crun") or shutil.which("runc") or "runc",
         }
         text = _CONFIG.format_map({name: json.dumps(value) for name, value in values.items()})
-        (self._folder / "config.toml").write_text(text, "utf-8")
+        (self._directory / "config.toml").write_text(text, "utf-8")
 
-    def configure(self, registry: str, settings: RegistrySettings) -> None:
+    def configure_registry(self, registry: str, settings: RegistrySettings) -> None:
         """Writes a registry's ``hosts.toml``, which containerd reads for each pull. Raises OSError."""
         file = self._hosts / registry / "hosts.toml"
         file.parent.mkdir(parents=True, exist_ok=True)
@@ -190,7 +192,7 @@ class Engine:
         draft.write_text(settings.hosts_toml(registry), "utf-8")
         draft.replace(file)
 
-    def _answers(self) -> bool:
+    def _is_listening(self) -> bool:
         with socket.socket(socket.AF_UNIX) as probe:
             try:
                 probe.connect(self._socket)
@@ -203,7 +205,7 @@ class Engine:
         await self.machine.run("ctr", "--namespace", "k8s.io", "images", "import", str(archive))
 
     async def add_pause_image(self) -> None:
-        archive = self._folder / "pause.tar"
+        archive = self._directory / "pause.tar"
         await asyncio.to_thread(write_pause_image, archive)
         await self.import_image(archive)
         archive.unlink()

@@ -10,7 +10,7 @@ from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.cri.containerd.client import CallError, ContainerdClient
 from kube.cri.containerd.fields import Container
-from kube.cri.containerd.messages import answer, decode
+from kube.cri.containerd.messages import decode, decode_first_field
 from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
 
 POD_UID: Final = "io.kubernetes.pod.uid"
@@ -38,20 +38,20 @@ class ContainerEvents:
         self._listener = listener
         if listener is not None and self._tasks is None:
             self._tasks = TaskOwner("CRI events")
-            self._tasks.start(self._watch(), name="watch")
+            self._tasks.start(self._watch_events(), name="watch")
 
     async def aclose(self) -> None:
         self._listener = None
         if self._tasks is not None:
             await self._tasks.aclose()
 
-    async def _watch(self) -> None:
+    async def _watch_events(self) -> None:
         """Follows the event stream, relisting after each interruption to catch up on missed changes."""
         known: Known = {}
         has_events = True
         while True:
             try:
-                known = self._compare(known, await self._list())
+                known = self._emit_differences(known, await self._list_containers())
                 if has_events:
                     async for message in self._client.stream("RuntimeService/GetContainerEvents"):
                         event = decode(ContainerEvent, message)
@@ -64,14 +64,14 @@ class ContainerEvents:
                 has_events = error.code != "Unimplemented"
             await self._clock.sleep(RELIST_SECONDS)
 
-    async def _list(self) -> Known:
+    async def _list_containers(self) -> Known:
         response = await self._client.call("RuntimeService/ListContainers")
         return {
             each.id: (each.labels.get(POD_UID, ""), _TYPES[each.state])
-            for each in answer(tuple[Container, ...], response)
+            for each in decode_first_field(tuple[Container, ...], response)
         }
 
-    def _compare(self, known: Known, found: Known) -> Known:
+    def _emit_differences(self, known: Known, found: Known) -> Known:
         """Emits an event for each difference between the two states, and returns ``found``."""
         now = self._clock.now()
         for container_id, (pod_uid, type_) in found.items():

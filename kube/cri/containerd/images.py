@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from kube.apimachinery.gofmt import quote
 from kube.cri.containerd.client import CallError, ContainerdClient
-from kube.cri.containerd.messages import answer, decode
+from kube.cri.containerd.messages import decode, decode_first_field
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from kube.cri.stats import ImageFsInfo
 
@@ -20,7 +20,9 @@ class CRIImages:
         self._before_pull = before_pull
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
-        image: Image | None = answer(Image | None, await self._client.call("ImageService/ImageStatus", spec))
+        image: Image | None = decode_first_field(
+            Image | None, await self._client.call("ImageService/ImageStatus", spec)
+        )
         return image
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:
@@ -33,13 +35,13 @@ class CRIImages:
             if error.code == "Unknown":
                 raise RuntimeServiceError(error.detail) from None
             raise
-        image = await self.image_status(ImageSpec(answer(str, response)))
+        image = await self.image_status(ImageSpec(decode_first_field(str, response)))
         if image is None:
             raise RuntimeServiceError(f"imageRef of image {quote(spec.image)} is not set")
         return image
 
     async def list_images(self) -> tuple[Image, ...]:
-        images: tuple[Image, ...] = answer(
+        images: tuple[Image, ...] = decode_first_field(
             tuple[Image, ...], await self._client.call("ImageService/ListImages")
         )
         return images

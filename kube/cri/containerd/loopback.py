@@ -12,7 +12,7 @@ import sys
 from urllib.parse import urlsplit
 
 from kube.base.tasks import TaskOwner
-from kube.cri.relay import start_passing
+from kube.cri.relay import start_proxy_task
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
@@ -26,9 +26,9 @@ class LoopbackRegistries:
         # Errors are ignored, because containerd reports a failed connection.
         self._tasks = TaskOwner("registries", on_error=lambda *_: None)
 
-    async def open(self, url: str) -> None:
+    async def forward_port(self, url: str) -> None:
         """Forwards the URL's port from the node if it is a loopback address. Raises RuntimeServiceError."""
-        address = _address(url)
+        address = _loopback_address(url)
         if address is None or address in self._servers:
             return
         listening = await self._machine.open_socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET)
@@ -40,7 +40,7 @@ class LoopbackRegistries:
             return
 
         def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            start_passing(self._tasks, (reader, writer), lambda: asyncio.open_connection(*address))
+            start_proxy_task(self._tasks, (reader, writer), lambda: asyncio.open_connection(*address))
 
         self._servers[address] = await asyncio.start_server(accept, sock=listening)
 
@@ -50,7 +50,7 @@ class LoopbackRegistries:
         await self._tasks.aclose()
 
 
-def _address(url: str) -> tuple[str, int] | None:
+def _loopback_address(url: str) -> tuple[str, int] | None:
     """Returns the host and port of a loopback URL with an explicit port, and otherwise None."""
     try:
         parts = urlsplit(url)

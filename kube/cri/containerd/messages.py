@@ -16,11 +16,11 @@ from kube.base.wire.protowire import (
     Value,
     WireError,
     bytes_field,
-    fields,
+    decode_varint,
+    iter_fields,
     number_field,
-    signed,
     string_field,
-    varint_at,
+    to_signed,
 )
 from kube.cri.containerd.fields import FIELDS, NAMES
 
@@ -37,7 +37,7 @@ class _Field(NamedTuple):
 
 
 @cache
-def _fields(kind: type[msgspec.Struct]) -> tuple[_Field, ...]:
+def _field_specs(kind: type[msgspec.Struct]) -> tuple[_Field, ...]:
     types = {field.name: field.type for field in msgspec.structs.fields(kind)}
     if kind in FIELDS:
         row = dict(cell.split("=") for cell in FIELDS[kind].split())
@@ -52,27 +52,29 @@ def _fields(kind: type[msgspec.Struct]) -> tuple[_Field, ...]:
 # Encoding
 
 
-def request(*values: Any) -> bytes:
+def encode_fields(*values: Any) -> bytes:
     """Encodes a message whose fields 1, 2, 3, … have these values. None omits a field."""
-    return b"".join([_written(number, value) for number, value in enumerate(values, 1) if value is not None])
+    return b"".join(
+        [_encode_field(number, value) for number, value in enumerate(values, 1) if value is not None]
+    )
 
 
 def encode(message: msgspec.Struct) -> bytes:
     parts = []
-    for name, kind, ((*outer, number), *_) in _fields(type(message)):
+    for name, kind, ((*outer, number), *_) in _field_specs(type(message)):
         value = getattr(message, name)
         if value is None:
             continue
         if name in NAMES:
             value = NAMES[name].index(value)
-        part = _written(number, request(value) if kind == int | None else value)
+        part = _encode_field(number, encode_fields(value) if kind == int | None else value)
         for each in reversed(outer):
             part = bytes_field(each, part)
         parts.append(part)
     return b"".join(parts)
 
 
-def _written(number: int, value: Any) -> bytes:
+def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
         case str():  # replace invalid UTF-8, as containerd passes environment variables in JSON
@@ -89,92 +91,96 @@ def _written(number: int, value: Any) -> bytes:
             return bytes_field(number, encode(value))
         case Mapping():
             value = tuple(value.items())
-    items = (request(*item) if isinstance(item, tuple) else item for item in value)
-    return b"".join([_written(number, item) for item in items])
+    items = (encode_fields(*item) if isinstance(item, tuple) else item for item in value)
+    return b"".join([_encode_field(number, item) for item in items])
 
 
 # Decoding
 
 
-def answer(kind: Any, data: bytes) -> Any:
+def decode_first_field(kind: Any, data: bytes) -> Any:
     """Decodes field 1 of a message as the type ``kind``. Raises ValueError."""
-    return _read(kind, [value for number, value in fields(data) if number == 1])
+    return _decode_field(kind, [value for number, value in iter_fields(data) if number == 1])
 
 
 def decode(kind: type[M], data: bytes) -> M:
     """Decodes a message into a Struct. Raises ValueError."""
     found: dict[str, list[Value]] = {}
-    for name, value in _walk(data, _plan(kind), ()):
+    for name, value in _iter_named_fields(data, _field_names_by_path(kind), ()):
         found.setdefault(name, []).append(value)
-    return kind(**{name: _read(type_, found.get(name, [])) for name, type_, _ in _fields(kind)})
+    return kind(**{name: _decode_field(type_, found.get(name, [])) for name, type_, _ in _field_specs(kind)})
 
 
 @cache
-def _plan(kind: Any) -> Mapping[Path, str]:
+def _field_names_by_path(kind: Any) -> Mapping[Path, str]:
     """Maps each field number path to its field name, and the paths of enclosing messages to ""."""
     plan: dict[Path, str] = {}
-    for name, _, paths in _fields(kind):
+    for name, _, paths in _field_specs(kind):
         for path in paths:
             plan |= {path[:size]: "" for size in range(1, len(path))}
             plan[path] = name
     return plan
 
 
-def _walk(data: bytes, plan: Mapping[Path, str], outer: Path) -> Iterator[tuple[str, Value]]:
-    for number, value in fields(data):
+def _iter_named_fields(data: bytes, plan: Mapping[Path, str], outer: Path) -> Iterator[tuple[str, Value]]:
+    for number, value in iter_fields(data):
         path = (*outer, number)
         name = plan.get(path)
         if name:
             yield name, value
         elif name is not None:
-            yield from _walk(_message(value), plan, path)
+            yield from _iter_named_fields(_require_bytes(value), plan, path)
 
 
-def _read(kind: Any, values: list[Value]) -> Any:
+def _decode_field(kind: Any, values: list[Value]) -> Any:
     """Decodes a field from all its occurrences. For a non-repeated field, the last occurrence wins."""
     arguments = get_args(kind)
     if get_origin(kind) is tuple:
         if arguments[0] is int:
-            values = [number for value in values for number in _unpacked(value)]
-        return tuple(_one(arguments[0], value) for value in values)
+            values = [number for value in values for number in _unpack_varints(value)]
+        return tuple(_decode_value(arguments[0], value) for value in values)
     if get_origin(kind) is Mapping:
-        pairs = [dict(fields(_message(value))) for value in values]
-        return {_one(str, pair.get(1, b"")): _one(str, pair.get(2, b"")) for pair in pairs}
+        pairs = [dict(iter_fields(_require_bytes(value))) for value in values]
+        return {_decode_value(str, pair.get(1, b"")): _decode_value(str, pair.get(2, b"")) for pair in pairs}
     if not arguments:
-        return _one(kind, values[-1] if values else None)
+        return _decode_value(kind, values[-1] if values else None)
     if not values:
         return None
-    return answer(int, _message(values[-1])) if arguments[0] is int else _one(arguments[0], values[-1])
+    return (
+        decode_first_field(int, _require_bytes(values[-1]))
+        if arguments[0] is int
+        else _decode_value(arguments[0], values[-1])
+    )
 
 
-def _one(kind: Any, value: Value | None) -> Any:
+def _decode_value(kind: Any, value: Value | None) -> Any:
     """Decodes a single value. None means that the field is absent, which gives the type's zero value."""
     if kind in (int, bool, float) or issubclass(kind, Enum):
         if isinstance(value, bytes):
             raise WireError("proto: wrong wireType")
-        number = signed(value or 0)
+        number = to_signed(value or 0)
         if issubclass(kind, Enum):
             members = tuple(kind)
             return members[min(number, len(members) - 1)]
         return number / _NANOSECONDS if kind is float else kind(number)
-    data = _message(value or b"")
+    data = _require_bytes(value or b"")
     if kind is str:
         return data.decode("utf-8", "replace")
     return data if kind is bytes else decode(kind, data)
 
 
-def _message(value: Value) -> bytes:
+def _require_bytes(value: Value) -> bytes:
     if isinstance(value, int):
         raise WireError("proto: wrong wireType")
     return value
 
 
-def _unpacked(value: Value) -> Iterator[int]:
+def _unpack_varints(value: Value) -> Iterator[int]:
     """Yields the integers of a repeated field, which may be packed."""
     if isinstance(value, int):
         yield value
         return
     at = 0
     while at < len(value):
-        number, at = varint_at(value, at)
+        number, at = decode_varint(value, at)
         yield number

@@ -23,7 +23,7 @@ from kube.cri.stream_client import Dial
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
-from kube.cri.containerd.engine import Engine, missing_programs  # noqa: E402  # must follow the platform check
+from kube.cri.containerd.engine import ContainerdDaemon, missing_programs  # noqa: E402  # must follow the platform check
 from kube.cri.containerd.loopback import LoopbackRegistries  # noqa: E402  # must follow the platform check
 from kube.cri.machine import Machine  # noqa: E402  # must follow the platform check
 from kube.cri.network.node_network import NodeNetwork  # noqa: E402  # must follow the platform check
@@ -35,7 +35,7 @@ class ContainerdNode:
     def __init__(self, options: NodeOptions) -> None:
         self._endpoint = options.endpoint
         self._lasting = options.lasting
-        self._engine: Engine | None = None
+        self._engine: ContainerdDaemon | None = None
         self.machine = Machine(options.name, options.root, lasting=options.lasting)
         """The machine is started only for a dedicated containerd. An external runtime cannot see mount-based
         volumes yet.
@@ -49,27 +49,29 @@ class ContainerdNode:
         self._ips: tuple[str, ...] = ()
         dial: Dial = asyncio.open_connection
         if not self._endpoint:
-            self._engine = Engine(self.machine, options.clock, options.volumes)
+            self._engine = ContainerdDaemon(self.machine, options.clock, options.volumes)
             self.cgroup_root = self.machine.cgroup
             dial = self._engine.dial
         self._client = ContainerdClient()
-        self.runtime = CRIRuntime(self._client, options.clock, None if self._endpoint else self._route)
-        self.images = CRIImages(self._client, None if self._endpoint else self._before_pull)
+        self.runtime = CRIRuntime(
+            self._client, options.clock, None if self._endpoint else self._route_pod_cidrs
+        )
+        self.images = CRIImages(self._client, None if self._endpoint else self._prepare_registry)
         self.streams = CRIStreams(self._client, self.runtime, options.clock, dial)
 
-    def _route(self, pod_cidrs: tuple[str, ...]) -> Awaitable[None]:
-        return self._network.route(pod_cidrs, self._ips)
+    def _route_pod_cidrs(self, pod_cidrs: tuple[str, ...]) -> Awaitable[None]:
+        return self._network.route_pod_cidrs(pod_cidrs, self._ips)
 
-    async def _before_pull(self, image: str) -> None:
+    async def _prepare_registry(self, image: str) -> None:
         """Writes containerd's settings for the image's registry, and forwards any loopback ports that it needs."""
         name = parse_image_name(image)
         if name is None or self._engine is None:
             return
         registry = name.repository.partition("/")[0]
         try:
-            self._engine.configure(registry, self._settings)
-            for root in self._settings.roots(registry):
-                await self._registries.open(from_environment(root, os.environ) or root)
+            self._engine.configure_registry(registry, self._settings)
+            for root in self._settings.base_urls(registry):
+                await self._registries.forward_port(from_environment(root, os.environ) or root)
         except (OSError, ValueError) as error:
             raise RuntimeServiceError(f'failed to pull image "{image}": {error}') from None
 
@@ -77,9 +79,9 @@ class ContainerdNode:
         if self._engine is not None:
             await self._engine.start()
             self._endpoint = self._engine.endpoint
-            self._ips = await self._network.connect(self.machine, self._number)
+            self._ips = await self._network.connect_node(self.machine, self._number)
             self.node_ip = self._ips[0]
-            await self._engine.resolve_with(self.resolv_conf())
+            await self._engine.install_resolv_conf(self.resolv_conf())
         self._client.open(self._endpoint)
         await self.runtime.start()
         if self._engine is not None and await self.images.image_status(ImageSpec(PAUSE)) is None:
@@ -98,7 +100,7 @@ make = ContainerdNode
 
 
 async def trial(folder: Path) -> str:
-    programs.require(missing_programs())
+    programs.require_programs(missing_programs())
     network = NodeNetwork(folder / "network")
     node = ContainerdNode(
         NodeOptions(name="trial", root=folder / "node", clock=SystemClock(), images=folder, network=network)
@@ -106,14 +108,14 @@ async def trial(folder: Path) -> str:
     try:
         await network.start()
         await node.start()
-        await _run_pod(node)
+        await _run_test_pod(node)
         return f"{node.runtime.name} {node.runtime.version}"
     finally:
         await node.aclose()
         await network.close()
 
 
-async def _run_pod(node: ContainerdNode) -> None:
+async def _run_test_pod(node: ContainerdNode) -> None:
     """Starts a test pod with an IP address and a container with resource limits. Raises RuntimeServiceError."""
     linux = LinuxPodSandboxConfig(cgroup_parent=f"{node.cgroup_root}/trial")
     pod = PodSandboxConfig("trial", "trial", "trial", linux=linux)

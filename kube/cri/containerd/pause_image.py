@@ -28,7 +28,7 @@ def has_static_busybox() -> bool:
 def write_pause_image(target: Path) -> None:
     """Writes the pause image in the ``docker save`` format."""
     program = Path(shutil.which("busybox") or "busybox").read_bytes()
-    layer = _archive({"bin/busybox": program})
+    layer = _build_tar({"bin/busybox": program})
     config = {
         "architecture": _ARCHITECTURES.get(machine(), machine()),
         "os": "linux",
@@ -36,11 +36,11 @@ def write_pause_image(target: Path) -> None:
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha256(layer).hexdigest()}"]},
     }
     manifest = [{"Config": "config.json", "RepoTags": [PAUSE], "Layers": ["layer.tar"]}]
-    files = {"layer.tar": layer, "config.json": _json(config), "manifest.json": _json(manifest)}
-    target.write_bytes(_archive(files))
+    files = {"layer.tar": layer, "config.json": _encode_json(config), "manifest.json": _encode_json(manifest)}
+    target.write_bytes(_build_tar(files))
 
 
-def _archive(files: dict[str, bytes]) -> bytes:
+def _build_tar(files: dict[str, bytes]) -> bytes:
     output = BytesIO()
     with tarfile.open(fileobj=output, mode="w") as archive:
         for name, data in files.items():
@@ -50,5 +50,5 @@ def _archive(files: dict[str, bytes]) -> bytes:
     return output.getvalue()
 
 
-def _json(value: Any) -> bytes:
+def _encode_json(value: Any) -> bytes:
     return json.dumps(value).encode()

@@ -23,7 +23,7 @@ from kube.cri.containerd.fields import (
     StatusResponse,
     VersionResponse,
 )
-from kube.cri.containerd.messages import answer, decode, request
+from kube.cri.containerd.messages import decode, decode_first_field, encode_fields
 from kube.cri.interface import (
     NO_STATUS,
     ContainerConfig,
@@ -110,16 +110,16 @@ class CRIRuntime:
         if self._pod_cidr:
             if self._on_range is not None:
                 await self._on_range(tuple(self._pod_cidr.split(",")))
-            await self._call("UpdateRuntimeConfig", request(request(self._pod_cidr)))
+            await self._call("UpdateRuntimeConfig", encode_fields(encode_fields(self._pod_cidr)))
             self._pod_cidr = ""
 
     async def status(self) -> str:
         try:
             await self._send_pod_cidr()  # the network is not ready without a pod CIDR
-            status = answer(bytes, await self._call("Status"))
+            status = decode_first_field(bytes, await self._call("Status"))
         except CallError:
             return "container runtime is down"
-        for condition in answer(tuple[RuntimeCondition, ...], status):
+        for condition in decode_first_field(tuple[RuntimeCondition, ...], status):
             if condition.type in _NOT_READY and not condition.status:
                 return f"{_NOT_READY[condition.type]}: {condition}"
         return ""
@@ -127,7 +127,9 @@ class CRIRuntime:
     # Sandboxes
 
     async def list_pod_sandboxes(self) -> Mapping[str, str]:
-        found: tuple[PodSandbox, ...] = answer(tuple[PodSandbox, ...], await self._call("ListPodSandbox"))
+        found: tuple[PodSandbox, ...] = decode_first_field(
+            tuple[PodSandbox, ...], await self._call("ListPodSandbox")
+        )
         self.sandboxes = {each.uid: each.id for each in sorted(found, key=lambda each: each.created_at)}
         return dict(self.sandboxes)
 
@@ -135,9 +137,9 @@ class CRIRuntime:
         if not config.host_users:
             check_user_namespaces(self.handlers, runtime_handler)
         await self._send_pod_cidr()
-        config = _labelled(config)
+        config = _with_pod_labels(config)
         response = await self._call("RunPodSandbox", config, runtime_handler, seconds=2 * REQUEST_SECONDS)
-        sandbox_id: str = answer(str, response)
+        sandbox_id: str = decode_first_field(str, response)
         self.sandboxes[config.uid] = sandbox_id
         return sandbox_id
 
@@ -150,24 +152,24 @@ class CRIRuntime:
             await self._call("RemovePodSandbox", sandbox_id)
         self.sandboxes = {uid: each for uid, each in self.sandboxes.items() if each != sandbox_id}
         for container_id in [key for key, each in self._sandbox_of.items() if each == sandbox_id]:
-            self._forget(container_id)
+            self._forget_container(container_id)
 
     async def pod_status(self, pod_uid: str) -> PodStatus:
         if pod_uid not in self.sandboxes:
             await self.list_pod_sandboxes()
         if pod_uid not in self.sandboxes:
             return NO_STATUS
-        sandbox_id, selected = self.sandboxes[pod_uid], request(None, None, None, {POD_UID: pod_uid})
+        sandbox_id, selected = self.sandboxes[pod_uid], encode_fields(None, None, None, {POD_UID: pod_uid})
         sandbox, response = await asyncio.gather(
             self._call("PodSandboxStatus", sandbox_id),
             self._call("ListContainers", selected),
         )
-        listed: tuple[Container, ...] = answer(tuple[Container, ...], response)
+        listed: tuple[Container, ...] = decode_first_field(tuple[Container, ...], response)
         self._sandbox_of.update(dict.fromkeys([each.id for each in listed], sandbox_id))
         statuses = await asyncio.gather(*[self._container_status(each.id) for each in listed])
         containers = [each for each in statuses if each is not None]
         containers.sort(key=lambda each: -each.created_at)
-        return PodStatus(answer(PodSandboxStatus, sandbox), tuple(containers))
+        return PodStatus(decode_first_field(PodSandboxStatus, sandbox), tuple(containers))
 
     # Containers
 
@@ -176,9 +178,9 @@ class CRIRuntime:
         try:
             response = await self._call("ContainerStatus", container_id)
         except NotFoundError:
-            self._forget(container_id)
+            self._forget_container(container_id)
             return None
-        status: ContainerStatus = answer(ContainerStatus, response)
+        status: ContainerStatus = decode_first_field(ContainerStatus, response)
         self.containers[container_id] = status
         return status
 
@@ -187,22 +189,25 @@ class CRIRuntime:
     ) -> str:
         if sandbox_config is None:
             raise RuntimeServiceError("CRI creates containers only with the config of their sandbox")
-        labels = {**_identity(sandbox_config), CONTAINER_NAME: config.name, **config.labels}
+        labels = {**_pod_labels(sandbox_config), CONTAINER_NAME: config.name, **config.labels}
         if not sandbox_config.host_users:
             users = sandbox_config.linux.security_context.namespace_options.userns_options
             mapped = [
                 replace(each, uid_mappings=users.uids, gid_mappings=users.gids) for each in config.mounts
             ]
             config = replace(config, mounts=tuple(mapped))
-        with _plain_errors():
+        with _strip_grpc_status():
             response = await self._call(
-                "CreateContainer", sandbox_id, replace(config, labels=labels), _labelled(sandbox_config)
+                "CreateContainer",
+                sandbox_id,
+                replace(config, labels=labels),
+                _with_pod_labels(sandbox_config),
             )
-        container_id: str = answer(str, response)
+        container_id: str = decode_first_field(str, response)
         return container_id
 
     async def start_container(self, container_id: str) -> None:
-        with _plain_errors():
+        with _strip_grpc_status():
             await self._call("StartContainer", container_id)
 
     async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI defines this parameter
@@ -212,9 +217,9 @@ class CRIRuntime:
     async def remove_container(self, container_id: str) -> None:
         with suppress(NotFoundError):
             await self._call("RemoveContainer", container_id)
-        self._forget(container_id)
+        self._forget_container(container_id)
 
-    def _forget(self, container_id: str) -> None:
+    def _forget_container(self, container_id: str) -> None:
         self.containers.pop(container_id, None)
         self._sandbox_of.pop(container_id, None)
 
@@ -239,20 +244,20 @@ class CRIRuntime:
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
         response = await self._call("ListPodSandboxStats")
-        found: tuple[PodSandboxStats, ...] = answer(tuple[PodSandboxStats, ...], response)
+        found: tuple[PodSandboxStats, ...] = decode_first_field(tuple[PodSandboxStats, ...], response)
         return found
 
 
-def _identity(config: PodSandboxConfig) -> Mapping[str, str]:
+def _pod_labels(config: PodSandboxConfig) -> Mapping[str, str]:
     return {POD_NAME: config.name, POD_NAMESPACE: config.namespace, POD_UID: config.uid}
 
 
-def _labelled(config: PodSandboxConfig) -> PodSandboxConfig:
-    return replace(config, labels={**config.labels, **_identity(config)})
+def _with_pod_labels(config: PodSandboxConfig) -> PodSandboxConfig:
+    return replace(config, labels={**config.labels, **_pod_labels(config)})
 
 
 @contextmanager
-def _plain_errors() -> Iterator[None]:
+def _strip_grpc_status() -> Iterator[None]:
     """Strips the gRPC status code from errors, because the kubelet reports only the runtime's message for
     containers.
     """

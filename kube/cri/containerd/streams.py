@@ -12,12 +12,20 @@ from pathlib import Path
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.cri.containerd.client import ContainerdClient
-from kube.cri.containerd.messages import answer
+from kube.cri.containerd.messages import decode_first_field
 from kube.cri.containerd.runtime import CRIRuntime
 from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceError
 from kube.cri.log_file import LogFile
-from kube.cri.relay import Relay
-from kube.cri.stream_client import COMMANDS, PORTS, Dial, Streams, forward, run_command, upgraded
+from kube.cri.relay import PodPortRelay
+from kube.cri.stream_client import (
+    COMMANDS,
+    PORTS,
+    Dial,
+    Streams,
+    forward_port,
+    open_spdy_channels,
+    run_command,
+)
 from kube.cri.streaming import ContainerLog, Terminal
 
 
@@ -31,7 +39,7 @@ class CRIStreams:
         self._runtime = runtime
         self._clock = clock
         self.dial = dial
-        self._relay = Relay(dial)
+        self._relay = PodPortRelay(dial)
         self._tasks = TaskOwner("CRI streams")
 
     async def aclose(self) -> None:
@@ -52,17 +60,19 @@ class CRIStreams:
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
         stdin, tty = terminal.has_stdin, terminal.is_tty
         stdout, stderr = True, not tty
-        return await self._run(terminal, "Exec", container_id, list(command), tty, stdin, stdout, stderr)
+        return await self._run_stream(
+            terminal, "Exec", container_id, list(command), tty, stdin, stdout, stderr
+        )
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         stdin, tty = terminal.has_stdin, terminal.is_tty
         stdout, stderr = True, not tty
-        await self._run(terminal, "Attach", container_id, stdin, tty, stdout, stderr)
+        await self._run_stream(terminal, "Attach", container_id, stdin, tty, stdout, stderr)
 
-    async def _run(self, terminal: Terminal, method: str, *arguments: object) -> int:
-        url = answer(str, await self._client.call(f"RuntimeService/{method}", *arguments))
+    async def _run_stream(self, terminal: Terminal, method: str, *arguments: object) -> int:
+        url = decode_first_field(str, await self._client.call(f"RuntimeService/{method}", *arguments))
         try:
-            async with upgraded(url, COMMANDS, dial=self.dial) as channels:
+            async with open_spdy_channels(url, COMMANDS, dial=self.dial) as channels:
                 return await run_command(channels, terminal)
         except TimeoutError:
             raise RuntimeServiceError(f"the runtime's streaming server does not respond at {url}") from None
@@ -71,10 +81,12 @@ class CRIStreams:
         sandbox = (await self._runtime.pod_status(pod_uid)).sandbox
         if sandbox is None:
             raise NotFoundError(f"there is no sandbox of pod {pod_uid}")
-        return await self._relay.address(sandbox.ips[0] if sandbox.ips else "127.0.0.1", port, pod_uid)
+        return await self._relay.get_local_address(
+            sandbox.ips[0] if sandbox.ips else "127.0.0.1", port, pod_uid
+        )
 
-    def forget(self, pod_uid: str) -> None:
-        self._relay.forget(pod_uid)
+    def close_pod_ports(self, pod_uid: str) -> None:
+        self._relay.forget_pod(pod_uid)
 
     async def connect(self, pod_uid: str, port: int) -> Streams:
         """Connects to a port of the pod. If nothing listens there, the returned reader raises RuntimeServiceError."""
@@ -84,16 +96,18 @@ class CRIStreams:
         response = await self._client.call("RuntimeService/PortForward", sandbox_id, [port])
         ours, theirs = socket.socketpair()
         reader, writer = await asyncio.open_connection(sock=ours)
-        self._tasks.start(self._forward(answer(str, response), port, reader, theirs), name="port-forward")
+        self._tasks.start(
+            self._forward_port(decode_first_field(str, response), port, reader, theirs), name="port-forward"
+        )
         return reader, writer
 
-    async def _forward(
+    async def _forward_port(
         self, url: str, port: int, client: asyncio.StreamReader, connection: socket.socket
     ) -> None:
         reader, writer = await asyncio.open_connection(sock=connection)
         try:
-            async with upgraded(url, PORTS, dial=self.dial) as channels:
-                await forward(channels, port, reader, writer)
+            async with open_spdy_channels(url, PORTS, dial=self.dial) as channels:
+                await forward_port(channels, port, reader, writer)
         except (OSError, RuntimeServiceError) as error:
             client.set_exception(error)
         finally:

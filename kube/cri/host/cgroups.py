@@ -6,10 +6,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from kube.cri.host.finding import Finding, UnfitHostError
+from kube.cri.host.finding import HostFinding, UnsupportedHostError
 
 ROOT: Final = Path("/sys/fs/cgroup")
-_NEEDED: Final = ("cpu", "memory")
+_REQUIRED_CONTROLLERS: Final = ("cpu", "memory")
 _MOVE_PROCESSES: Final = (
     "(cd /sys/fs/cgroup && mkdir -p init && for p in $(cat cgroup.procs); do echo $p 2>/dev/null >init/cgroup.procs; done;"
     " echo +cpu +memory >cgroup.subtree_control)"
@@ -19,52 +19,54 @@ exec`` stops adding processes to it.
 """
 
 
-def is_unified() -> bool:
+def is_cgroup_v2() -> bool:
     """Whether this host has only cgroup v2."""
     return (ROOT / "cgroup.controllers").exists()
 
 
-def require_limits() -> None:
+def require_cgroup_controllers() -> None:
     """Raises UnfitHostError if cgroups can't limit CPU and memory.
 
     The check is read-only. A failed attempt by an OCI runtime inside a container would turn that container's
     cgroup into a threaded cgroup, where memory can never be limited again.
     """
-    if is_unified():
-        folders = dict.fromkeys(_words("cgroup.controllers"), ROOT)
+    if is_cgroup_v2():
+        folders = dict.fromkeys(_read_cgroup_file("cgroup.controllers"), ROOT)
     else:
-        folders = {name: ROOT / name for name in _NEEDED if (ROOT / name / "cgroup.procs").exists()}
+        folders = {
+            name: ROOT / name for name in _REQUIRED_CONTROLLERS if (ROOT / name / "cgroup.procs").exists()
+        }
     is_nested = (ROOT / "cgroup.type").exists()  # only the host's root cgroup has no cgroup.type
-    if absent := [name for name in _NEEDED if name not in folders]:
+    if absent := [name for name in _REQUIRED_CONTROLLERS if name not in folders]:
         remedy = "Mount the cgroups there, and boot without cgroup_disable (on a Raspberry Pi, with cgroup_enable=memory)"
         if is_nested:
             remedy = "Delegate them to this container on its host (for rootless Docker: Delegate=yes in user@.service)"
-        raise UnfitHostError(Finding(f"{ROOT} lacks the controllers {', '.join(absent)}", remedy))
-    if not all(os.access(folders[name], os.W_OK) for name in _NEEDED):
+        raise UnsupportedHostError(HostFinding(f"{ROOT} lacks the controllers {', '.join(absent)}", remedy))
+    if not all(os.access(folders[name], os.W_OK) for name in _REQUIRED_CONTROLLERS):
         remedy = (
             "Give this container or user namespace a cgroup of its own (docker run --privileged --cgroupns private),"
             " or run kube as an ordinary user, whose containers have no limits"
         )
-        raise UnfitHostError(Finding(f"root can't create cgroups in {ROOT}", remedy))
-    if is_nested and _words("cgroup.procs"):
+        raise UnsupportedHostError(HostFinding(f"root can't create cgroups in {ROOT}", remedy))
+    if is_nested and _read_cgroup_file("cgroup.procs"):
         text = "the cgroup of this container has processes, so the kernel allows no limits below it"
-        raise UnfitHostError(Finding(text, "Move them into a group of their own", _MOVE_PROCESSES))
+        raise UnsupportedHostError(HostFinding(text, "Move them into a group of their own", _MOVE_PROCESSES))
 
 
 @contextmanager
-def controllers_restored() -> Iterator[None]:
+def restore_controllers_on_exit() -> Iterator[None]:
     """On exit, disables the root cgroup v2 controllers that were enabled inside the block. OCI runtimes
     enable all of them.
     """
-    before = _words("cgroup.subtree_control")
+    before = _read_cgroup_file("cgroup.subtree_control")
     try:
         yield
     finally:
-        for name in _words("cgroup.subtree_control") - before:
+        for name in _read_cgroup_file("cgroup.subtree_control") - before:
             with suppress(OSError):  # fails if another program has started to use the controller
                 (ROOT / "cgroup.subtree_control").write_text(f"-{name}")
 
 
-def _words(name: str) -> set[str]:
+def _read_cgroup_file(name: str) -> set[str]:
     file = ROOT / name
     return set(file.read_text().split()) if file.exists() else set()

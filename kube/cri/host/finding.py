@@ -8,7 +8,7 @@ from typing import NamedTuple
 from kube.cri.interface import RuntimeServiceError
 
 
-class Finding(NamedTuple):
+class HostFinding(NamedTuple):
     """The result of a host check. ``remedy`` describes the fix, without a final period, and ``command`` is a
     shell command that applies it. Both may be empty.
     """
@@ -22,8 +22,8 @@ class Finding(NamedTuple):
         return f"{self.text}. {advice}" if advice else self.text
 
 
-class UnfitHostError(RuntimeServiceError):
-    def __init__(self, finding: Finding) -> None:
+class UnsupportedHostError(RuntimeServiceError):
+    def __init__(self, finding: HostFinding) -> None:
         super().__init__(str(finding))
         self.finding = finding
 
@@ -33,10 +33,10 @@ def is_root() -> bool:
     return sys.platform != "win32" and os.geteuid() == 0
 
 
-def as_root(command: str) -> str:
+def with_sudo(command: str) -> str:
     return command if is_root() else f"sudo {command}"
 
 
-def needs_root(text: str, runtime: str = "oci") -> Finding:
+def suggest_running_as_root(text: str, runtime: str = "oci") -> HostFinding:
     command = f"sudo {shlex.quote(sys.executable)} -m kube up --runtime {runtime}"
-    return Finding(text, "Run kube as root, for example", command)
+    return HostFinding(text, "Run kube as root, for example", command)

@@ -5,19 +5,19 @@ import shutil
 from collections.abc import Sequence
 from typing import Final
 
-from kube.cri.host.finding import Finding, UnfitHostError, as_root, is_root
+from kube.cri.host.finding import HostFinding, UnsupportedHostError, is_root, with_sudo
 
 ENGINE: Final = "crun or runc"
 STATIC_BUSYBOX: Final = "a static busybox"
 CNI_PLUGINS: Final = "the CNI plugins"
-_SYSTEM_FOLDERS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
+_SBIN_DIRS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 """Directories with ``nft`` and ``tc``, which are not on the PATH of ordinary users."""
-_OF_NODES: Final = ("unshare", "nsenter", "setsid", "mount", "ip")
-_OF_USERS: Final = ("newuidmap", "newgidmap")
+_NODE_PROGRAMS: Final = ("unshare", "nsenter", "setsid", "mount", "ip")
+_ROOTLESS_PROGRAMS: Final = ("newuidmap", "newgidmap")
 _INSTALLERS: Final = ("apt-get", "dnf")
 _PACKAGES: Final = {
     **dict.fromkeys(("unshare", "nsenter", "setsid"), ("util-linux", "util-linux")),
-    **dict.fromkeys(_OF_USERS, ("uidmap", "shadow-utils")),
+    **dict.fromkeys(_ROOTLESS_PROGRAMS, ("uidmap", "shadow-utils")),
     "mount": ("mount", "util-linux"),
     "ip": ("iproute2", "iproute"),
     "nft": ("nftables", "nftables"),
@@ -31,10 +31,10 @@ _PACKAGES: Final = {
 
 def search_path() -> str:
     """Returns the PATH for programs that run inside a node."""
-    return os.pathsep.join((*os.get_exec_path(), *_SYSTEM_FOLDERS))
+    return os.pathsep.join((*os.get_exec_path(), *_SBIN_DIRS))
 
 
-def missing(*names: str, path: str = "") -> list[str]:
+def find_missing_programs(*names: str, path: str = "") -> list[str]:
     """Returns the programs that are not on ``path``, which defaults to a node's PATH. A name may list
     alternatives, as in "crun or runc".
     """
@@ -42,19 +42,24 @@ def missing(*names: str, path: str = "") -> list[str]:
     return [name for name in names if not any(shutil.which(each, path=path) for each in name.split(" or "))]
 
 
-def require(lacking: Sequence[str]) -> None:
+def require_programs(lacking: Sequence[str]) -> None:
     """Raises UnfitHostError if ``lacking`` is not empty or if a program that every node needs is missing."""
-    if names := [*lacking, *missing(*_OF_NODES, *(() if is_root() else _OF_USERS))]:
-        raise UnfitHostError(to_install(f"this host lacks {', '.join(names)}", *names, *missing("nft")))
+    if names := [
+        *lacking,
+        *find_missing_programs(*_NODE_PROGRAMS, *(() if is_root() else _ROOTLESS_PROGRAMS)),
+    ]:
+        raise UnsupportedHostError(
+            suggest_install(f"this host lacks {', '.join(names)}", *names, *find_missing_programs("nft"))
+        )
 
 
-def to_install(text: str, *programs: str) -> Finding:
+def suggest_install(text: str, *programs: str) -> HostFinding:
     for column, installer in enumerate(_INSTALLERS):
         if shutil.which(installer):
             packages = dict.fromkeys(
                 _PACKAGES[name][column] if name in _PACKAGES else name for name in programs
             )
-            return Finding(
-                text, "Install what is missing", as_root(f"{installer} install {' '.join(packages)}")
+            return HostFinding(
+                text, "Install what is missing", with_sudo(f"{installer} install {' '.join(packages)}")
             )
-    return Finding(text, "Install what is missing")
+    return HostFinding(text, "Install what is missing")

@@ -4,13 +4,13 @@ import getpass
 from pathlib import Path
 from typing import Final
 
-from kube.cri.host.finding import Finding, is_root, needs_root
-from kube.cri.host.programs import missing, to_install
+from kube.cri.host.finding import HostFinding, is_root, suggest_running_as_root
+from kube.cri.host.programs import find_missing_programs, suggest_install
 
-NEW_USER: Final = ("--user", "--map-root-user", "--map-auto")
+UNSHARE_USER_OPTIONS: Final = ("--user", "--map-root-user", "--map-auto")
 """The ``unshare`` options that create the rootless user namespace."""
 _SETTINGS: Final = Path("/proc/sys")
-_SWITCHES: Final = (
+_USERNS_SYSCTLS: Final = (
     ("user.max_user_namespaces", "0", "15000"),
     ("kernel.unprivileged_userns_clone", "0", "1"),
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
@@ -18,7 +18,7 @@ _SWITCHES: Final = (
 """Sysctls that control user namespaces, as (name, forbidding value, allowing value). Ubuntu 23.10 and later
 set the AppArmor sysctl, which lets users create a namespace but gives them no capabilities in it.
 """
-_RANGES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
+_SUBID_FILES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
 _IDS: Final = 65536
 _FIRST_ID: Final = 100_000
 
@@ -28,47 +28,51 @@ def in_user_namespace() -> bool:
     return Path("/proc/self/uid_map").read_bytes().split() != [b"0", b"0", b"4294967295"]
 
 
-def why_refused(message: str) -> Finding | None:
+def diagnose_userns_error(message: str) -> HostFinding | None:
     """Explains the last error line of ``unshare``, or of a program that failed in the user namespace. Returns
     None if the namespace is not the cause.
     """
     if "unshare --help" in message:  # this unshare has no --map-auto
-        return needs_root("users other than root need util-linux 2.38 or later")
+        return suggest_running_as_root("users other than root need util-linux 2.38 or later")
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
         return None
-    if missing("newuidmap"):
-        return to_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
-    for name, forbidding, allowing in _SWITCHES:
-        if _lines(_SETTINGS / name.replace(".", "/")) == [forbidding]:
+    if find_missing_programs("newuidmap"):
+        return suggest_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
+    for name, forbidding, allowing in _USERNS_SYSCTLS:
+        if _read_words(_SETTINGS / name.replace(".", "/")) == [forbidding]:
             text = f"{message} ({name} is {forbidding}, which denies user namespaces to ordinary users)"
             remedy = "Run kube as root, or allow them for all programs until the next boot"
-            return Finding(text, remedy, f"sudo sysctl {name}={allowing}")
+            return HostFinding(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
-    return _without_ranges() or needs_root(f"{message} (this host does not let you create a user namespace)")
+    return _check_subordinate_ids() or suggest_running_as_root(
+        f"{message} (this host does not let you create a user namespace)"
+    )
 
 
-def _without_ranges() -> Finding | None:
+def _check_subordinate_ids() -> HostFinding | None:
     """Returns a finding if the user has no subordinate IDs, otherwise None."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):
-        return needs_root("your user is not in /etc/passwd")
-    tables = [[line.split(":") for line in _lines(file) if line.count(":") == 2] for file in _RANGES]
+        return suggest_running_as_root("your user is not in /etc/passwd")
+    tables = [
+        [line.split(":") for line in _read_words(file) if line.count(":") == 2] for file in _SUBID_FILES
+    ]
     if all(any(row[0] == user for row in table) for table in tables):
         return None
     ends = [int(row[1]) + int(row[2]) for table in tables for row in table if (row[1] + row[2]).isdecimal()]
     first = max((_FIRST_ID, *ends))
     ids = f"{first}-{first + _IDS - 1}"
-    return Finding(
+    return HostFinding(
         "you have no range of IDs for the users of containers in /etc/subuid and /etc/subgid",
         "Add one",
         f"sudo usermod --add-subuids {ids} --add-subgids {ids} {user}",
     )
 
 
-def _lines(file: Path) -> list[str]:
+def _read_words(file: Path) -> list[str]:
     try:
         return file.read_text().split()
     except OSError:  # most hosts have only some of these files

@@ -19,13 +19,13 @@ from kube.cri.images.documents import (
     Descriptor,
     ImageError,
     Index,
-    check,
-    choose,
-    digest_of,
+    compute_digest,
     read_configuration,
     read_manifest,
+    select_platform_manifest,
+    verify_content,
 )
-from kube.cri.images.unpack import BoundedHeader
+from kube.cri.images.unpack import SizeLimitedTarInfo
 
 _REF_NAME: Final = "org.opencontainers.image.ref.name"
 _FULL_NAMES: Final = ("io.containerd.image.name", "com.docker.official-images.full-name")
@@ -52,93 +52,93 @@ class Archive:
     def __init__(self, archive: tarfile.TarFile) -> None:
         self._archive = archive
         self._members: dict[str, tarfile.TarInfo] = {}
-        self._room = _MAX_METADATA
+        self._metadata_bytes_left = _MAX_METADATA
         for each in archive:
             if each.issparse():  # a sparse file could fill the disk with zeros
                 raise ImageError(f"{each.name} is a sparse file: pack the archive without --sparse")
             attributes = sum(100 + len(key) + len(value) for key, value in each.pax_headers.items())
-            self._count(tarfile.BLOCKSIZE + len(each.name) + len(each.linkname) + attributes)
+            self._charge_metadata_bytes(tarfile.BLOCKSIZE + len(each.name) + len(each.linkname) + attributes)
             if not each.isdir():
                 self._members[each.name.removeprefix("./")] = each
 
-    def _count(self, size: int) -> None:
-        self._room -= size
-        if self._room < 0:
+    def _charge_metadata_bytes(self, size: int) -> None:
+        self._metadata_bytes_left -= size
+        if self._metadata_bytes_left < 0:
             raise ImageError(f"the archive has more than {_MAX_METADATA >> 20} MiB of headers and manifests")
 
-    def images(self) -> tuple[ArchivedImage, ...]:
+    def list_images(self) -> tuple[ArchivedImage, ...]:
         """Returns the archive's images. Prefers Docker's format, because ``docker save`` writes both formats
         but omits image names from the OCI index.
         """
         if "manifest.json" in self._members:
-            entries = self._json("manifest.json", tuple[dict[str, Any], ...])
-            return tuple(self._docker_image(each) for each in entries)
+            entries = self._read_json("manifest.json", tuple[dict[str, Any], ...])
+            return tuple(self._read_docker_image(each) for each in entries)
         if "index.json" in self._members:
-            index = self._json("index.json", Index)
-            return tuple(self._oci_image(each) for each in index.manifests)
+            index = self._read_json("index.json", Index)
+            return tuple(self._read_oci_image(each) for each in index.manifests)
         raise ImageError("unrecognized image format")
 
     def extract(self, name: str, target: Path) -> None:
-        with self._open(name) as source, target.open("wb") as file:
+        with self._open_file(name) as source, target.open("wb") as file:
             shutil.copyfileobj(source, file, 1024 * 1024)
 
-    def _docker_image(self, entry: dict[str, Any]) -> ArchivedImage:
+    def _read_docker_image(self, entry: dict[str, Any]) -> ArchivedImage:
         try:
             config, layers = str(entry["Config"]), tuple(map(str, entry["Layers"] or ()))
             names = tuple(map(str, entry.get("RepoTags") or ()))
         except (KeyError, TypeError) as error:
             raise ImageError(f"invalid manifest.json: {error}") from None
-        content = self._read(config)
-        size = len(content) + sum(self._member(each).size for each in layers)
-        return ArchivedImage(digest_of(content), read_configuration(content), layers, size, names)
+        content = self._read_file(config)
+        size = len(content) + sum(self._get_member(each).size for each in layers)
+        return ArchivedImage(compute_digest(content), read_configuration(content), layers, size, names)
 
-    def _oci_image(self, descriptor: Descriptor) -> ArchivedImage:
+    def _read_oci_image(self, descriptor: Descriptor) -> ArchivedImage:
         annotations, top = descriptor.annotations or {}, descriptor
-        manifest = read_manifest(self._blob(descriptor))
+        manifest = read_manifest(self._read_blob(descriptor))
         if isinstance(manifest, Index):
-            descriptor = choose(manifest)
-            manifest = read_manifest(self._blob(descriptor))
+            descriptor = select_platform_manifest(manifest)
+            manifest = read_manifest(self._read_blob(descriptor))
         if isinstance(manifest, Index):
             raise ImageError("nested image indexes are not supported")
         full = next((annotations[key] for key in _FULL_NAMES if key in annotations), "")
         name = full or annotations.get(_REF_NAME, "")
         return ArchivedImage(
             id=manifest.config.digest,
-            configuration=read_configuration(self._blob(manifest.config)),
+            configuration=read_configuration(self._read_blob(manifest.config)),
             layers=tuple(_blob_name(each) for each in manifest.layers),
             size=descriptor.size + manifest.config.size + sum(each.size for each in manifest.layers),
             names=(name,) if name else (),
             digest=top.digest,
         )
 
-    def _blob(self, descriptor: Descriptor) -> bytes:
-        return check(descriptor, self._read(_blob_name(descriptor)))
+    def _read_blob(self, descriptor: Descriptor) -> bytes:
+        return verify_content(descriptor, self._read_file(_blob_name(descriptor)))
 
-    def _json(self, name: str, kind: type[Any]) -> Any:
+    def _read_json(self, name: str, kind: type[Any]) -> Any:
         try:
-            return msgspec.json.decode(self._read(name), type=kind)
+            return msgspec.json.decode(self._read_file(name), type=kind)
         except (msgspec.DecodeError, ValueError, RecursionError) as error:
             raise ImageError(f"invalid {name}: {error}") from None
 
-    def _read(self, name: str) -> bytes:
-        with self._open(name) as file:
+    def _read_file(self, name: str) -> bytes:
+        with self._open_file(name) as file:
             content = file.read(DOCUMENT_MAX + 1)
         if len(content) > DOCUMENT_MAX:
             raise ImageError(f"rejecting {name}, which has more than {DOCUMENT_MAX} bytes")
-        self._count(len(content))
+        self._charge_metadata_bytes(len(content))
         return content
 
-    def _open(self, name: str) -> IO[bytes]:
+    def _open_file(self, name: str) -> IO[bytes]:
         try:
             # This follows links, which old versions of Docker write.
-            file = self._archive.extractfile(self._member(name))
+            file = self._archive.extractfile(self._get_member(name))
         except (KeyError, RecursionError):
             file = None
         if file is None:
             raise ImageError(f"{name} in the archive is not a file")
         return file
 
-    def _member(self, name: str) -> tarfile.TarInfo:
+    def _get_member(self, name: str) -> tarfile.TarInfo:
         try:
             return self._members[name]
         except KeyError:
@@ -153,14 +153,14 @@ def _blob_name(descriptor: Descriptor) -> str:
 def open_archive(source: Path | IO[bytes]) -> Iterator[Archive]:
     path, file = (source, None) if isinstance(source, str | Path) else (None, source)
     try:
-        with tarfile.open(path, fileobj=file, tarinfo=BoundedHeader) as archive:
+        with tarfile.open(path, fileobj=file, tarinfo=SizeLimitedTarInfo) as archive:
             yield Archive(archive)
     except (tarfile.TarError, EOFError) as error:
         reason = str(error).partition("\n")[0].rstrip(":")
         raise ImageError(f"this is not an archive of images: {reason}") from None
 
 
-def archived_name(name: str, given: str = "") -> str:
+def qualify_image_name(name: str, given: str = "") -> str:
     """Returns the fully qualified form of ``given``, or of the archive's ``name`` if ``given`` is empty.
     Raises ImageError.
     """

@@ -11,9 +11,9 @@ from typing import Any, Final
 import msgspec
 
 from kube.base.outgoing.bodies import read_at_most
-from kube.base.outgoing.connections import FAILURES, failure_text
+from kube.base.outgoing.connections import FAILURES, format_request_error
 from kube.cri.images.documents import ImageError
-from kube.cri.images.requests import Sender, as_written, origin
+from kube.cri.images.requests import RegistryHTTPClient, origin, parse_url_verbatim
 from kube.cri.interface import AuthConfig
 
 _PARAMETER: Final = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))')
@@ -46,46 +46,48 @@ def parse_challenge(headers: Iterable[str]) -> Challenge | None:
     return None
 
 
-async def authorization(sender: Sender, challenge: Challenge, auth: AuthConfig, path: str) -> str:
+async def get_authorization_header(
+    sender: RegistryHTTPClient, challenge: Challenge, auth: AuthConfig, path: str
+) -> str:
     """Returns the ``Authorization`` header that satisfies a challenge for the repository at ``path``. Raises
     ImageError.
     """
     if challenge.scheme == "basic":
         if not auth.username or not auth.password:
             raise AccessDeniedError("authorization failed: no basic auth credentials")
-        return _basic(auth)
+        return _basic_auth_header(auth)
     if auth.registry_token:
         return f"Bearer {auth.registry_token}"
     kind = "oauth" if auth.password or auth.identity_token else "anonymous"
     try:
-        return f"Bearer {await _token(sender, challenge, auth, path)}"
+        return f"Bearer {await _fetch_token(sender, challenge, auth, path)}"
     except ImageError as error:
         raise ImageError(f"failed to authorize: failed to fetch {kind} token: {error}") from None
 
 
-async def _token(sender: Sender, challenge: Challenge, auth: AuthConfig, path: str) -> str:
+async def _fetch_token(sender: RegistryHTTPClient, challenge: Challenge, auth: AuthConfig, path: str) -> str:
     realm = challenge.parameters.get("realm", "")
     if not realm:
         raise ImageError("no realm specified for token auth challenge")
     service = challenge.parameters.get("service", "")
     scopes = challenge.parameters.get("scope", "").split() or [f"repository:{path}:pull"]
-    url = as_written(realm)
+    url = parse_url_verbatim(realm)
     if auth.identity_token:
         form = {"grant_type": "refresh_token", "refresh_token": auth.identity_token, "service": service}
         form |= {"client_id": "kube-actors", "scope": " ".join(scopes)}
         response = await sender.send("POST", url, {}, {}, form=form)
     else:
-        logins = {origin(url): _basic(auth)} if auth.password else {}
+        logins = {origin(url): _basic_auth_header(auth)} if auth.password else {}
         query = [("service", service)] if service else []
         url = url.extend_query([*query, *(("scope", each) for each in scopes)])
         response = await sender.send("GET", url, {}, logins)
     async with response:
         if response.status >= 300:
-            raise await sender.refusal(response)
+            raise await sender.error_from_response(response)
         try:
             content = await read_at_most(response.content, _TOKEN_MAX)
         except FAILURES as error:
-            raise ImageError(f"unable to read token response: {failure_text(error)}") from None
+            raise ImageError(f"unable to read token response: {format_request_error(error)}") from None
     try:
         answer = msgspec.json.decode(content, type=dict[str, Any])
     except msgspec.DecodeError as error:
@@ -96,5 +98,5 @@ async def _token(sender: Sender, challenge: Challenge, auth: AuthConfig, path: s
     return token
 
 
-def _basic(auth: AuthConfig) -> str:
+def _basic_auth_header(auth: AuthConfig) -> str:
     return "Basic " + base64.b64encode(f"{auth.username}:{auth.password}".encode()).decode()

@@ -16,12 +16,12 @@ _NOT_FOUND: Final = "credentials not found in native keychain"
 _TOKEN_USER: Final = "<token>"  # noqa: S105  # the user name that marks a token
 
 
-class _Answer(msgspec.Struct, rename="pascal"):
+class _HelperResponse(msgspec.Struct, rename="pascal"):
     secret: str
     username: str = ""
 
 
-def helper_credentials(helper: str, server: str) -> tuple[AuthConfig, ...]:
+def query_credential_helper(helper: str, server: str) -> tuple[AuthConfig, ...]:
     """Returns the helper's credentials for a server, as a tuple with at most one entry. Raises KeyringError.
 
     There is no timeout, because the helper may ask the user to unlock a keychain.
@@ -41,7 +41,7 @@ def helper_credentials(helper: str, server: str) -> tuple[AuthConfig, ...]:
         why = said or f"exit status {done.returncode}"
         raise KeyringError(f"the credential helper {name} has failed for {server}: {why}")
     try:
-        answer = msgspec.json.decode(said, type=_Answer)
+        answer = msgspec.json.decode(said, type=_HelperResponse)
     except msgspec.DecodeError:
         raise KeyringError(f"the credential helper {name} has printed no JSON with a Secret") from None
     if not answer.secret:

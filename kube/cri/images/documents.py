@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.cri.images.image_root import ImageConfig, image_config
+from kube.cri.images.image_root import ImageConfig, parse_image_config
 
 OCI_INDEX: Final = "application/vnd.oci.image.index.v1+json"
 OCI_MANIFEST: Final = "application/vnd.oci.image.manifest.v1+json"
@@ -32,7 +32,7 @@ _ARCHITECTURES: Final = {
     "i686": "386",
     "loongarch64": "loong64",
 }
-_RUNS: Final = {
+_COMPATIBLE_PLATFORMS: Final = {
     "amd64": (("amd64", ""), ("386", "")),
     "arm64": (("arm64", ""), ("arm", "v8"), ("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
     "arm": (("arm", "v7"), ("arm", "v6"), ("arm", "v5")),
@@ -87,23 +87,23 @@ class Configuration(msgspec.Struct, frozen=True):
     diff_ids: tuple[str, ...]
 
 
-def check(descriptor: Descriptor, content: bytes) -> bytes:
+def verify_content(descriptor: Descriptor, content: bytes) -> bytes:
     """Returns the content if its size and digest match the descriptor. Raises ImageError otherwise."""
     if len(content) != descriptor.size:
         raise ImageError(
             f"unexpected commit size {len(content)}, expected {descriptor.size}: failed precondition"
         )
-    found = digest_of(content, descriptor.digest.partition(":")[0])
+    found = compute_digest(content, descriptor.digest.partition(":")[0])
     if found != descriptor.digest:
-        raise mismatch(found, descriptor.digest)
+        raise digest_mismatch_error(found, descriptor.digest)
     return content
 
 
-def mismatch(found: str, expected: str) -> ImageError:
+def digest_mismatch_error(found: str, expected: str) -> ImageError:
     return ImageError(f"unexpected commit digest {found}, expected {expected}: failed precondition")
 
 
-def digest_of(content: bytes, algorithm: str = "sha256") -> str:
+def compute_digest(content: bytes, algorithm: str = "sha256") -> str:
     return f"{algorithm}:{hashlib.new(algorithm, content).hexdigest()}"
 
 
@@ -111,7 +111,7 @@ def read_manifest(content: bytes) -> Manifest | Index:
     """Parses a manifest or an index. They are distinguished by their fields, because old documents have no
     media type. Raises ImageError.
     """
-    document = _read(content)
+    document = _decode_json(content)
     if document.get("schemaVersion") == 1:
         raise ImageError(
             'media type "application/vnd.docker.distribution.manifest.v1+prettyjws" is no longer supported since '
@@ -127,9 +127,9 @@ def read_manifest(content: bytes) -> Manifest | Index:
 
 def read_configuration(content: bytes) -> Configuration:
     """Raises ImageError if the configuration is invalid."""
-    document = _read(content)
+    document = _decode_json(content)
     try:
-        config = image_config(document.get("config") or {})
+        config = parse_image_config(document.get("config") or {})
         diff_ids = msgspec.convert((document.get("rootfs") or {}).get("diff_ids") or (), tuple[str, ...])
     except (msgspec.ValidationError, AttributeError) as error:
         raise ImageError(f"invalid image configuration: {error}") from None
@@ -147,25 +147,27 @@ def check_layers(configuration: Configuration, layers: int) -> None:
         )
 
 
-def _read(content: bytes) -> dict[str, Any]:
+def _decode_json(content: bytes) -> dict[str, Any]:
     try:
         return msgspec.json.decode(content, type=dict[str, Any])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise ImageError(f"invalid JSON: {error}") from None
 
 
-def choose(index: Index, machine: str = "") -> Descriptor:
+def select_platform_manifest(index: Index, machine: str = "") -> Descriptor:
     """Returns the manifest that best matches an architecture, by default the host's. Raises ImageError."""
     machine = machine or platform.machine().lower()
     architecture = _ARCHITECTURES.get(machine, machine)
-    runs = _RUNS.get(architecture, ((architecture, ""),))
-    fitting = [(rank, each) for each in index.manifests if (rank := _rank(each.platform, runs)) is not None]
+    runs = _COMPATIBLE_PLATFORMS.get(architecture, ((architecture, ""),))
+    fitting = [
+        (rank, each) for each in index.manifests if (rank := _rank_platform(each.platform, runs)) is not None
+    ]
     if not fitting:
         raise ImageError("no match for platform in manifest: not found")
     return min(fitting, key=lambda pair: pair[0])[1]
 
 
-def _rank(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
+def _rank_platform(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
     """Returns the platform's index in ``runs``, or None if it is unsupported. An unspecified platform ranks last."""
     if found is None:
         return len(runs)

@@ -10,7 +10,7 @@ import aiohttp
 
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.clock import Clock
-from kube.cri.images.documents import Descriptor, ImageError, mismatch
+from kube.cri.images.documents import Descriptor, ImageError, digest_mismatch_error
 from kube.cri.images.registry import Repository
 from kube.cri.images.requests import NetworkError
 
@@ -20,7 +20,7 @@ Received = Callable[[int], None]
 _BATCH: Final = 1024 * 1024
 _ATTEMPTS: Final = 6
 """A download fails after this many consecutive attempts that receive no data."""
-_PAUSES: Final = Backoff(0.05, 1.0)
+_RETRY_BACKOFF: Final = Backoff(0.05, 1.0)
 
 
 async def download(
@@ -32,11 +32,11 @@ async def download(
     file = await to_thread(_PartialFile, path, descriptor)
     resumed = file.size > 0
     try:
-        pauses = BackoffState(_PAUSES)
+        pauses = BackoffState(_RETRY_BACKOFF)
         while file.size < descriptor.size:
             before = file.size
             try:
-                await _receive(repository, descriptor, file, received)
+                await _stream_to_file(repository, descriptor, file, received)
                 reason: Exception = ImageError("unexpected EOF")
             except (aiohttp.ClientError, TimeoutError, NetworkError) as error:
                 reason = error
@@ -53,17 +53,17 @@ async def download(
         file.close()
     if not resumed:
         raise ImageError(
-            f'failed commit on ref "layer-{descriptor.digest}": {mismatch(file.digest, descriptor.digest)}'
+            f'failed commit on ref "layer-{descriptor.digest}": {digest_mismatch_error(file.digest, descriptor.digest)}'
         )
     await download(repository, descriptor, path, clock, received)  # the resumed data was corrupt
 
 
-async def _receive(
+async def _stream_to_file(
     repository: Repository, descriptor: Descriptor, file: "_PartialFile", received: Received
 ) -> None:
     batch = bytearray()
     try:
-        async with repository.blob(descriptor, file.size) as chunks:
+        async with repository.stream_blob(descriptor, file.size) as chunks:
             async for chunk in chunks:
                 batch += chunk
                 if len(batch) >= _BATCH:

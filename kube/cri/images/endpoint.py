@@ -5,8 +5,15 @@ from collections.abc import Mapping
 import aiohttp
 from yarl import URL
 
-from kube.cri.images.authentication import AccessDeniedError, authorization, parse_challenge
-from kube.cri.images.requests import MAX_REDIRECTS, DroppedError, NetworkError, Origin, Sender, origin
+from kube.cri.images.authentication import AccessDeniedError, get_authorization_header, parse_challenge
+from kube.cri.images.requests import (
+    MAX_REDIRECTS,
+    ConnectionDroppedError,
+    NetworkError,
+    Origin,
+    RegistryHTTPClient,
+    origin,
+)
 from kube.cri.interface import AuthConfig
 from kube.cri.registries import is_loopback
 
@@ -16,7 +23,9 @@ class Endpoint:
     ``mirrored`` names the upstream registry; otherwise it is empty.
     """
 
-    def __init__(self, sender: Sender, root: str, path: str, auth: AuthConfig, mirrored: str) -> None:
+    def __init__(
+        self, sender: RegistryHTTPClient, root: str, path: str, auth: AuthConfig, mirrored: str
+    ) -> None:
         self.root = URL(root)
         self._sender = sender
         self._path = path
@@ -45,10 +54,12 @@ class Endpoint:
             answered.add(asking)
             sent = response.request_info.headers.get("Authorization")
             if self._logins.get(asking) == sent:  # no concurrent request has renewed the token
-                auth = self._auth if self._is_own(response.url) else AuthConfig()
-                self._logins[asking] = await authorization(self._sender, challenge, auth, self._path)
+                auth = self._auth if self._may_send_credentials(response.url) else AuthConfig()
+                self._logins[asking] = await get_authorization_header(
+                    self._sender, challenge, auth, self._path
+                )
 
-    def _is_own(self, url: URL) -> bool:
+    def _may_send_credentials(self, url: URL) -> bool:
         """Returns whether the credentials may be sent to this URL. Redirects to other hosts never receive them."""
         return origin(url) == origin(self.root) or (url.scheme, url.host) == ("https", self.root.host)
 
@@ -68,8 +79,8 @@ class Endpoint:
             if response.status != 400:
                 return response
             async with response:
-                failure: Exception = await self._sender.refusal(response)
-        except DroppedError as error:
+                failure: Exception = await self._sender.error_from_response(response)
+        except ConnectionDroppedError as error:
             failure = error
         secure = self.root.with_scheme("https")
         try:

@@ -52,14 +52,14 @@ def layer_name(diff_id: str) -> str:
     return diff_id.partition(":")[2]
 
 
-class ImageFolder:
+class ImageDirectory:
     def __init__(self, root: Path) -> None:
         self.root = root
         self._index = root / "index.json"
         self._seen: tuple[int, int, int] | None = None
         self._records: dict[str, ImageRecord] = {}
 
-    def records(self) -> dict[str, ImageRecord]:
+    def load_records(self) -> dict[str, ImageRecord]:
         """Returns the images by ID. The index file is read again only if it has changed."""
         try:
             status = self._index.stat()
@@ -78,8 +78,8 @@ class ImageFolder:
         """Adds an image, or adds names to an existing image, and removes its tags from other images. Returns
         the stored record.
         """
-        with self._locked():
-            records = dict(self.records())
+        with self._lock_directory():
+            records = dict(self.load_records())
             if (old := records.get(record.id)) is not None:
                 record = msgspec.structs.replace(
                     record,
@@ -91,100 +91,104 @@ class ImageFolder:
                     tags = tuple(tag for tag in each.repo_tags if tag not in record.repo_tags)
                     records[each.id] = msgspec.structs.replace(each, repo_tags=tags)
             records[record.id] = record
-            self._write(records.values())
+            self._write_index(records.values())
         return record
 
     def remove(self, image_id: str) -> list[Path]:
         """Removes an image from the index. Returns the directories that the caller must delete."""
-        with self._locked():
-            records = dict(self.records())
+        with self._lock_directory():
+            records = dict(self.load_records())
             if records.pop(image_id, None) is not None:
-                self._write(records.values())
-            return self._unneeded(records.values())
+                self._write_index(records.values())
+            return self._evict_unused_layers(records.values())
 
-    def hold(self, image_id: str, name: str) -> ImageRecord | None:
-        """Protects an image's layers from deletion until ``release``. Returns None if the image does not exist."""
-        with self._locked():
-            record = self.records().get(image_id)
+    def hold_layers(self, image_id: str, name: str) -> ImageRecord | None:
+        """Protects an image's layers from deletion until ``release_layers``. Returns None if the image does
+        not exist.
+        """
+        with self._lock_directory():
+            record = self.load_records().get(image_id)
             if record is not None:
                 (self.root / "holds").mkdir(exist_ok=True)
                 # No fsync is needed, because the container would not survive a power failure either.
                 hold = self.root / "holds" / quote(name, safe="")
-                _replace(hold, msgspec.json.encode(record.layers), is_synchronized=False)
+                _write_atomically(hold, msgspec.json.encode(record.layers), is_synchronized=False)
             return record
 
-    def held(self) -> frozenset[tuple[str, ...]]:
+    def list_held_layers(self) -> frozenset[tuple[str, ...]]:
         """Returns the layers of every image that a container uses, on any node that shares this directory."""
-        return frozenset(self._holds(path for path in (self.root / "holds").glob("*") if path.name[0] != "."))
+        return frozenset(
+            self._read_holds(path for path in (self.root / "holds").glob("*") if path.name[0] != ".")
+        )
 
-    def release(self, name: str) -> list[Path]:
+    def release_layers(self, name: str) -> list[Path]:
         """Releases the hold ``NAME`` and all holds named ``NAME/…``. Returns the directories that the caller
         must delete.
         """
         hold = self.root / "holds" / quote(name, safe="")
         if not hold.exists():
             return []
-        with self._locked():
+        with self._lock_directory():
             for each in (hold, *hold.parent.glob(f"{hold.name}{quote('/', safe='')}*")):
                 each.unlink(missing_ok=True)
-            return self._unneeded(self.records().values())
+            return self._evict_unused_layers(self.load_records().values())
 
-    def files(self, layer: str) -> Path:
+    def layer_path(self, layer: str) -> Path:
         return self.root / "layers" / layer / FILES
 
-    def has(self, layer: str) -> bool:
-        return self.files(layer).is_dir()
+    def has_layer(self, layer: str) -> bool:
+        return self.layer_path(layer).is_dir()
 
-    def implies_folders(self, layer: str) -> bool:
+    def has_implicit_dirs(self, layer: str) -> bool:
         """Returns whether the layer has files whose parent directories have no tar entry."""
         return bool(json.loads((self.root / "layers" / layer / UNPACKED).read_bytes())["implied"])
 
-    def publish(self, layer: str, unpacked: Path) -> None:
+    def publish_layer(self, layer: str, unpacked: Path) -> None:
         """Moves an unpacked layer into the store, unless another process has already added it."""
-        with self._locked():
-            if not self.has(layer):
+        with self._lock_directory():
+            if not self.has_layer(layer):
                 unpacked.rename(self.root / "layers" / layer)
-                _synchronize(self.root / "layers")
+                _fsync_directory(self.root / "layers")
 
     @contextmanager
-    def workspace(self, layers: Iterable[str]) -> Iterator[Path]:
+    def open_workspace(self, layers: Iterable[str]) -> Iterator[Path]:
         """Yields a temporary work directory. The given layers are protected from deletion until the block exits."""
         for name in ("layers", "downloads", "work", "holds"):
             (self.root / name).mkdir(parents=True, exist_ok=True, mode=0o700)
-        with self._locked():
+        with self._lock_directory():
             path = Path(mkdtemp(dir=self.root / "work"))
-            lock = _lock(path / "lock")
+            lock = _lock_file(path / "lock")
             (path / "layers.json").write_bytes(msgspec.json.encode(tuple(layers)))
         try:
             yield path
         finally:
             lock.close()
 
-    def abandoned(self) -> list[Path]:
+    def find_abandoned_workspaces(self) -> list[Path]:
         """Returns the work directories of processes that have exited. The caller must delete them."""
         found = []
-        with self._locked():
-            for path in self._work():
+        with self._lock_directory():
+            for path in self._list_workspaces():
                 with suppress(BlockingIOError, FileNotFoundError):
-                    _lock(path / "lock").close()
+                    _lock_file(path / "lock").close()
                     found.append(path)
         return found
 
     @contextmanager
-    def download(self, digest: str, workspace: Path) -> Iterator[Path]:
+    def reserve_download_path(self, digest: str, workspace: Path) -> Iterator[Path]:
         """Yields the download path for a compressed layer: the shared, resumable file, or a private file if
         another process has locked the shared one.
         """
         path = self.root / "downloads" / layer_name(digest)
         try:
-            lock = _lock(path)
+            lock = _lock_file(path)
         except BlockingIOError:
             yield workspace / path.name
             return
         with lock:
             yield path
 
-    def usage(self) -> tuple[int, int]:
+    def disk_usage(self) -> tuple[int, int]:
         """Returns the bytes and inodes that all layers use. Also creates the directory, because callers
         measure its file system next.
         """
@@ -196,12 +200,15 @@ class ImageFolder:
                 size, inodes = size + found["size"], inodes + found["inodes"]
         return size, inodes
 
-    def _unneeded(self, records: Iterable[ImageRecord]) -> list[Path]:
+    def _evict_unused_layers(self, records: Iterable[ImageRecord]) -> list[Path]:
         """Moves unreferenced layers into work directories and returns those, so that the slow deletion can
         run without the lock.
         """
         needed = {layer for record in records for layer in record.layers}
-        needed = needed.union(*self.held(), *self._holds(path / "layers.json" for path in self._work()))
+        needed = needed.union(
+            *self.list_held_layers(),
+            *self._read_holds(path / "layers.json" for path in self._list_workspaces()),
+        )
         found = []
         for path in (self.root / "layers").glob("*"):
             if path.name not in needed:
@@ -209,31 +216,31 @@ class ImageFolder:
                 path.rename(found[-1] / path.name)
         return found
 
-    def _holds(self, paths: Iterable[Path]) -> Iterator[tuple[str, ...]]:
+    def _read_holds(self, paths: Iterable[Path]) -> Iterator[tuple[str, ...]]:
         for path in paths:
             # A power failure may have truncated the file.
             with suppress(FileNotFoundError, msgspec.DecodeError):
                 yield msgspec.json.decode(path.read_bytes(), type=tuple[str, ...])
 
-    def _work(self) -> list[Path]:
+    def _list_workspaces(self) -> list[Path]:
         return sorted((self.root / "work").glob("*"))
 
     @contextmanager
-    def _locked(self) -> Iterator[None]:
+    def _lock_directory(self) -> Iterator[None]:
         """Holds an exclusive lock against other processes and threads."""
         self.root.mkdir(parents=True, exist_ok=True, mode=0o700)
-        with _lock(self.root / "lock", wait=True):
+        with _lock_file(self.root / "lock", wait=True):
             yield
 
-    def _write(self, records: Iterable[ImageRecord]) -> None:
-        _replace(self._index, msgspec.json.encode(tuple(records)))
+    def _write_index(self, records: Iterable[ImageRecord]) -> None:
+        _write_atomically(self._index, msgspec.json.encode(tuple(records)))
 
 
 def _union(old: tuple[str, ...], new: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(old + new))
 
 
-def _lock(path: Path, *, wait: bool = False) -> IO[bytes]:
+def _lock_file(path: Path, *, wait: bool = False) -> IO[bytes]:
     """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the lock."""
     file = path.open("ab")
     try:
@@ -245,7 +252,7 @@ def _lock(path: Path, *, wait: bool = False) -> IO[bytes]:
     return file
 
 
-def _replace(path: Path, content: bytes, *, is_synchronized: bool = True) -> None:
+def _write_atomically(path: Path, content: bytes, *, is_synchronized: bool = True) -> None:
     """Replaces a file atomically. The write survives a power failure only if ``is_synchronized`` is true."""
     new = path.with_name(f".{path.name}.new")
     with new.open("wb") as file:
@@ -255,10 +262,10 @@ def _replace(path: Path, content: bytes, *, is_synchronized: bool = True) -> Non
             os.fsync(file.fileno())
     new.replace(path)
     if is_synchronized:
-        _synchronize(path.parent)
+        _fsync_directory(path.parent)
 
 
-def _synchronize(folder: Path) -> None:
+def _fsync_directory(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)

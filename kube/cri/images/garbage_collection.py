@@ -55,7 +55,7 @@ class ImageGCError(Exception):
         self.reason = reason
 
 
-class _Use(msgspec.Struct):
+class _ImageUsage(msgspec.Struct):
     """When an image was first seen, and when a container was last seen to use it (0 for never).
 
     ``kept`` is true if a container currently uses the image or the image is pinned.
@@ -78,14 +78,14 @@ class ImageGC:
         self._clock = clock
         self._disk = disk
         self._began = clock.monotonic()
-        self._uses: dict[str, _Use] = {}
+        self._uses: dict[str, _ImageUsage] = {}
 
-    async def detect(self, in_use: Collection[str]) -> None:
+    async def detect_images(self, in_use: Collection[str]) -> None:
         """Records which images exist and which are in use. ``in_use`` holds image IDs or names."""
         now = self._clock.monotonic()
         found = {}
         for image in await self._images.list_images():
-            use = self._uses.get(image.id) or _Use(now)
+            use = self._uses.get(image.id) or _ImageUsage(now)
             is_used = not {image.id, *image.repo_tags, *image.repo_digests}.isdisjoint(in_use)
             use.size, use.kept = image.size, is_used or image.pinned
             if use.kept:
@@ -95,11 +95,11 @@ class ImageGC:
 
     async def collect(self, in_use: Collection[str]) -> None:
         """Raises ImageGCError, or RuntimeServiceError if images can't be listed or removed."""
-        await self.detect(in_use)
+        await self.detect_images(in_use)
         now, max_age = self._clock.monotonic(), self._policy.max_age
         if max_age and now - self._began > max_age:
-            await self._remove(
-                [each for each in self._unused() if now - self._uses[each].last_used > max_age]
+            await self._remove_images(
+                [each for each in self._list_unused_images() if now - self._uses[each].last_used > max_age]
             )
         usage = (await self._images.image_fs_info()).image_filesystems
         space = self._disk(usage[0].mountpoint) if usage else DiskSpace(0, 0)
@@ -110,31 +110,33 @@ class ImageGC:
         if used < self._policy.high_threshold_percent:
             return
         wanted = space.capacity * (100 - self._policy.low_threshold_percent) // 100 - available
-        freed = await self.free(wanted, in_use)
+        freed = await self.free_space(wanted, in_use)
         if freed < wanted:
             raise ImageGCError(
                 "FreeDiskSpaceFailed",
-                f"Insufficient free disk space on the node's image filesystem ({used}% of {_size(space.capacity)} "
+                f"Insufficient free disk space on the node's image filesystem ({used}% of {_format_size(space.capacity)} "
                 f"used). Failed to free sufficient space by deleting unused images (freed {freed} bytes). "
                 "Investigate disk usage, as it could be used by active images, logs, volumes, or other data.",
             )
 
-    async def free(self, wanted: float, in_use: Collection[str]) -> int:
+    async def free_space(self, wanted: float, in_use: Collection[str]) -> int:
         """Removes unused images, least recently used first, until ``wanted`` bytes are freed. Returns the
         bytes freed.
 
         Node-pressure eviction passes ``math.inf`` to remove all unused images.
         """
-        await self.detect(in_use)
+        await self.detect_images(in_use)
         now, min_age = self._clock.monotonic(), self._policy.min_age
-        old = [each for each in self._unused() if now - self._uses[each].first_detected >= min_age]
-        return await self._remove(old, wanted)
+        old = [
+            each for each in self._list_unused_images() if now - self._uses[each].first_detected >= min_age
+        ]
+        return await self._remove_images(old, wanted)
 
-    def _unused(self) -> list[str]:
+    def _list_unused_images(self) -> list[str]:
         unused = [each for each, use in self._uses.items() if not use.kept]
         return sorted(unused, key=lambda each: (self._uses[each].last_used, self._uses[each].first_detected))
 
-    async def _remove(self, images: list[str], wanted: float = float("inf")) -> int:
+    async def _remove_images(self, images: list[str], wanted: float = float("inf")) -> int:
         """Removes images until ``wanted`` bytes are freed. Continues after a failure and raises all errors at
         the end.
         """
@@ -156,7 +158,7 @@ class ImageGC:
         return freed
 
 
-def _size(size: float) -> str:
+def _format_size(size: float) -> str:
     """Formats a byte count, for example as ``9.8 GiB``."""
     for unit in _UNITS[:-1]:
         if size < 1024:

@@ -34,7 +34,7 @@ class ImageConfig(msgspec.Struct, frozen=True):
         return int(user) if is_number else user or None
 
 
-def image_config(fields: Mapping[str, Any]) -> ImageConfig:
+def parse_image_config(fields: Mapping[str, Any]) -> ImageConfig:
     """Parses the ``config`` object of an image configuration. Raises msgspec.ValidationError."""
     given = {name: value for name, value in fields.items() if value is not None}
     return msgspec.convert(

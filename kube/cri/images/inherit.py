@@ -29,7 +29,7 @@ class Layer:
         self._files = path / "fs"
         self.implied = frozenset(json.loads((path / "unpacked.json").read_bytes())["implied"])
 
-    def look(self, path: str) -> bool | None:
+    def has_directory(self, path: str) -> bool | None:
         """Returns whether the layer has this directory, or None if the layer hides it in lower layers."""
         place = str(self._files)
         for part in path.strip("/").split("/"):
@@ -42,7 +42,7 @@ class Layer:
                 return None
         return True
 
-    def attributes(self, path: str) -> Attributes:
+    def read_attributes(self, path: str) -> Attributes:
         place = f"{self._files}{path}"
         status = os.lstat(place)
         names = [name for name in os.listxattr(place) if not name.startswith(_OVERLAY)]
@@ -54,13 +54,13 @@ class Layer:
         )
 
 
-def attributes(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] | None:
+def get_shown_and_wanted_attrs(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] | None:
     """Returns the attributes that overlayfs shows for a directory and the attributes that it should show, or
     None if the directory is hidden.
     """
     found = []
     for layer in layers:
-        has_folder = layer.look(path)
+        has_folder = layer.has_directory(path)
         if has_folder is None:
             break
         if has_folder:
@@ -68,24 +68,24 @@ def attributes(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] 
     if not found:
         return None
     giver = next((layer for layer in found if path not in layer.implied), found[0])
-    return found[0].attributes(path), giver.attributes(path)
+    return found[0].read_attributes(path), giver.read_attributes(path)
 
 
-def correct(target: str, layers: list[Layer]) -> int:
+def fix_directory_attributes(target: str, layers: list[Layer]) -> int:
     """Creates the corrected directories in ``target`` and returns their count."""
     number = 0
     for path in sorted({path for layer in layers for path in layer.implied}):
-        pair = attributes(layers, path)
+        pair = get_shown_and_wanted_attrs(layers, path)
         if pair is not None and pair[0] != pair[1]:
             number += 1
             parts = path.split("/")
             for end in range(2, len(parts) + 1):
-                _make(target, layers, "/".join(parts[:end]))
+                _create_directory(target, layers, "/".join(parts[:end]))
     return number
 
 
-def _make(target: str, layers: list[Layer], path: str) -> None:
-    pair = attributes(layers, path)
+def _create_directory(target: str, layers: list[Layer], path: str) -> None:
+    pair = get_shown_and_wanted_attrs(layers, path)
     if pair is None or os.path.lexists(target + path):
         return
     mode, user, group, extended = pair[1]
@@ -98,7 +98,7 @@ def _make(target: str, layers: list[Layer], path: str) -> None:
 
 def main() -> None:
     target, *names = sys.argv[1:]
-    print(correct(target, [Layer(Path(name)) for name in names]))  # noqa: T201  # the program's output
+    print(fix_directory_attributes(target, [Layer(Path(name)) for name in names]))  # noqa: T201  # the program's output
 
 
 if __name__ == "__main__":

@@ -13,8 +13,8 @@ import msgspec
 from kube.base.tasks import TaskOwner
 from kube.cri.images.documents import Configuration, ImageError
 from kube.cri.images.download import Received
-from kube.cri.images.folder import ImageFolder, ImageRecord, layer_name
-from kube.cri.images.layers import delete, inherit, unpack
+from kube.cri.images.folder import ImageDirectory, ImageRecord, layer_name
+from kube.cri.images.layers import build_attribute_fix_layer, delete_directories, unpack_layer
 
 T = TypeVar("T")
 
@@ -39,7 +39,7 @@ Fetch = Callable[[int, Path, Received], Awaitable[None]]
 """Writes the compressed layer with the given index to a file."""
 
 
-class Contents(msgspec.Struct, frozen=True):
+class ImageContents(msgspec.Struct, frozen=True):
     """An image to install. ``layers`` holds the digest and size of each layer as it is downloaded."""
 
     id: str
@@ -48,14 +48,14 @@ class Contents(msgspec.Struct, frozen=True):
     size: int
 
 
-class Turns:
+class DigestLocks:
     """A lock per digest, so that concurrent pulls of the same content download it only once."""
 
     def __init__(self) -> None:
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     @asynccontextmanager
-    async def turn(self, digest: str) -> AsyncIterator[None]:
+    async def lock(self, digest: str) -> AsyncIterator[None]:
         lock = self._locks.get(digest)
         if lock is None:
             lock = self._locks[digest] = asyncio.Lock()
@@ -63,80 +63,87 @@ class Turns:
             yield
 
 
-class Installation:
+class ImageInstaller:
     """Installs one image in the store. All methods may raise ImageError or OSError."""
 
     def __init__(
-        self, folder: ImageFolder, turns: Turns, contents: Contents, fetch: Fetch, watcher: Watcher | None
+        self,
+        folder: ImageDirectory,
+        turns: DigestLocks,
+        contents: ImageContents,
+        fetch: Fetch,
+        watcher: Watcher | None,
     ) -> None:
         self._folder = folder
         self._turns = turns
         self._contents = contents
         self._fetch = fetch
         self._watcher = watcher
-        self._places = asyncio.Semaphore(PARALLEL)
+        self._semaphore = asyncio.Semaphore(PARALLEL)
 
     async def run(self, tags: tuple[str, ...], digests: tuple[str, ...]) -> ImageRecord:
         """Installs all layers, then registers the image under the given tags and digests."""
         contents = self._contents
         layers = tuple(map(layer_name, contents.configuration.diff_ids))
         top = f"top-{layer_name(contents.id)}"
-        await delete(await asyncio.to_thread(self._folder.abandoned))
-        async with in_thread(self._folder.workspace((*layers, top))) as workspace:
+        await delete_directories(await asyncio.to_thread(self._folder.find_abandoned_workspaces))
+        async with enter_in_thread(self._folder.open_workspace((*layers, top))) as workspace:
             try:
                 async with TaskOwner("image", on_error=lambda _task, _error: None) as owner:
                     tasks = [
-                        owner.start(self._layer(number, workspace), name=f"layer {number}")
+                        owner.start(self._install_layer(number, workspace), name=f"layer {number}")
                         for number in range(len(layers))
                     ]
                     for task in tasks:
                         await task
-                if await self._corrects_folders(layers, workspace / top):
+                if await self._ensure_attribute_fix_layer(layers, workspace / top):
                     layers = (*layers, top)
                 record = ImageRecord(
                     contents.id, contents.configuration.config, layers, contents.size, tags, digests
                 )
                 return await asyncio.to_thread(self._folder.add, record)
             finally:
-                await delete([workspace])
+                await delete_directories([workspace])
 
-    async def _corrects_folders(self, layers: tuple[str, ...], top: Path) -> bool:
+    async def _ensure_attribute_fix_layer(self, layers: tuple[str, ...], top: Path) -> bool:
         """Adds a top layer that fixes directory attributes, if needed. Returns whether the image has such a layer."""
-        if self._folder.has(top.name):
+        if self._folder.has_layer(top.name):
             return True
-        if not any(map(self._folder.implies_folders, layers[1:])):
+        if not any(map(self._folder.has_implicit_dirs, layers[1:])):
             return False
-        found = [self._folder.files(layer).parent for layer in reversed(layers)]
-        if not await inherit(found, top):
+        found = [self._folder.layer_path(layer).parent for layer in reversed(layers)]
+        if not await build_attribute_fix_layer(found, top):
             return False
-        await asyncio.to_thread(self._folder.publish, top.name, top)
+        await asyncio.to_thread(self._folder.publish_layer, top.name, top)
         return True
 
-    async def _layer(self, number: int, workspace: Path) -> None:
+    async def _install_layer(self, number: int, workspace: Path) -> None:
         diff_id, (digest, size) = self._contents.configuration.diff_ids[number], self._contents.layers[number]
         layer = layer_name(diff_id)
-        async with self._turns.turn(diff_id), self._places:
-            if self._folder.has(layer):
-                self._notify(digest, size, "exists", size)
+        async with self._turns.lock(diff_id), self._semaphore:
+            if self._folder.has_layer(layer):
+                self._report_progress(digest, size, "exists", size)
                 return
-            self._notify(digest, size, "downloading", 0)
-            with self._folder.download(digest, workspace) as path:
-                with _removed_after(OSError, path):  # the disk may be full
-                    await self._fetch(number, path, partial(self._notify, digest, size, "downloading"))
-                self._notify(digest, size, "unpacking", size)
-                with _removed_after((OSError, ImageError), path):
-                    await unpack(path, diff_id, workspace / layer)
-                await asyncio.to_thread(self._folder.publish, layer, workspace / layer)
+            self._report_progress(digest, size, "downloading", 0)
+            with self._folder.reserve_download_path(digest, workspace) as path:
+                with _delete_on_error(OSError, path):  # the disk may be full
+                    await self._fetch(
+                        number, path, partial(self._report_progress, digest, size, "downloading")
+                    )
+                self._report_progress(digest, size, "unpacking", size)
+                with _delete_on_error((OSError, ImageError), path):
+                    await unpack_layer(path, diff_id, workspace / layer)
+                await asyncio.to_thread(self._folder.publish_layer, layer, workspace / layer)
                 path.unlink(missing_ok=True)
-            self._notify(digest, size, "done", size)
+            self._report_progress(digest, size, "done", size)
 
-    def _notify(self, layer: str, size: int, state: str, received: int) -> None:
+    def _report_progress(self, layer: str, size: int, state: str, received: int) -> None:
         if self._watcher is not None:
             self._watcher(Progress(layer, state, size, received))
 
 
 @contextmanager
-def _removed_after(errors: type[Exception] | tuple[type[Exception], ...], path: Path) -> Iterator[None]:
+def _delete_on_error(errors: type[Exception] | tuple[type[Exception], ...], path: Path) -> Iterator[None]:
     """Deletes the downloaded file if the block raises one of ``errors``."""
     try:
         yield
@@ -146,7 +153,7 @@ def _removed_after(errors: type[Exception] | tuple[type[Exception], ...], path: 
 
 
 @asynccontextmanager
-async def in_thread(manager: AbstractContextManager[T]) -> AsyncIterator[T]:
+async def enter_in_thread(manager: AbstractContextManager[T]) -> AsyncIterator[T]:
     """Enters and exits a blocking context manager in a worker thread."""
     value = await asyncio.to_thread(manager.__enter__)
     try:

@@ -24,38 +24,38 @@ class KeyringError(ValueError):
     """A secret or file with credentials can't be read."""
 
 
-def secret_credentials(secrets: Iterable[Secret], repository: str) -> tuple[AuthConfig, ...]:
+def credentials_from_secrets(secrets: Iterable[Secret], repository: str) -> tuple[AuthConfig, ...]:
     """Returns all matching credentials in the order in which to try them. Raises KeyringError."""
     configs = []
     for secret in secrets:
         if secret.type == "kubernetes.io/dockerconfigjson" and secret.data.get(".dockerconfigjson"):
-            configs.append(_read(secret.data[".dockerconfigjson"]).get("auths") or {})
+            configs.append(_decode_json(secret.data[".dockerconfigjson"]).get("auths") or {})
         elif secret.type == "kubernetes.io/dockercfg" and secret.data.get(".dockercfg"):
-            configs.append(_read(secret.data[".dockercfg"]))
-    return _lookup(configs, repository)
+            configs.append(_decode_json(secret.data[".dockercfg"]))
+    return _lookup_credentials(configs, repository)
 
 
-def file_credentials(content: bytes, repository: str, source: str = "") -> tuple[AuthConfig, ...]:
+def credentials_from_config_file(content: bytes, repository: str, source: str = "") -> tuple[AuthConfig, ...]:
     """Returns the matching credentials from a Docker ``config.json``. ``source`` is the file name used in errors."""
-    file, config = _docker_config(content, source)
+    file, config = _parse_docker_config(content, source)
     # Empty entries belong to a credential helper.
     auths = {location: entry for location, entry in config.auths.items() if entry}
     for location, entry in auths.items():
         try:
-            _credentials(entry)
+            _parse_auth_entry(entry)
         except KeyringError:
             why = "base64 of USER:PASSWORD is expected"
-            raise KeyringError(str(file.fault(("auths", location, "auth"), why))) from None
-    return _lookup([auths], repository)
+            raise KeyringError(str(file.error_at(("auths", location, "auth"), why))) from None
+    return _lookup_credentials([auths], repository)
 
 
-def file_helper(content: bytes, repository: str, source: str = "") -> tuple[str, str]:
+def find_credential_helper(content: bytes, repository: str, source: str = "") -> tuple[str, str]:
     """Returns the credential helper that a ``config.json`` configures for an image (or an empty string), and
     the server name to query.
 
     Raises KeyringError.
     """
-    config = _docker_config(content, source)[1]
+    config = _parse_docker_config(content, source)[1]
     registry = repository.partition("/")[0]
     server = f"https://{_DOCKER_HUB}/v1/" if registry == "docker.io" else registry
     return config.cred_helpers.get(server, config.creds_store), server
@@ -67,7 +67,7 @@ class _DockerConfig(msgspec.Struct, rename="camel"):
     creds_store: str = ""
 
 
-def _docker_config(content: bytes, source: str) -> tuple[ConfigFile, _DockerConfig]:
+def _parse_docker_config(content: bytes, source: str) -> tuple[ConfigFile, _DockerConfig]:
     try:
         file = ConfigFile(content, source, lenient=True)
         return file, file.decode(_DockerConfig)
@@ -75,35 +75,40 @@ def _docker_config(content: bytes, source: str) -> tuple[ConfigFile, _DockerConf
         raise KeyringError(str(error)) from None
 
 
-def _read(content: bytes) -> dict[str, Any]:
+def _decode_json(content: bytes) -> dict[str, Any]:
     try:
         return msgspec.json.decode(content, type=dict[str, Any])
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise KeyringError("error occurred while trying to unmarshal json") from None
 
 
-def _lookup(configs: list[dict[str, Any]], repository: str) -> tuple[AuthConfig, ...]:
+def _lookup_credentials(configs: list[dict[str, Any]], repository: str) -> tuple[AuthConfig, ...]:
     """Returns the credentials for a fully qualified repository such as ``docker.io/library/nginx``, most
     specific first.
     """
     found: dict[str, list[AuthConfig]] = {}
     for config in configs:
         for location, entry in config.items():
-            found.setdefault(_location(location), []).append(_credentials(entry))
-    fitting = [auth for key in sorted(found, reverse=True) if _fits(key, repository) for auth in found[key]]
+            found.setdefault(_normalize_registry_url(location), []).append(_parse_auth_entry(entry))
+    fitting = [
+        auth
+        for key in sorted(found, reverse=True)
+        if _matches_repository(key, repository)
+        for auth in found[key]
+    ]
     if not fitting and repository.startswith("docker.io/"):
         fitting = found.get(_DOCKER_HUB, [])
     return tuple(fitting)
 
 
-def _location(location: str) -> str:
+def _normalize_registry_url(location: str) -> str:
     """``https://registry.example.com/v2/team`` becomes ``registry.example.com/team``."""
     parts = urlsplit(location if location.startswith(("https://", "http://")) else f"https://{location}")
     path = parts.path[3:] if parts.path.startswith(("/v1/", "/v2/")) else parts.path
     return parts.netloc + (path if path != "/" else "")
 
 
-def _fits(pattern: str, repository: str) -> bool:
+def _matches_repository(pattern: str, repository: str) -> bool:
     """Returns whether a keyring pattern matches a repository. ``*`` matches one label of the host name, and
     the path matches as a prefix.
     """
@@ -120,7 +125,7 @@ def _fits(pattern: str, repository: str) -> bool:
     )
 
 
-def _credentials(entry: Any) -> AuthConfig:
+def _parse_auth_entry(entry: Any) -> AuthConfig:
     if not isinstance(entry, dict):
         raise KeyringError("error occurred while trying to unmarshal json")
     username, password = str(entry.get("username") or ""), str(entry.get("password") or "")

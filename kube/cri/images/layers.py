@@ -9,25 +9,25 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import IO
 
-from kube.base.child_process import output_of
-from kube.cri.host.diagnosis import unfit_folder
-from kube.cri.host.user_namespace import NEW_USER, why_refused
+from kube.base.child_process import communicate_or_kill
+from kube.cri.host.diagnosis import check_overlay_support
+from kube.cri.host.user_namespace import UNSHARE_USER_OPTIONS, diagnose_userns_error
 from kube.cri.images.documents import ImageError
 from kube.cri.images.folder import FILES, UNPACKED
 
 
-async def unpack(archive: Path, diff_id: str, target: Path) -> None:
+async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
     """Creates ``target`` with the layer's files and its ``Unpacked`` metadata. Raises ImageError or OSError."""
     (target / FILES).mkdir(parents=True)
     (target / FILES).chmod(0o755)
     algorithm = diff_id.partition(":")[0]
     source = await to_thread(archive.open, "rb")
     with source:
-        program = (*_program("unpack"), str(target / FILES), algorithm, os.pathsep.join(sys.path))
+        program = (*_module_command("unpack"), str(target / FILES), algorithm, os.pathsep.join(sys.path))
         try:
-            result = await _run(*program, stdin=source)
+            result = await _run_command(*program, stdin=source)
         except ImageError as error:
-            cause = unfit_folder(target.parent) if "Operation not" in str(error) else None
+            cause = check_overlay_support(target.parent) if "Operation not" in str(error) else None
             raise ImageError(f"failed to extract layer {diff_id}: {cause or error}") from None
     found = json.loads(result)["diff_id"]
     if found != diff_id:
@@ -37,7 +37,7 @@ async def unpack(archive: Path, diff_id: str, target: Path) -> None:
     await to_thread((target / UNPACKED).write_bytes, result)
 
 
-async def inherit(layers: Iterable[Path], target: Path) -> bool:
+async def build_attribute_fix_layer(layers: Iterable[Path], target: Path) -> bool:
     """Builds a layer that restores directory attributes (see inherit.py). Returns whether any directory
     needed fixing.
 
@@ -45,29 +45,29 @@ async def inherit(layers: Iterable[Path], target: Path) -> bool:
     """
     (target / FILES).mkdir(parents=True)
     names = map(str, layers)
-    number = int(await _run(*_program("inherit"), str(target / FILES), *names))
+    number = int(await _run_command(*_module_command("inherit"), str(target / FILES), *names))
     (target / UNPACKED).write_text(json.dumps({"implied": [], "size": 0, "inodes": number}))
     return number > 0
 
 
-async def delete(paths: Iterable[Path]) -> None:
+async def delete_directories(paths: Iterable[Path]) -> None:
     """Deletes directories. It is safe for another process to delete them concurrently."""
     if names := [str(path) for path in paths]:
-        await _run("rm", "-rf", "--", *names)
+        await _run_command("rm", "-rf", "--", *names)
 
 
-def _program(name: str) -> tuple[str, ...]:
+def _module_command(name: str) -> tuple[str, ...]:
     """Returns the command that runs a module of this package. Skipping site-packages makes Python start much faster."""
     return sys.executable, "-I", "-S", str(Path(__file__).with_name(f"{name}.py"))
 
 
-async def _run(*command: str, stdin: IO[bytes] | None = None) -> bytes:
+async def _run_command(*command: str, stdin: IO[bytes] | None = None) -> bytes:
     """Runs a command and returns its stdout. On failure, raises ImageError with the last line of stderr."""
-    prefix = ("unshare", *NEW_USER, "--") if sys.platform != "win32" and os.geteuid() else ()
+    prefix = ("unshare", *UNSHARE_USER_OPTIONS, "--") if sys.platform != "win32" and os.geteuid() else ()
     process = await create_subprocess_exec(*prefix, *command, stdin=stdin, stdout=PIPE, stderr=PIPE)
-    output, errors = await output_of(process)
+    output, errors = await communicate_or_kill(process)
     if process.returncode:
         lines = errors.decode(errors="replace").strip().splitlines()
         last = lines[-1] if lines else f"{command[0]} ended with {process.returncode}"
-        raise ImageError(str(why_refused(last) or last))
+        raise ImageError(str(diagnose_userns_error(last) or last))
     return output

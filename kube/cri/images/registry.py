@@ -13,10 +13,17 @@ from yarl import URL
 
 from kube.base.clock import Clock
 from kube.base.outgoing.bodies import read_at_most
-from kube.base.outgoing.connections import FAILURES, failure_text
-from kube.cri.images.documents import DOCUMENT_MAX, MANIFEST_TYPES, Descriptor, ImageError, check, digest_of
+from kube.base.outgoing.connections import FAILURES, format_request_error
+from kube.cri.images.documents import (
+    DOCUMENT_MAX,
+    MANIFEST_TYPES,
+    Descriptor,
+    ImageError,
+    compute_digest,
+    verify_content,
+)
 from kube.cri.images.endpoint import Endpoint
-from kube.cri.images.requests import NetworkError, Sender, origin
+from kube.cri.images.requests import NetworkError, RegistryHTTPClient, origin
 from kube.cri.interface import AuthConfig
 from kube.cri.registries import RegistrySettings
 
@@ -28,7 +35,7 @@ class Repository:
     raise ImageError.
     """
 
-    def __init__(self, sender: Sender, endpoints: Sequence[Endpoint]) -> None:
+    def __init__(self, sender: RegistryHTTPClient, endpoints: Sequence[Endpoint]) -> None:
         self._sender = sender
         *self._mirrors, self._registry = endpoints
         self._unreachable: dict[Endpoint, ImageError] = {}
@@ -36,24 +43,26 @@ class Repository:
 
     async def resolve(self, reference: str) -> Descriptor:
         """Resolves a tag or digest to the descriptor of a manifest or index."""
-        return await self._first(partial(self._resolve, reference))
+        return await self._try_endpoints(partial(self._resolve, reference))
 
-    async def manifest(self, descriptor: Descriptor) -> bytes:
+    async def fetch_manifest(self, descriptor: Descriptor) -> bytes:
         """Returns the content of a manifest or index."""
-        return await self._first(partial(self._document, "manifests", descriptor))
+        return await self._try_endpoints(partial(self._fetch_verified, "manifests", descriptor))
 
-    async def document(self, descriptor: Descriptor) -> bytes:
+    async def fetch_small_blob(self, descriptor: Descriptor) -> bytes:
         """Returns the content of a small blob."""
-        return await self._first(partial(self._document, "blobs", descriptor))
+        return await self._try_endpoints(partial(self._fetch_verified, "blobs", descriptor))
 
     @asynccontextmanager
-    async def blob(self, descriptor: Descriptor, offset: int) -> AsyncIterator[AsyncIterator[bytes]]:
+    async def stream_blob(self, descriptor: Descriptor, offset: int) -> AsyncIterator[AsyncIterator[bytes]]:
         """Streams a blob, starting at ``offset``. Also raises aiohttp.ClientError if the connection breaks."""
-        async with await self._first(partial(self._open, "blobs", descriptor, offset=offset)) as response:
+        async with await self._try_endpoints(
+            partial(self._request_content, "blobs", descriptor, offset=offset)
+        ) as response:
             # A server may ignore the range, and then it sends everything.
-            yield _after(response, 0 if response.status == 206 else offset)
+            yield _iter_chunks_from(response, 0 if response.status == 206 else offset)
 
-    async def _first(self, ask: Callable[[Endpoint], Awaitable[T]]) -> T:
+    async def _try_endpoints(self, ask: Callable[[Endpoint], Awaitable[T]]) -> T:
         """Tries each mirror and then the registry, and returns the first success. If all fail, raises the
         registry's error with the mirrors' errors appended.
         """
@@ -75,41 +84,50 @@ class Repository:
             raise
 
     async def _resolve(self, reference: str, endpoint: Endpoint) -> Descriptor:
-        path, headers = f"manifests/{reference}", _accept(*MANIFEST_TYPES)
+        path, headers = f"manifests/{reference}", _accept_header(*MANIFEST_TYPES)
         async with await endpoint.request("HEAD", path, headers) as head:
             digest, size = head.headers.get("Docker-Content-Digest", ""), head.content_length
             media_type = head.content_type
             # Some registries support only GET, and only a GET response explains a rejection.
             if head.status not in {403, 405, 429}:
-                await self._check(head, "not found")
+                await self._raise_for_status(head, "not found")
         if head.status >= 300 or not digest or not size:
             async with await endpoint.request("GET", path, headers, retry=head.status != 429) as response:
-                await self._check(response, "not found")
-                content = await _content(response)
-                digest, size, media_type = digest_of(content), len(content), response.content_type
+                await self._raise_for_status(response, "not found")
+                content = await _read_body(response)
+                digest, size, media_type = compute_digest(content), len(content), response.content_type
         try:
             return Descriptor(reference if ":" in reference else digest, size, media_type)
         except ValueError as error:
             raise ImageError(str(error)) from None
 
-    async def _document(self, kind: str, descriptor: Descriptor, endpoint: Endpoint) -> bytes:
-        async with await self._open(kind, descriptor, endpoint) as response:
-            return check(descriptor, await _content(response))
+    async def _fetch_verified(self, kind: str, descriptor: Descriptor, endpoint: Endpoint) -> bytes:
+        async with await self._request_content(kind, descriptor, endpoint) as response:
+            return verify_content(descriptor, await _read_body(response))
 
-    async def _open(
+    async def _request_content(
         self, kind: str, descriptor: Descriptor, endpoint: Endpoint, offset: int = 0
     ) -> aiohttp.ClientResponse:
-        headers = {**_accept(descriptor.media_type), **({"Range": f"bytes={offset}-"} if offset else {})}
+        headers = {
+            **_accept_header(descriptor.media_type),
+            **({"Range": f"bytes={offset}-"} if offset else {}),
+        }
         response = await endpoint.request("GET", f"{kind}/{descriptor.digest}", headers)
         what = f"{descriptor.digest} ({descriptor.media_type})"
-        await self._check(response, f"could not fetch content descriptor {what} from remote: not found")
+        await self._raise_for_status(
+            response, f"could not fetch content descriptor {what} from remote: not found"
+        )
         return response
 
-    async def _check(self, response: aiohttp.ClientResponse, missing: str) -> None:
+    async def _raise_for_status(self, response: aiohttp.ClientResponse, missing: str) -> None:
         """Releases a failed response and raises its error. ``missing`` is the message for a 404."""
         if response.status >= 300:
             async with response:
-                raise ImageError(missing) if response.status == 404 else await self._sender.refusal(response)
+                raise (
+                    ImageError(missing)
+                    if response.status == 404
+                    else await self._sender.error_from_response(response)
+                )
 
 
 @asynccontextmanager
@@ -120,29 +138,31 @@ async def connect(
     connections on exit.
     """
     registry, _, path = name.partition("/")
-    *mirrors, own = settings.roots(registry)
+    *mirrors, own = settings.base_urls(registry)
     auth = auth or AuthConfig()
-    async with aclosing(Sender(settings, frozenset(origin(URL(each)) for each in mirrors), clock)) as sender:
+    async with aclosing(
+        RegistryHTTPClient(settings, frozenset(origin(URL(each)) for each in mirrors), clock)
+    ) as sender:
         endpoints = [Endpoint(sender, each, path, auth, mirrored=registry) for each in mirrors]
         yield Repository(sender, (*endpoints, Endpoint(sender, own, path, auth, mirrored="")))
 
 
-def _accept(*media_types: str) -> Mapping[str, str]:
+def _accept_header(*media_types: str) -> Mapping[str, str]:
     return {"Accept": ", ".join([*filter(None, media_types), "*/*"])}
 
 
-async def _content(response: aiohttp.ClientResponse) -> bytes:
+async def _read_body(response: aiohttp.ClientResponse) -> bytes:
     try:
         content = await read_at_most(response.content, DOCUMENT_MAX + 1)
     except FAILURES as error:
-        raise ImageError(f"failed to copy: {failure_text(error)}") from None
+        raise ImageError(f"failed to copy: {format_request_error(error)}") from None
     if len(content) > DOCUMENT_MAX:
         url = response.url.with_query(None)
         raise ImageError(f"rejecting a document of more than {DOCUMENT_MAX} bytes from {url}")
     return content
 
 
-async def _after(response: aiohttp.ClientResponse, offset: int) -> AsyncIterator[bytes]:
+async def _iter_chunks_from(response: aiohttp.ClientResponse, offset: int) -> AsyncIterator[bytes]:
     async for chunk in response.content.iter_any():
         if offset >= len(chunk):
             offset -= len(chunk)

@@ -19,9 +19,9 @@ import msgspec
 from yarl import URL
 
 from kube.base.backoff import Backoff
-from kube.base.clock import Clock, without_jumps
+from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.outgoing.bodies import read_at_most
-from kube.base.outgoing.connections import FAILURES, Connections, SocksError, failure_text
+from kube.base.outgoing.connections import FAILURES, ConnectionPool, SocksError, format_request_error
 from kube.base.outgoing.proxy import from_environment
 from kube.base.version import VERSION
 from kube.base.wire import pem
@@ -33,15 +33,15 @@ Origin = tuple[str, str | None, int | None]
 
 MAX_REDIRECTS: Final = 10
 _RETRIES: Final = 4
-_PAUSES: Final = Backoff(0.05, 1.0)
-_PATIENCE: Final = 60.0
+_RETRY_BACKOFF: Final = Backoff(0.05, 1.0)
+_MAX_RETRY_WAIT: Final = 60.0
 """The total seconds that one request may spend waiting between retries. The kubelet's back-off handles longer waits."""
 _TRANSIENT: Final = frozenset({408, 429, 500, 502, 503, 504})
 _TIMEOUT: Final = aiohttp.ClientTimeout(total=None, sock_connect=30, sock_read=60)
 _NO_TLS: Final = ("wrong version number", "record layer failure", "packet length too long")
 """The errors that various OpenSSL versions report when a server responds with plain HTTP."""
 _ERROR_BYTES: Final = 64 * 1024
-_SHOWN: Final = 500
+_MAX_MESSAGE_LENGTH: Final = 500
 """The maximum number of characters of a server's error text to include in a message."""
 
 
@@ -49,11 +49,11 @@ class NetworkError(ImageError):
     """The registry is unreachable, possibly only temporarily."""
 
 
-class DroppedError(NetworkError):
+class ConnectionDroppedError(NetworkError):
     """The server accepted the connection but sent no HTTP response."""
 
 
-class Sender:
+class RegistryHTTPClient:
     """The HTTP client for one pull. ``plain`` lists origins that may be used without TLS, in addition to
     those in ``settings``.
     """
@@ -63,7 +63,7 @@ class Sender:
         self._plain = plain
         self._clock = clock
         self._contexts: dict[bool, ssl.SSLContext] = {}
-        self._connections = Connections(
+        self._connections = ConnectionPool(
             timeout=_TIMEOUT,
             auto_decompress=False,  # digests cover the bytes as sent
             headers={"User-Agent": f"kube-actors/{VERSION}", "Accept-Encoding": "identity"},
@@ -88,12 +88,12 @@ class Sender:
         ``logins`` maps each origin to its ``Authorization`` header, so that a redirect never leaks the header
         to another origin.
         """
-        last, patience = 0, _PATIENCE
+        last, patience = 0, _MAX_RETRY_WAIT
         for attempt in range(_RETRIES if retry else 0):
-            pause = _PAUSES.delay(attempt)
-            with suppress(DroppedError):
-                response = await self._follow(method, url, headers, logins, form)
-                asked = self._retry_after(response)
+            pause = _RETRY_BACKOFF.delay(attempt)
+            with suppress(ConnectionDroppedError):
+                response = await self._follow_redirects(method, url, headers, logins, form)
+                asked = self._parse_retry_after(response)
                 pause = max(pause, asked)
                 is_lasting = last == response.status >= 500 and not asked
                 if response.status not in _TRANSIENT or is_lasting or pause > patience:
@@ -102,32 +102,32 @@ class Sender:
                 last = response.status
             patience -= pause
             await self._clock.sleep(pause)
-        return await self._follow(method, url, headers, logins, form)
+        return await self._follow_redirects(method, url, headers, logins, form)
 
-    async def refusal(self, response: aiohttp.ClientResponse) -> ImageError:
+    async def error_from_response(self, response: aiohttp.ClientResponse) -> ImageError:
         """Return the error for an unexpected status, with the server's explanation."""
         # Omit the query string, because storage service URLs carry signatures in it.
         message = (
             f"unexpected status from {response.method} request to {response.url.with_query(None)}: "
             f"{response.status} {response.reason}"
         )
-        if explanation := await _explanation(response):
+        if explanation := await _read_error_message(response):
             message += f" - Server message: {explanation}"
-        if seconds := self._retry_after(response):
+        if seconds := self._parse_retry_after(response):
             message += f" (retry after {seconds:.0f} s)"
         return ImageError(message)
 
-    def _retry_after(self, response: aiohttp.ClientResponse) -> float:
+    def _parse_retry_after(self, response: aiohttp.ClientResponse) -> float:
         """Returns the Retry-After delay in seconds, or 0. The header holds either a number or a date."""
         text = response.headers.get("Retry-After", "").strip()
         if text.isdecimal():
             return float(text)
         with suppress(ValueError, OverflowError):
             if (date := parsedate_tz(text)) is not None:
-                return max(0.0, mktime_tz(date) - without_jumps(self._clock).now())
+                return max(0.0, mktime_tz(date) - get_non_jumping_clock(self._clock).now())
         return 0.0
 
-    async def _follow(
+    async def _follow_redirects(
         self,
         method: str,
         url: URL,
@@ -143,7 +143,7 @@ class Sender:
             if response.status not in {301, 302, 303, 307, 308} or not location:
                 return response
             response.release()
-            following = url.join(as_written(location))
+            following = url.join(parse_url_verbatim(location))
             if form is not None and (response.status < 307 or origin(following) != origin(url)):
                 method, form = "GET", None  # the form contains a secret
             url = following
@@ -159,15 +159,15 @@ class Sender:
         try:
             proxy = from_environment(str(url), os.environ)
             is_secure = url.scheme == "https" or proxy.startswith("https:")
-            tls = await self._context(is_local=is_loopback(url.host or "")) if is_secure else True
+            tls = await self._get_tls_context(is_local=is_loopback(url.host or "")) if is_secure else True
             return await self._connections.request(
                 method, url, proxy=proxy, headers=headers.items(), ssl=tls, data=form
             )
         except (*FAILURES, ValueError) as error:
-            text = failure_text(error)
-            raise _kind(error)(f"{failed}: {text}{_remedy(text)}") from None
+            text = format_request_error(error)
+            raise _classify_error(error)(f"{failed}: {text}{_tls_error_hint(text)}") from None
 
-    async def _context(self, *, is_local: bool) -> ssl.SSLContext:
+    async def _get_tls_context(self, *, is_local: bool) -> ssl.SSLContext:
         """Returns the TLS context. As in containerd, loopback certificates are not verified, since plain HTTP
         is accepted there too.
         """
@@ -181,7 +181,7 @@ def origin(url: URL) -> Origin:
     return url.scheme, url.host, url.port
 
 
-def as_written(address: str) -> URL:
+def parse_url_verbatim(address: str) -> URL:
     """Parses a URL from a server and preserves its escapes, because a signature may cover them. Raises ImageError."""
     try:
         url = URL(quote(address, safe=string.punctuation, errors="surrogateescape"), encoded=True)
@@ -191,44 +191,46 @@ def as_written(address: str) -> URL:
     return url
 
 
-class _Fault(msgspec.Struct):
+class _RegistryErrorEntry(msgspec.Struct):
     code: str = ""
     message: str = ""
 
 
-class _Faults(msgspec.Struct):
+class _RegistryErrorBody(msgspec.Struct):
     """The body of an error response. Docker Hub's token service sends ``details`` instead of the standard
     ``errors`` list.
     """
 
-    errors: list[_Fault] = []
+    errors: list[_RegistryErrorEntry] = []
     details: str = ""
 
 
-async def _explanation(response: aiohttp.ClientResponse) -> str:
+async def _read_error_message(response: aiohttp.ClientResponse) -> str:
     """Returns the response's error text as one line, or an empty string if the body is not a registry JSON error."""
     try:
-        body = msgspec.json.decode(await read_at_most(response.content, _ERROR_BYTES), type=_Faults)
+        body = msgspec.json.decode(
+            await read_at_most(response.content, _ERROR_BYTES), type=_RegistryErrorBody
+        )
     except (msgspec.DecodeError, UnicodeDecodeError, *FAILURES):
         return ""
     faults = (
         ": ".join(filter(None, (each.code.lower().replace("_", " "), each.message))) for each in body.errors
     )
     text = "; ".join(faults) or body.details
-    return "".join(each if each.isprintable() else " " for each in text[:_SHOWN]).strip()
+    return "".join(each if each.isprintable() else " " for each in text[:_MAX_MESSAGE_LENGTH]).strip()
 
 
-def _kind(error: Exception) -> type[ImageError]:
+def _classify_error(error: Exception) -> type[ImageError]:
     if isinstance(error, ValueError) or isinstance(error.__cause__, ssl.SSLCertVerificationError):
         return ImageError  # an unusable proxy, host or certificate
     if isinstance(
         error, aiohttp.ClientConnectorError | aiohttp.ClientHttpProxyError | TimeoutError | SocksError
     ):
         return NetworkError
-    return DroppedError
+    return ConnectionDroppedError
 
 
-def _remedy(failure: str) -> str:
+def _tls_error_hint(failure: str) -> str:
     if failure.endswith("unknown authority"):
         return "; add the CA to the system's trust store, or name its file in SSL_CERT_FILE"
     if failure.endswith(_NO_TLS):

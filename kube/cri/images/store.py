@@ -10,21 +10,21 @@ import msgspec
 
 from kube.api.helpers.images import ImageName, parse_image_name
 from kube.base.clock import Clock, SystemClock
-from kube.cri.images.archive import archived_name, open_archive
+from kube.cri.images.archive import open_archive, qualify_image_name
 from kube.cri.images.documents import (
     Descriptor,
     ImageError,
     Index,
     check_layers,
-    choose,
     read_configuration,
     read_manifest,
+    select_platform_manifest,
 )
 from kube.cri.images.download import Received, download
-from kube.cri.images.folder import ImageFolder, ImageRecord
+from kube.cri.images.folder import ImageDirectory, ImageRecord
 from kube.cri.images.image_root import ImageRoot
-from kube.cri.images.installation import Contents, Installation, Turns, Watcher, in_thread
-from kube.cri.images.layers import delete
+from kube.cri.images.installation import DigestLocks, ImageContents, ImageInstaller, Watcher, enter_in_thread
+from kube.cri.images.layers import delete_directories
 from kube.cri.images.registry import Repository, connect
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from kube.cri.registries import RegistrySettings
@@ -37,65 +37,65 @@ class ImageStore:
     def __init__(
         self, folder: Path, registries: RegistrySettings | None = None, clock: Clock | None = None
     ) -> None:
-        self._folder = ImageFolder(folder)
+        self._folder = ImageDirectory(folder)
         self._registries = registries or RegistrySettings()
         self._clock = clock or SystemClock()
-        self._turns = Turns()
+        self._digest_locks = DigestLocks()
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
         record = self.find(spec.image)
-        return None if record is None else _image(record)
+        return None if record is None else _to_cri_image(record)
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:
-        return _image(await self.pull(spec.image, auth))
+        return _to_cri_image(await self.pull(spec.image, auth))
 
     async def list_images(self) -> tuple[Image, ...]:
         """Lists the images. Because nodes may share the directory, an image in use on any node is reported as
         pinned.
         """
-        records = self._records().values()
-        held = await asyncio.to_thread(self._folder.held)
-        return tuple(_image(record, is_pinned=record.layers in held) for record in records)
+        records = self._load_records().values()
+        held = await asyncio.to_thread(self._folder.list_held_layers)
+        return tuple(_to_cri_image(record, is_pinned=record.layers in held) for record in records)
 
     async def remove_image(self, spec: ImageSpec) -> None:
         record = self.find(spec.image)
         if record is not None:
-            with _reported(f'failed to remove image "{spec.image}"'):
-                await delete(await asyncio.to_thread(self._folder.remove, record.id))
+            with _translate_errors(f'failed to remove image "{spec.image}"'):
+                await delete_directories(await asyncio.to_thread(self._folder.remove, record.id))
 
     async def image_fs_info(self) -> ImageFsInfo:
-        size, inodes = await asyncio.to_thread(self._folder.usage)
+        size, inodes = await asyncio.to_thread(self._folder.disk_usage)
         usage = FilesystemUsage(self._clock.now(), str(self._folder.root), size, inodes)
         return ImageFsInfo(image_filesystems=(usage,))
 
     async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         record = self.find(image_id)
         if record is not None and holder:
-            with _reported(f'failed to hold image "{image_id}"'):
-                record = await asyncio.to_thread(self._folder.hold, record.id, holder)
+            with _translate_errors(f'failed to hold image "{image_id}"'):
+                record = await asyncio.to_thread(self._folder.hold_layers, record.id, holder)
         if record is None:
             raise NotFoundError(f'image "{image_id}": not found')
         return ImageRoot(
             record.config,
             # overlayfs rejects duplicate directories. Keep only the topmost copy of a layer, which hides the
             # lower copies anyway.
-            tuple(map(self._folder.files, dict.fromkeys(reversed(record.layers)))),
+            tuple(map(self._folder.layer_path, dict.fromkeys(reversed(record.layers)))),
             name=(*record.repo_tags, *record.repo_digests, record.id)[0],
             digest=(*record.repo_digests, record.id)[0],
         )
 
     async def release(self, holder: str) -> None:
-        with _reported(f'failed to release the image of "{holder}"'):
-            await delete(await asyncio.to_thread(self._folder.release, holder))
+        with _translate_errors(f'failed to release the image of "{holder}"'):
+            await delete_directories(await asyncio.to_thread(self._folder.release_layers, holder))
 
     def find(self, name: str) -> ImageRecord | None:
         """Finds an image by name, ID or unique ID prefix."""
-        records = self._records()
+        records = self._load_records()
         if name in records:
             return records[name]
         parsed = parse_image_name(name)
         if parsed is not None:
-            full = _full(parsed)
+            full = _full_reference(parsed)
             for record in records.values():
                 if full in record.repo_tags or full in record.repo_digests:
                     return record
@@ -103,9 +103,9 @@ class ImageStore:
         found = [record for record in records.values() if record.id.startswith(prefix)]
         return found[0] if len(found) == 1 else None
 
-    def _records(self) -> dict[str, ImageRecord]:
-        with _reported("failed to read the list of images"):
-            return self._folder.records()
+    def _load_records(self) -> dict[str, ImageRecord]:
+        with _translate_errors("failed to read the list of images"):
+            return self._folder.load_records()
 
     async def pull(
         self, name: str, auth: AuthConfig | None = None, watcher: Watcher | None = None
@@ -116,37 +116,37 @@ class ImageStore:
         parsed = parse_image_name(name)
         if parsed is None:
             raise RuntimeServiceError(f'failed to parse image reference "{name}": invalid reference format')
-        full = _full(parsed)
-        with _reported(f'failed to pull and unpack image "{full}"'):
+        full = _full_reference(parsed)
+        with _translate_errors(f'failed to pull and unpack image "{full}"'):
             async with connect(parsed.repository, self._registries, self._clock, auth) as repository:
                 try:
                     top = await repository.resolve(parsed.digest or parsed.tag)
                 except ImageError as error:
                     reason = f"{full}: {error}" if str(error).startswith("not found") else error
                     raise ImageError(f'failed to resolve reference "{full}": {reason}') from None
-                async with self._turns.turn(top.digest):
+                async with self._digest_locks.lock(top.digest):
                     return await self._pull(repository, top, parsed, watcher)
 
     async def _pull(
         self, repository: Repository, top: Descriptor, name: ImageName, watcher: Watcher | None
     ) -> ImageRecord:
-        tags = () if name.digest else (_full(name),)
+        tags = () if name.digest else (_full_reference(name),)
         digests = (f"{name.repository}@{top.digest}",)
-        for record in self._folder.records().values():
+        for record in self._folder.load_records().values():
             if any(each.endswith(f"@{top.digest}") for each in record.repo_digests):
                 named = msgspec.structs.replace(record, repo_tags=tags, repo_digests=digests)
                 return await asyncio.to_thread(self._folder.add, named)
-        chosen, content = top, await repository.manifest(top)
+        chosen, content = top, await repository.fetch_manifest(top)
         manifest = read_manifest(content)
         if isinstance(manifest, Index):
-            chosen = choose(manifest)
-            manifest = read_manifest(await repository.manifest(chosen))
+            chosen = select_platform_manifest(manifest)
+            manifest = read_manifest(await repository.fetch_manifest(chosen))
         if isinstance(manifest, Index):
             raise ImageError("nested image indexes are not supported")
         layers = manifest.layers
-        configuration = read_configuration(await repository.document(manifest.config))
+        configuration = read_configuration(await repository.fetch_small_blob(manifest.config))
         check_layers(configuration, len(layers))
-        contents = Contents(
+        contents = ImageContents(
             manifest.config.digest,
             configuration,
             tuple((each.digest, each.size) for each in layers),
@@ -156,7 +156,7 @@ class ImageStore:
         async def fetch(number: int, path: Path, received: Received) -> None:
             await download(repository, layers[number], path, self._clock, received)
 
-        installation = Installation(self._folder, self._turns, contents, fetch, watcher)
+        installation = ImageInstaller(self._folder, self._digest_locks, contents, fetch, watcher)
         return await installation.run(tags, digests)
 
     async def import_archive(
@@ -167,20 +167,20 @@ class ImageStore:
         An open file must be seekable. ``name`` is allowed only if the archive has exactly one image. Raises
         RuntimeServiceError.
         """
-        with _reported(f"failed to import {path if isinstance(path, str | Path) else 'the archive'}"):
-            async with in_thread(open_archive(path)) as archive:
-                images = await asyncio.to_thread(archive.images)
+        with _translate_errors(f"failed to import {path if isinstance(path, str | Path) else 'the archive'}"):
+            async with enter_in_thread(open_archive(path)) as archive:
+                images = await asyncio.to_thread(archive.list_images)
                 if name and len(images) != 1:
                     raise ImageError(
                         f"the archive has {len(images)} images, so a single name can't be applied"
                     )
                 records = []
                 for image in images:
-                    tags = tuple(archived_name(each, name) for each in image.names or ("",))
+                    tags = tuple(qualify_image_name(each, name) for each in image.names or ("",))
                     digests = [f"{each.rpartition(':')[0]}@{image.digest}" for each in tags if image.digest]
                     check_layers(image.configuration, len(image.layers))
                     layers = tuple((each, 0) for each in image.configuration.diff_ids)
-                    contents = Contents(image.id, image.configuration, layers, image.size)
+                    contents = ImageContents(image.id, image.configuration, layers, image.size)
                     turn = asyncio.Lock()  # all layers are read from one open file
 
                     async def fetch(
@@ -189,13 +189,13 @@ class ImageStore:
                         async with turn:
                             await asyncio.to_thread(archive.extract, image.layers[number], target)
 
-                    installation = Installation(self._folder, self._turns, contents, fetch, watcher)
+                    installation = ImageInstaller(self._folder, self._digest_locks, contents, fetch, watcher)
                     records.append(await installation.run(tags, tuple(digests)))
                 return tuple(records)
 
 
 @contextmanager
-def _reported(what: str) -> Iterator[None]:
+def _translate_errors(what: str) -> Iterator[None]:
     """Converts image and disk errors to RuntimeServiceError, prefixed with ``what``."""
     try:
         yield
@@ -208,11 +208,11 @@ def _reported(what: str) -> Iterator[None]:
         ) from error
 
 
-def _full(name: ImageName) -> str:
+def _full_reference(name: ImageName) -> str:
     return f"{name.repository}@{name.digest}" if name.digest else f"{name.repository}:{name.tag}"
 
 
-def _image(record: ImageRecord, *, is_pinned: bool = False) -> Image:
+def _to_cri_image(record: ImageRecord, *, is_pinned: bool = False) -> Image:
     user = record.config.user_name
     return Image(
         record.id,

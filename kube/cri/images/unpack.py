@@ -43,7 +43,7 @@ _TIME_MAX: Final = 2**33
 _XATTR: Final = "SCHILY.xattr."
 _OVERLAY: Final = ("trusted.", "user.overlay.")
 """Prefixes of the extended attributes that the kernel or overlayfs interprets. A layer must not set these."""
-_SHARE: Final = 0.9
+_MAX_DISK_FRACTION: Final = 0.9
 """The fraction of the free disk space and free inodes that one layer may use."""
 
 
@@ -64,7 +64,7 @@ class LayerError(Exception):
     """The layer is malformed or too large."""
 
 
-class BoundedHeader(tarfile.TarInfo):
+class SizeLimitedTarInfo(tarfile.TarInfo):
     """Rejects oversized extended headers, like Go's archive/tar, before ``tarfile`` reads them into memory."""
 
     def _proc_member(self, archive: tarfile.TarFile) -> Any:
@@ -141,7 +141,7 @@ class LayerStream:
         return f"{self._hash.name}:{self._hash.hexdigest()}"
 
 
-def decompressed(source: IO[bytes]) -> IO[bytes]:
+def open_decompressed(source: IO[bytes]) -> IO[bytes]:
     """Returns a decompressing stream. Detects the compression from the first bytes, because the media type is
     often wrong.
     """
@@ -163,7 +163,7 @@ def decompressed(source: IO[bytes]) -> IO[bytes]:
     return source
 
 
-class Layer:
+class LayerExtractor:
     """Extracts tar entries into the root directory. The process must have chrooted into the layer's directory."""
 
     def __init__(self, size_max: int, inodes_max: int, *, is_root: bool) -> None:
@@ -176,20 +176,20 @@ class Layer:
         self._opaque = "trusted.overlay.opaque" if is_root else "user.overlay.opaque"
 
     def apply(self, entry: tarfile.TarInfo, content: IO[bytes]) -> None:
-        path = _inside(entry.name)
+        path = _normalize_path(entry.name)
         if path == "/":
             return
-        self._count(entry)
+        self._enforce_quota(entry)
         folder, _, name = path.rpartition("/")
-        folder = self._folder(folder or "/")
+        folder = self._ensure_directory(folder or "/")
         if name == OPAQUE:
             os.setxattr(folder, self._opaque, b"y")
         elif name.startswith(METADATA):
             pass  # metadata of the aufs storage driver
         elif name.startswith(WHITEOUT):
-            self._hide(_join(folder, name.removeprefix(WHITEOUT)))
-        elif self._create(entry, _join(folder, name), content):
-            self._describe(entry, _join(folder, name))
+            self._apply_whiteout(_join_path(folder, name.removeprefix(WHITEOUT)))
+        elif self._create_entry(entry, _join_path(folder, name), content):
+            self._set_metadata(entry, _join_path(folder, name))
 
     def finish(self) -> None:
         """Sets directory timestamps. This runs last because creating a file changes its directory's mtime."""
@@ -197,13 +197,13 @@ class Layer:
             if os.path.isdir(path) and not os.path.islink(path):  # noqa: PTH112, PTH114  # faster than pathlib
                 os.utime(path, ns=(time, time))
 
-    def _count(self, entry: tarfile.TarInfo) -> None:
+    def _enforce_quota(self, entry: tarfile.TarInfo) -> None:
         self.inodes += 1
         self.size += max(entry.size, 0)
         if self.size > self._size_max or self.inodes > self._inodes_max:
             raise LayerError(f"write {entry.name}: no space left on device")
 
-    def _folder(self, path: str) -> str:
+    def _ensure_directory(self, path: str) -> str:
         """Returns the directory that a path resolves to, and creates it if it is missing from this layer."""
         if os.path.isdir(path):  # noqa: PTH112  # faster than pathlib
             return path
@@ -212,11 +212,11 @@ class Layer:
         for end in range(2, len(parts) + 1):
             each = "/".join(parts[:end])
             if not os.path.isdir(each):  # noqa: PTH112  # faster than pathlib
-                self._make_folder(each)
+                self._create_directory(each)
                 self.implied[each] = None
         return path
 
-    def _make_folder(self, path: str) -> None:
+    def _create_directory(self, path: str) -> None:
         """Creates a directory. If it replaces a whiteout, it is marked opaque so that lower layers stay hidden."""
         was_hidden = _is_whiteout(path)
         if was_hidden:
@@ -225,7 +225,7 @@ class Layer:
         if was_hidden:
             os.setxattr(path, self._opaque, b"y")
 
-    def _hide(self, path: str) -> None:
+    def _apply_whiteout(self, path: str) -> None:
         """Applies a whiteout, which hides the path in lower layers but not in this layer."""
         if path.rpartition("/")[2] in {"", ".", ".."}:
             raise LayerError(f"invalid whiteout name {path}")
@@ -237,25 +237,25 @@ class Layer:
             if stat.S_ISDIR(mode):
                 os.setxattr(path, self._opaque, b"y")
 
-    def _create(self, entry: tarfile.TarInfo, path: str, content: IO[bytes]) -> bool:
+    def _create_entry(self, entry: tarfile.TarInfo, path: str, content: IO[bytes]) -> bool:
         """Creates the file for a tar entry. Returns whether its attributes still need to be set."""
         if entry.isdir():
             if not os.path.isdir(path) or os.path.islink(path):  # noqa: PTH112, PTH114  # faster than pathlib
                 if not _is_whiteout(path):
-                    _remove(path)
-                self._make_folder(path)
+                    _remove_path(path)
+                self._create_directory(path)
             self.implied.pop(path, None)
-            self._folders[path] = _time(entry)
+            self._folders[path] = _mtime_ns(entry)
             return True
         if entry.islnk():
-            target = _inside(entry.linkname)
+            target = _normalize_path(entry.linkname)
             if target != path:
-                _remove(path)
+                _remove_path(path)
                 os.link(target, path, follow_symlinks=False)
             return False
-        _remove(path)
+        _remove_path(path)
         if entry.isreg():
-            _write(path, entry, content)
+            _write_file(path, entry, content)
         elif entry.issym():
             os.symlink(entry.linkname, path)  # noqa: PTH211  # faster than pathlib
         elif entry.isfifo():
@@ -269,7 +269,7 @@ class Layer:
             raise LayerError(f"unhandled tar header type {entry.type!r} of {entry.name}")
         return True
 
-    def _describe(self, entry: tarfile.TarInfo, path: str) -> None:
+    def _set_metadata(self, entry: tarfile.TarInfo, path: str) -> None:
         """Sets the owner, mode, extended attributes and times. The owner goes first, because chown clears the
         setuid bit and capabilities.
         """
@@ -287,16 +287,16 @@ class Layer:
             os.chmod(path, entry.mode & 0o7777)  # noqa: PTH101  # faster than pathlib
         for key, value in entry.pax_headers.items():
             if key.startswith(_XATTR) and not key.removeprefix(_XATTR).startswith(_OVERLAY):
-                _set_attribute(path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
-        os.utime(path, ns=(_time(entry), _time(entry)), follow_symlinks=False)
+                _set_xattr(path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
+        os.utime(path, ns=(_mtime_ns(entry), _mtime_ns(entry)), follow_symlinks=False)
 
 
-def _inside(name: str) -> str:
+def _normalize_path(name: str) -> str:
     """Returns the normalized absolute path within the layer."""
     return "/" + os.path.normpath(f"/{name}").lstrip("/")
 
 
-def _join(folder: str, name: str) -> str:
+def _join_path(folder: str, name: str) -> str:
     return f"/{name}" if folder == "/" else f"{folder}/{name}"
 
 
@@ -308,7 +308,7 @@ def _is_whiteout(path: str) -> bool:
     return stat.S_ISCHR(status.st_mode) and status.st_rdev == 0
 
 
-def _remove(path: str) -> None:
+def _remove_path(path: str) -> None:
     """Removes a path if it exists, so that a later tar entry can replace an earlier one."""
     try:
         os.unlink(path)  # noqa: PTH108  # faster than pathlib
@@ -318,7 +318,7 @@ def _remove(path: str) -> None:
         shutil.rmtree(path)
 
 
-def _write(path: str, entry: tarfile.TarInfo, content: IO[bytes]) -> None:
+def _write_file(path: str, entry: tarfile.TarInfo, content: IO[bytes]) -> None:
     left = entry.size
     with open(path, "xb", buffering=0) as file:  # noqa: PTH123  # faster than pathlib
         while left:
@@ -329,7 +329,7 @@ def _write(path: str, entry: tarfile.TarInfo, content: IO[bytes]) -> None:
             left -= len(data)
 
 
-def _set_attribute(path: str, name: str, value: bytes) -> None:
+def _set_xattr(path: str, name: str, value: bytes) -> None:
     try:
         os.setxattr(path, name, value, follow_symlinks=False)
     except PermissionError:
@@ -340,7 +340,7 @@ def _set_attribute(path: str, name: str, value: bytes) -> None:
             raise
 
 
-def _time(entry: tarfile.TarInfo) -> int:
+def _mtime_ns(entry: tarfile.TarInfo) -> int:
     """Returns the modification time in nanoseconds. Prefers the PAX header, because ``entry.mtime`` loses precision."""
     seconds, _, fraction = str(entry.pax_headers.get("mtime", entry.mtime)).partition(".")
     if not seconds.isdigit() or int(seconds) >= _TIME_MAX:
@@ -356,9 +356,13 @@ def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
     """
     free = os.statvfs("/")
     inodes = free.f_favail if free.f_files else 2**63
-    layer = Layer(int(free.f_bavail * free.f_frsize * _SHARE), int(inodes * _SHARE), is_root=is_root)
+    layer = LayerExtractor(
+        int(free.f_bavail * free.f_frsize * _MAX_DISK_FRACTION),
+        int(inodes * _MAX_DISK_FRACTION),
+        is_root=is_root,
+    )
     stream: Any = LayerStream(source, algorithm)
-    with tarfile.TarFile(fileobj=stream, tarinfo=BoundedHeader, errorlevel=1) as archive:
+    with tarfile.TarFile(fileobj=stream, tarinfo=SizeLimitedTarInfo, errorlevel=1) as archive:
         while entry := archive.next():
             layer.apply(entry, cast("IO[bytes]", archive.extractfile(entry)) if entry.issparse() else stream)
             vars(archive).update(members=[], pax_headers={})  # saves memory: a layer may have a million files
@@ -381,7 +385,7 @@ def main() -> None:
     with open("/proc/self/uid_map", "rb") as file:  # noqa: PTH123  # pathlib takes long to import
         is_root = file.read().split() == [b"0", b"0", b"4294967295"]
     try:
-        source = decompressed(sys.stdin.buffer)
+        source = open_decompressed(sys.stdin.buffer)
         os.umask(0)
         os.chroot(target)
         os.chdir("/")

@@ -20,7 +20,7 @@ _SMALLEST_BURST: Final = 16 * 1024
 """The minimum burst in bytes, large enough for the biggest packets on common networks."""
 
 
-def limit(annotations: Mapping[str, str], annotation: str, interface: str) -> str:
+def build_tc_command(annotations: Mapping[str, str], annotation: str, interface: str) -> str:
     """Returns the ``tc`` arguments that limit the interface's outgoing traffic, or an empty string if the
     annotation is not set.
 
@@ -29,12 +29,12 @@ def limit(annotations: Mapping[str, str], annotation: str, interface: str) -> st
     """
     if annotation not in annotations:
         return ""
-    rate = _rate(annotations[annotation])
+    rate = _parse_rate(annotations[annotation])
     burst = max(int(rate / 8 * _BURST_SECONDS), _SMALLEST_BURST)
     return f"qdisc add dev {interface} root tbf rate {rate}bit burst {burst} latency 25ms"
 
 
-def _rate(text: str) -> int:
+def _parse_rate(text: str) -> int:
     """Parses a quantity as bits per second."""
     try:
         rate = -(-parse_quantity(Quantity(text)) // _NANO)

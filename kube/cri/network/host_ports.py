@@ -56,7 +56,7 @@ _SETS: Final = {
 EMPTY: Final = Table({name: Set(type_) for name, type_ in _SETS.items()}, _CHAINS)
 
 
-def add(table: Table, ips: Iterable[str], ports: Iterable[PortMapping]) -> Table:
+def add_host_ports(table: Table, ips: Iterable[str], ports: Iterable[PortMapping]) -> Table:
     added: dict[str, dict[str, str]] = {name: {} for name in _SETS}
     for ip in ips:
         family = "ip6" if ":" in ip else "ip"
@@ -70,35 +70,37 @@ def add(table: Table, ips: Iterable[str], ports: Iterable[PortMapping]) -> Table
             elif (host.version == 6) is (family == "ip6"):
                 added[f"one-address-{family}"][f"{host} . {key}"] = target
             added[f"itself-{family}"][f"{ip} . {ip}"] = ""
-    return _with_elements(
+    return _replace_set_elements(
         table, {name: {**table.sets[name].elements, **new} for name, new in added.items() if new}
     )
 
 
-def remove(table: Table, ips: Iterable[str]) -> Table:
+def remove_host_ports(table: Table, ips: Iterable[str]) -> Table:
     """Returns the table without the host ports of the pod that had these IPs."""
     gone = tuple(f"{ip} . " for ip in ips)
     kept = {
         name: {key: value for key, value in known.elements.items() if not (value or key).startswith(gone)}
         for name, known in table.sets.items()
     }
-    return _with_elements(
+    return _replace_set_elements(
         table, {name: left for name, left in kept.items() if len(left) < len(table.sets[name].elements)}
     )
 
 
-def parse(listing: bytes) -> Table:
+def parse_table(listing: bytes) -> Table:
     """Parses the output of ``nft --json list table``."""
     elements: dict[str, dict[str, str]] = {}
     for entry in json.loads(listing)["nftables"]:
         for found in (entry.get("set"), entry.get("map")):
             if found is not None:
                 pairs = (each if isinstance(each, list) else (each, None) for each in found.get("elem", ()))
-                elements[found["name"]] = {_text(key): _text(value) for key, value in pairs}
-    return _with_elements(EMPTY, elements)
+                elements[found["name"]] = {
+                    _format_element(key): _format_element(value) for key, value in pairs
+                }
+    return _replace_set_elements(EMPTY, elements)
 
 
-def _with_elements(table: Table, elements: Mapping[str, Mapping[str, str]]) -> Table:
+def _replace_set_elements(table: Table, elements: Mapping[str, Mapping[str, str]]) -> Table:
     if not elements:
         return table
     return Table(
@@ -106,5 +108,5 @@ def _with_elements(table: Table, elements: Mapping[str, Mapping[str, str]]) -> T
     )
 
 
-def _text(value: Any) -> str:
+def _format_element(value: Any) -> str:
     return "" if value is None else " . ".join(map(str, value["concat"]))

@@ -24,7 +24,7 @@ fi
 """A shell script that configures a namespace as a router. It must run before any links are created."""
 
 
-class Link(msgspec.Struct, frozen=True):
+class VethLink(msgspec.Struct, frozen=True):
     """A veth pair. ``name`` is the interface at the router. ``gateways`` are the router's addresses, one for
     each entry of ``ips``.
 
@@ -43,30 +43,36 @@ class Link(msgspec.Struct, frozen=True):
             f'link set {self.name} alias "{" ".join((self.label, *self.ips)).strip()}" up',
         ]
         for ip, gateway in zip(self.ips, self.gateways, strict=True):
-            commands += [f"addr add {_host(gateway)} dev {self.name}", f"route replace {ip} dev {self.name}"]
+            commands += [
+                f"addr add {_format_host_address(gateway)} dev {self.name}",
+                f"route replace {ip} dev {self.name}",
+            ]
         return commands
 
-    def inner_commands(self) -> list[str]:
+    def namespace_commands(self) -> list[str]:
         """Returns the commands that configure ``eth0`` inside the namespace. The link must already exist."""
         commands = ["link set lo up", "link set eth0 up"]
         for ip, gateway in zip(self.ips, self.gateways, strict=True):
-            commands += [f"addr add {_host(ip)} dev eth0", f"route add default via {gateway} dev eth0 onlink"]
+            commands += [
+                f"addr add {_format_host_address(ip)} dev eth0",
+                f"route add default via {gateway} dev eth0 onlink",
+            ]
         return commands
 
 
 LIST: Final = ("ip", "-json", "link", "show", "type", "veth")
 
 
-def aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
+def parse_link_aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
     """Parses the output of LIST into a map from interface name to the words of its alias, oldest interface first."""
     links = sorted(json.loads(listing or b"[]"), key=lambda link: int(link["ifindex"]))
     return {link["ifname"]: link.get("ifalias", "").split() for link in links}
 
 
-def unreachable(cidr: str) -> str:
+def unreachable_route_command(cidr: str) -> str:
     """Returns an ``ip`` command that makes a CIDR unreachable, except where a more specific route exists."""
     return f"route replace unreachable {cidr} metric 4000"
 
 
-def _host(ip: str) -> str:
+def _format_host_address(ip: str) -> str:
     return f"{ip}/128 nodad" if ":" in ip else f"{ip}/32"

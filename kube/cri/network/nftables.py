@@ -39,29 +39,31 @@ class Table(msgspec.Struct, frozen=True):
 EMPTY: Final = Table()
 
 
-def replacement(name: str, table: Table) -> str:
+def replace_table_script(name: str, table: Table) -> str:
     """Returns the commands that replace a table's entire content. ``name`` starts with the address family."""
-    return f"add table {name}\ndelete table {name}\nadd table {name}\n{changes(name, EMPTY, table)}"
+    return (
+        f"add table {name}\ndelete table {name}\nadd table {name}\n{update_table_script(name, EMPTY, table)}"
+    )
 
 
-def changes(name: str, old: Table, new: Table) -> str:
+def update_table_script(name: str, old: Table, new: Table) -> str:
     """Returns the commands that turn ``old`` into ``new`` in one transaction, or an empty string if they are
     equal.
 
     Objects are created before they are used and deleted after their last reference. Sets and chains that are
     the same Python object in both tables are skipped without comparison.
     """
-    return "".join(f"{command}\n" for command in _changes(name, old, new))
+    return "".join(f"{command}\n" for command in _iter_update_commands(name, old, new))
 
 
-def _changes(table: str, old: Table, new: Table) -> Iterator[str]:
-    changed_sets = {key: (old.sets.get(key), new.sets.get(key)) for key in _changed(old.sets, new.sets)}
+def _iter_update_commands(table: str, old: Table, new: Table) -> Iterator[str]:
+    changed_sets = {key: (old.sets.get(key), new.sets.get(key)) for key in _changed_keys(old.sets, new.sets)}
     changed_chains = {
-        key: (old.chains.get(key), new.chains.get(key)) for key in _changed(old.chains, new.chains)
+        key: (old.chains.get(key), new.chains.get(key)) for key in _changed_keys(old.chains, new.chains)
     }
     for key, (before, after) in changed_sets.items():
         if before is None and after is not None:
-            yield f"add {_kind(after)} {table} {key} {{ type {after.type}; }}"
+            yield f"add {_set_or_map_keyword(after)} {table} {key} {{ type {after.type}; }}"
     for key, (had, has) in changed_chains.items():
         if had is None and has is not None:
             yield f"add chain {table} {key}" + (f" {{ {has.hook} }}" if has.hook else "")
@@ -69,7 +71,7 @@ def _changes(table: str, old: Table, new: Table) -> Iterator[str]:
         if before is not None:
             kept = EMPTY_MAP if after is None else after.elements
             gone = [each for each, value in before.elements.items() if kept.get(each) != value]
-            yield from _elements("delete", table, key, gone)
+            yield from _element_commands("delete", table, key, gone)
     for key, (had, has) in changed_chains.items():
         if had is not None:
             yield f"flush chain {table} {key}"
@@ -83,14 +85,14 @@ def _changes(table: str, old: Table, new: Table) -> Iterator[str]:
                 for each, value in after.elements.items()
                 if known.get(each) != value
             ]
-            yield from _elements("add", table, key, added)
+            yield from _element_commands("add", table, key, added)
     yield from (f"delete chain {table} {key}" for key, (_, has) in changed_chains.items() if has is None)
     for key, (before, after) in changed_sets.items():
         if before is not None and after is None:
-            yield f"delete {_kind(before)} {table} {key}"
+            yield f"delete {_set_or_map_keyword(before)} {table} {key}"
 
 
-def _changed(old: Mapping[str, object], new: Mapping[str, object]) -> Iterable[str]:
+def _changed_keys(old: Mapping[str, object], new: Mapping[str, object]) -> Iterable[str]:
     """Returns the keys whose values differ between ``old`` and ``new``."""
     names = {**old, **new}
     return [
@@ -100,10 +102,10 @@ def _changed(old: Mapping[str, object], new: Mapping[str, object]) -> Iterable[s
     ]
 
 
-def _kind(named: Set) -> str:
+def _set_or_map_keyword(named: Set) -> str:
     return "map" if ":" in named.type else "set"
 
 
-def _elements(verb: str, table: str, key: str, elements: list[str]) -> Iterator[str]:
+def _element_commands(verb: str, table: str, key: str, elements: list[str]) -> Iterator[str]:
     if elements:
         yield f"{verb} element {table} {key} {{ {', '.join(elements)} }}"

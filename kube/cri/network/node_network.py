@@ -21,8 +21,8 @@ from kube.base.logging import get_logger
 from kube.cri.address_pool import RESERVED
 from kube.cri.machine import Machine, MachineError
 from kube.cri.network import links, outbound, outbound_packets
-from kube.cri.network.outbound_packets import OutboundPackets
-from kube.cri.relay import Passage
+from kube.cri.network.outbound_packets import OutboundPacketRelay
+from kube.cri.relay import TCPProxy
 
 NODE_CIDRS: Final = ("172.30.0.0/20", "fd00:172:30::/64")
 """The default node CIDRs, chosen to avoid the common pod and Service ranges."""
@@ -58,15 +58,19 @@ class NodeNetwork:
         self._lock = asyncio.Lock()
         self._nodes: list[Machine] = []
         self._sockets: list[socket.socket] = []
-        self._packets = OutboundPackets()
-        self._outbound = Passage("outbound", outbound.dial)
+        self._packets = OutboundPacketRelay()
+        self._outbound = TCPProxy("outbound", outbound.dial_original_destination)
 
     async def start(self) -> None:
         """Sets up the router. Raises MachineError if this host does not support it."""
         await self.router.start()
         commands = [f"ip addr replace {address} dev lo" for address in self.addresses]
-        commands += [f"ip {links.unreachable(cidr)}" for cidr in (*self._cidrs, *self._other_cidrs)]
-        await self.router.run("sh", "-e", stdin=_lines((links.ROUTING, *commands, outbound_packets.SETUP)))
+        commands += [
+            f"ip {links.unreachable_route_command(cidr)}" for cidr in (*self._cidrs, *self._other_cidrs)
+        ]
+        await self.router.run(
+            "sh", "-e", stdin=_join_commands((links.ROUTING, *commands, outbound_packets.SETUP))
+        )
         self._packets.serve(
             [
                 await self.router.open_socket(outbound_packets.PACKET_SOCKET, socket.SOCK_DGRAM)
@@ -86,11 +90,11 @@ class NodeNetwork:
         for each in self._sockets:
             each.close()
         if self._is_lasting:
-            self.router.leave()
+            self.router.disconnect()
         else:
             await self.router.close()
 
-    async def connect(self, machine: Machine, number: int) -> tuple[str, ...]:
+    async def connect_node(self, machine: Machine, number: int) -> tuple[str, ...]:
         """Creates a node's ``eth0`` and returns the node's IPs. A node that is already connected keeps its
         IPs.
 
@@ -103,15 +107,17 @@ class NodeNetwork:
             return tuple(each["local"] for each in link["addr_info"] if each["scope"] == "global")
         await machine.run("sh", "-e", stdin=links.ROUTING.encode())
         async with self._lock:
-            ips = self._node_ips or await self._addresses_of(number)
-            link = links.Link(f"node{machine.pid}", ips, self.addresses)
+            ips = self._node_ips or await self._allocate_node_ips(number)
+            link = links.VethLink(f"node{machine.pid}", ips, self.addresses)
             namespace = os.open(machine.netns, os.O_RDONLY)
             try:
                 commands = link.router_commands(f"/proc/self/fd/{namespace}")
-                await self.router.run("ip", "-batch", "-", stdin=_lines(commands), pass_fds=(namespace,))
+                await self.router.run(
+                    "ip", "-batch", "-", stdin=_join_commands(commands), pass_fds=(namespace,)
+                )
             finally:
                 os.close(namespace)
-            await machine.run("ip", "-batch", "-", stdin=_lines(link.inner_commands()))
+            await machine.run("ip", "-batch", "-", stdin=_join_commands(link.namespace_commands()))
         return link.ips
 
     def resolv_conf(self) -> str:
@@ -147,15 +153,15 @@ class NodeNetwork:
             raise
         return made
 
-    async def route(self, pod_cidrs: Iterable[str], node_ips: Sequence[str]) -> None:
+    async def route_pod_cidrs(self, pod_cidrs: Iterable[str], node_ips: Sequence[str]) -> None:
         """Routes a node's pod CIDRs to that node. Raises MachineError."""
-        interfaces = await self._links()
+        interfaces = await self._get_interfaces_by_ip()
         gateways = {ipaddress.ip_address(ip).version: ip for ip in node_ips}
         commands = []
         for cidr in pod_cidrs:
             gateway = gateways[ipaddress.ip_network(cidr).version]
             commands.append(f"route replace {cidr} via {gateway} dev {interfaces[gateway]} onlink")
-        await self.router.run("ip", "-batch", "-", stdin=_lines(commands))
+        await self.router.run("ip", "-batch", "-", stdin=_join_commands(commands))
 
     async def listen(self, port: int, kind: int = socket.SOCK_STREAM) -> tuple[socket.socket, ...]:
         """Opens a port on each of ``addresses`` for nodes and pods to connect to. ``close`` closes the
@@ -174,13 +180,13 @@ class NodeNetwork:
                 opened[-1].listen(1024)
         return tuple(opened)
 
-    async def _links(self) -> dict[str, str]:
+    async def _get_interfaces_by_ip(self) -> dict[str, str]:
         """Returns a map from node IP to the router's interface for it, oldest first."""
-        aliases = links.aliases(await self.router.run(*links.LIST))
+        aliases = links.parse_link_aliases(await self.router.run(*links.LIST))
         return {ip: name for name, ips in aliases.items() for ip in ips}
 
-    async def _addresses_of(self, number: int) -> tuple[str, ...]:
-        taken, found = await self._links(), []
+    async def _allocate_node_ips(self, number: int) -> tuple[str, ...]:
+        taken, found = await self._get_interfaces_by_ip(), []
         for network in map(ipaddress.ip_network, self._cidrs):
             places = network.num_addresses - RESERVED - 1  # the last address is IPv4's broadcast address
             addresses = (str(network[RESERVED + (number + step) % places]) for step in range(places))
@@ -188,5 +194,5 @@ class NodeNetwork:
         return tuple(found)
 
 
-def _lines(commands: Iterable[str]) -> bytes:
+def _join_commands(commands: Iterable[str]) -> bytes:
     return "\n".join(commands).encode()

@@ -32,7 +32,7 @@ sockaddr_in6.
 """
 
 
-async def dial(client: socket.socket) -> Streams:
+async def dial_original_destination(client: socket.socket) -> Streams:
     """Connects to the original destination of a redirected client. Raises OSError."""
     host, port = _original_destination(client)
     async with asyncio.timeout(CONNECT_SECONDS):

@@ -12,14 +12,23 @@ from contextlib import suppress
 from typing import Final
 from zlib import crc32
 
-from kube.cri.network.packets import ICMP, REPLY, REQUEST, UDP, Packet, answer, echo, parse
+from kube.cri.network.packets import (
+    ICMP,
+    REPLY,
+    REQUEST,
+    UDP,
+    Packet,
+    build_echo_message,
+    build_reply_packet,
+    parse_packet,
+)
 
 DEVICE: Final = "outside"
 _PEER: Final = "process"
-_HARDWARE: Final = "0a:58:00:00:00:01"
+_MAC_ADDRESS: Final = "0a:58:00:00:00:01"
 SETUP: Final = f"""\
 ip link show {DEVICE} >/dev/null 2>&1 || ip -force -batch - <<END || true  # IPv6 can be off
-link add {DEVICE} address {_HARDWARE} mtu 65535 gso_max_segs 1 type veth peer name {_PEER} mtu 65535
+link add {DEVICE} address {_MAC_ADDRESS} mtu 65535 gso_max_segs 1 type veth peer name {_PEER} mtu 65535
 link set {DEVICE} arp off up
 link set {_PEER} up
 route add default dev {DEVICE}
@@ -39,7 +48,7 @@ for IPv4, so fragmented IPv6 datagrams are lost.
 """
 _BATCH: Final = 64
 _LARGEST: Final = 65535
-FLOWS: Final = 1024
+MAX_FLOWS: Final = 1024
 IDLE_SECONDS: Final = 60.0
 
 
@@ -52,7 +61,7 @@ class _Flow:
         self.used = 0.0
         self._identifier = crc32(repr(first[:3]).encode()) & 0xFFFF
         family = socket.AF_INET6 if ":" in first.destination.ip else socket.AF_INET
-        self.socket = self._open(family)
+        self.socket = self._open_socket(family)
         self.socket.setblocking(False)
         try:
             self.socket.connect(first.destination)
@@ -60,7 +69,7 @@ class _Flow:
             self.socket.close()
             raise
 
-    def _open(self, family: int) -> socket.socket:
+    def _open_socket(self, family: int) -> socket.socket:
         if self.first.protocol == UDP:
             return socket.socket(family, socket.SOCK_DGRAM)
         protocol = socket.IPPROTO_ICMPV6 if family == socket.AF_INET6 else socket.IPPROTO_ICMP
@@ -74,7 +83,7 @@ class _Flow:
     def send(self, payload: bytes) -> None:
         """Sends a payload to the server. Raises OSError."""
         kind = REQUEST.get(self.first.protocol)
-        self.socket.send(payload if kind is None else echo(kind, self._identifier, payload))
+        self.socket.send(payload if kind is None else build_echo_message(kind, self._identifier, payload))
 
     def receive(self) -> bytes | None:
         """Returns the payload of the next packet, or None if the packet is not a reply to this flow. Raises OSError."""
@@ -88,7 +97,7 @@ class _Flow:
         return data[6:] if is_own else None
 
 
-class OutboundPackets:
+class OutboundPacketRelay:
     def __init__(self) -> None:
         self._links: list[socket.socket] = []
         self._flows: dict[Packet, _Flow] = {}
@@ -105,53 +114,53 @@ class OutboundPackets:
             link.bind((_PEER, family))
             if family == FAMILIES[0]:
                 link.setsockopt(*_FANOUT)
-            loop.add_reader(link, self._take, link)
+            loop.add_reader(link, self._forward_packets, link)
 
     def close(self) -> None:
         for flow in tuple(self._flows.values()):
-            self._end(flow)
+            self._close_flow(flow)
         for link in self._links:
             asyncio.get_running_loop().remove_reader(link)
             link.close()
         self._links.clear()
 
-    def _take(self, link: socket.socket) -> None:
+    def _forward_packets(self, link: socket.socket) -> None:
         with suppress(BlockingIOError):
             for _ in range(_BATCH):
-                packet = parse(link.recv(_LARGEST))
+                packet = parse_packet(link.recv(_LARGEST))
                 if packet is not None:
                     with suppress(OSError):  # the server is unreachable or rejects the packets
-                        self._flow(packet, link).send(packet.payload)
+                        self._get_or_create_flow(packet, link).send(packet.payload)
 
-    def _flow(self, packet: Packet, link: socket.socket) -> _Flow:
+    def _get_or_create_flow(self, packet: Packet, link: socket.socket) -> _Flow:
         """Returns the packet's flow, creating it if needed. Raises OSError."""
         key, loop = packet._replace(payload=b""), asyncio.get_running_loop()
         flow, now = self._flows.pop(key, None), loop.time()
         if flow is None:
-            self._end_idle(now)
+            self._close_idle_flows(now)
             flow = _Flow(key)
-            loop.add_reader(flow.socket, self._answer, flow, link)
+            loop.add_reader(flow.socket, self._forward_reply, flow, link)
         self._flows[key] = flow
         flow.used = now
         return flow
 
-    def _answer(self, flow: _Flow, link: socket.socket) -> None:
+    def _forward_reply(self, flow: _Flow, link: socket.socket) -> None:
         with suppress(OSError):
             payload = flow.receive()
             if payload is not None:
                 self._count = (self._count + 1) & 0xFFFF
                 family = FAMILIES[":" in flow.first.source.ip]
-                to = _PEER, family, 0, 0, bytes.fromhex(_HARDWARE.replace(":", ""))
-                link.sendto(answer(flow.first, payload, self._count), to)
+                to = _PEER, family, 0, 0, bytes.fromhex(_MAC_ADDRESS.replace(":", ""))
+                link.sendto(build_reply_packet(flow.first, payload, self._count), to)
 
-    def _end_idle(self, now: float) -> None:
+    def _close_idle_flows(self, now: float) -> None:
         while self._flows:
             flow = next(iter(self._flows.values()))
-            if len(self._flows) < FLOWS and now - flow.used < IDLE_SECONDS:
+            if len(self._flows) < MAX_FLOWS and now - flow.used < IDLE_SECONDS:
                 return
-            self._end(flow)
+            self._close_flow(flow)
 
-    def _end(self, flow: _Flow) -> None:
+    def _close_flow(self, flow: _Flow) -> None:
         del self._flows[flow.first]
         asyncio.get_running_loop().remove_reader(flow.socket)
         flow.socket.close()

@@ -30,27 +30,27 @@ class Packet(NamedTuple):
     """The UDP payload, or the sequence number and data of an ICMP echo message."""
 
 
-def parse(data: bytes) -> Packet | None:
+def parse_packet(data: bytes) -> Packet | None:
     """Parses a UDP datagram or an ICMP echo request. Returns None for fragments and all other packets."""
     if data[0] >> 4 == 4:
-        start, end, protocol, addresses = (data[0] & 15) * 4, _number(data[2:4]), data[9], data[12:20]
-        if _number(data[6:8]) & _FRAGMENT:
+        start, end, protocol, addresses = (data[0] & 15) * 4, _read_uint(data[2:4]), data[9], data[12:20]
+        if _read_uint(data[6:8]) & _FRAGMENT:
             return None
     else:
-        start, end, protocol, addresses = 40, 40 + _number(data[4:6]), data[6], data[8:40]
+        start, end, protocol, addresses = 40, 40 + _read_uint(data[4:6]), data[6], data[8:40]
     half, body = len(addresses) // 2, data[start:end]
     if len(body) < 8:
         return None
     source, destination = str(ip_address(addresses[:half])), str(ip_address(addresses[half:]))
     if protocol == UDP:
-        ports = _number(body[:2]), _number(body[2:4])
+        ports = _read_uint(body[:2]), _read_uint(body[2:4])
         return Packet(protocol, Address(source, ports[0]), Address(destination, ports[1]), body[8:])
     if body[0] == REQUEST.get(protocol):
-        return Packet(protocol, Address(source, _number(body[4:6])), Address(destination, 0), body[6:])
+        return Packet(protocol, Address(source, _read_uint(body[4:6])), Address(destination, 0), body[6:])
     return None
 
 
-def answer(to: Packet, payload: bytes, number: int) -> bytes:
+def build_reply_packet(to: Packet, payload: bytes, number: int) -> bytes:
     """Builds a reply to the packet ``to``. ``number`` is the IPv4 identification field, which fragments share."""
     source, destination = (ip_address(each.ip).packed for each in (to.destination, to.source))
     if to.protocol == UDP:
@@ -58,7 +58,7 @@ def answer(to: Packet, payload: bytes, number: int) -> bytes:
         body = struct.pack("!4H", to.destination.port, to.source.port, size, 0) + payload
         at = 6
     else:
-        body, at = echo(REPLY[to.protocol], to.source.port, payload), 2
+        body, at = build_echo_message(REPLY[to.protocol], to.source.port, payload), 2
     if len(source) == 16 or to.protocol == UDP:
         covered = source, destination, struct.pack("!2I", len(body), to.protocol), body
         body = body[:at] + struct.pack("!H", _checksum(covered) or 0xFFFF) + body[at + 2 :]
@@ -69,7 +69,7 @@ def answer(to: Packet, payload: bytes, number: int) -> bytes:
     return head[:10] + checksum + source + destination + body
 
 
-def echo(kind: int, identifier: int, payload: bytes) -> bytes:
+def build_echo_message(kind: int, identifier: int, payload: bytes) -> bytes:
     """Builds an ICMP echo message. The ICMPv6 checksum is left as zero, because it also covers the IP addresses."""
     message = struct.pack("!BBHH", kind, 0, 0, identifier) + payload
     if kind in {REQUEST[ICMP6], REPLY[ICMP6]}:
@@ -77,7 +77,7 @@ def echo(kind: int, identifier: int, payload: bytes) -> bytes:
     return message[:2] + struct.pack("!H", _checksum((message,))) + message[4:]
 
 
-def _number(data: bytes) -> int:
+def _read_uint(data: bytes) -> int:
     return int.from_bytes(data, "big")
 
 
@@ -86,4 +86,4 @@ def _checksum(parts: Sequence[bytes]) -> int:
     is congruent to the sum of its 16-bit words.
     """
     data = b"".join(parts)
-    return -_number(data + bytes(len(data) % 2)) % 0xFFFF
+    return -_read_uint(data + bytes(len(data) % 2)) % 0xFFFF

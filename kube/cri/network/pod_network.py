@@ -55,9 +55,9 @@ class PodNetwork:
         self._cidrs, self._pools = cidrs, pools
         self._gateways = tuple(str(ipaddress.ip_network(cidr)[1]) for cidr in cidrs)
 
-    async def addresses(self, sandbox_id: str) -> tuple[str, ...]:
+    async def get_sandbox_ips(self, sandbox_id: str) -> tuple[str, ...]:
         """Returns a sandbox's IPs, or an empty tuple if it is not attached."""
-        await self._start()
+        await self._ensure_initialized()
         return self._pods.get(sandbox_id, ())
 
     async def attach(
@@ -73,31 +73,31 @@ class PodNetwork:
 
         On failure, cleans up and raises RuntimeServiceError.
         """
-        name = _interface(sandbox_id)
+        name = _interface_name(sandbox_id)
         limits = (
-            bandwidth.limit(annotations, bandwidth.INGRESS, name),
-            bandwidth.limit(annotations, bandwidth.EGRESS, "eth0"),
+            bandwidth.build_tc_command(annotations, bandwidth.INGRESS, name),
+            bandwidth.build_tc_command(annotations, bandwidth.EGRESS, "eth0"),
         )
-        await self._start()
+        await self._ensure_initialized()
         if not self._pools:
             raise RuntimeServiceError("the node has no pod CIDR")
-        ips = self._pods[sandbox_id] = self._take_addresses()
-        link = links.Link(name, ips, self._gateways, sandbox_id)
+        ips = self._pods[sandbox_id] = self._allocate_ips()
+        link = links.VethLink(name, ips, self._gateways, sandbox_id)
         namespace = [f"netns add {sandbox_id}"] if make_namespace is None else []
         batches = (
             ("ip", (*namespace, *link.router_commands(sandbox_id))),
-            (f"ip -n {sandbox_id}", link.inner_commands()),
+            (f"ip -n {sandbox_id}", link.namespace_commands()),
             ("tc", limits[:1]),
             (f"tc -n {sandbox_id}", limits[1:]),
         )
-        script = "".join(_batch(program, commands) for program, commands in batches if any(commands))
+        script = "".join(_batch_command(program, commands) for program, commands in batches if any(commands))
         try:
             if make_namespace is not None:
                 await make_namespace()
             await self._machine.run("sh", "-e", stdin=script.encode())
             wanted = [port for port in ports if port.host_port]
             if wanted:
-                await self._set_ports(lambda table: host_ports.add(table, ips, wanted))
+                await self._update_host_ports(lambda table: host_ports.add_host_ports(table, ips, wanted))
         except BaseException:
             await asyncio.shield(self.detach(sandbox_id))
             raise
@@ -105,47 +105,49 @@ class PodNetwork:
 
     async def detach(self, sandbox_id: str) -> None:
         """Removes the pod's interfaces, namespace and host ports. Idempotent; unknown IDs are ignored."""
-        await self._start()
+        await self._ensure_initialized()
         ips = self._pods.get(sandbox_id)
         if ips is None:
             return
         if self._ports is not nftables.EMPTY:
-            await self._set_ports(lambda table: host_ports.remove(table, ips))
-        await self._remove((_interface(sandbox_id),), (sandbox_id,))
+            await self._update_host_ports(lambda table: host_ports.remove_host_ports(table, ips))
+        await self._delete_links_and_namespaces((_interface_name(sandbox_id),), (sandbox_id,))
         if self._pods.pop(sandbox_id, None) is not None:
             for pool, ip in zip(self._pools, ips, strict=True):
-                pool.give_back(ip)
+                pool.release(ip)
 
-    def _take_addresses(self) -> tuple[str, ...]:
+    def _allocate_ips(self) -> tuple[str, ...]:
         taken: list[str] = []
         try:
-            taken.extend(pool.take() for pool in self._pools)
+            taken.extend(pool.allocate() for pool in self._pools)
         except RuntimeServiceError:
             for pool, ip in zip(self._pools, taken, strict=False):
-                pool.give_back(ip)
+                pool.release(ip)
             raise
         return tuple(taken)
 
-    async def _set_ports(self, change: Callable[[nftables.Table], nftables.Table]) -> None:
+    async def _update_host_ports(self, change: Callable[[nftables.Table], nftables.Table]) -> None:
         async with self._lock:
             old = self._ports
             new = change(host_ports.EMPTY if old is nftables.EMPTY else old)
             if old is nftables.EMPTY:
-                commands = nftables.replacement(host_ports.NAME, new)
+                commands = nftables.replace_table_script(host_ports.NAME, new)
                 await self._machine.run("nft", "-f", "-", stdin=commands.encode())
                 await self._machine.run("sh", "-c", host_ports.SETUP)
-            elif commands := nftables.changes(host_ports.NAME, old, new):
+            elif commands := nftables.update_table_script(host_ports.NAME, old, new):
                 await self._machine.run("nft", "-f", "-", stdin=commands.encode())
             self._ports = new
 
-    async def _remove(self, interfaces: Iterable[str], namespaces: Iterable[str]) -> None:
+    async def _delete_links_and_namespaces(
+        self, interfaces: Iterable[str], namespaces: Iterable[str]
+    ) -> None:
         """Deletes the given interfaces and namespaces, ignoring those that don't exist."""
         commands = [f"link del {name}" for name in interfaces] + [f"netns del {name}" for name in namespaces]
         if commands:
             with suppress(MachineError):
                 await self._machine.run("ip", "-force", "-batch", "-", stdin="\n".join(commands).encode())
 
-    async def _start(self) -> None:
+    async def _ensure_initialized(self) -> None:
         """On first use, recovers the pods of a previous process and removes partially created ones."""
         async with self._lock:
             if self._is_ready or not self._cidrs:
@@ -154,25 +156,25 @@ class PodNetwork:
                 await self._on_range(self._cidrs)
             found = await self._machine.run("sh", "-e", stdin=_START.encode())
             listing, namespaces, ports = found.split(_SEPARATOR.encode())
-            aliases = links.aliases(listing)
+            aliases = links.parse_link_aliases(listing)
             pods = {name: alias for name, alias in aliases.items() if name.startswith(_PREFIX)}
             self._pods = {alias[0]: tuple(alias[1:]) for alias in pods.values() if alias}
             for number, pool in enumerate(self._pools):
-                pool.occupy([ips[number] for ips in self._pods.values()])
-            await self._remove(
+                pool.mark_allocated([ips[number] for ips in self._pods.values()])
+            await self._delete_links_and_namespaces(
                 [name for name, alias in pods.items() if not alias],
                 [name for name in namespaces.decode().split() if name not in self._pods],
             )
             if ports:
-                self._ports = host_ports.parse(ports)
+                self._ports = host_ports.parse_table(ports)
             self._is_ready = True
 
 
-def _interface(sandbox_id: str) -> str:
+def _interface_name(sandbox_id: str) -> str:
     """Returns the sandbox's veth name, truncated to the kernel's limit of 15 characters."""
     return f"{_PREFIX}{sandbox_id[:11]}"
 
 
-def _batch(program: str, commands: Iterable[str]) -> str:
+def _batch_command(program: str, commands: Iterable[str]) -> str:
     """Returns a shell command that runs ``ip`` or ``tc`` in batch mode."""
     return "\n".join((f"{program} -batch - <<END", *commands, "END\n"))

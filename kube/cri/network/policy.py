@@ -22,8 +22,8 @@ from kube.cri.network.policy_rules import (
     Family,
     PolicyPod,
     compile_policy,
-    family_of,
-    policy_pod,
+    ip_family,
+    to_policy_pod,
 )
 
 Key = tuple[str, str]
@@ -40,8 +40,8 @@ _LONGEST_NAME: Final = 200
 
 
 class PolicyTable:
-    """Tracks changes to pods, namespaces and policies incrementally. ``table`` returns the resulting nftables
-    rules.
+    """Tracks changes to pods, namespaces and policies incrementally. ``build_table`` returns the resulting
+    nftables rules.
 
     The cost of a change is proportional to the sets and the namespace that it affects. No pod is isolated
     until a policy exists.
@@ -52,7 +52,7 @@ class PolicyTable:
         self._families = families
         self._pods: dict[Key, PolicyPod] = {}
         self._local: dict[Key, tuple[str, tuple[str, ...]]] = {}
-        """Maps each pod on this node to its UID and the sandbox IPs passed to ``isolate``, if any."""
+        """Maps each pod on this node to its UID and the sandbox IPs passed to ``set_sandbox_ips``, if any."""
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._policies: dict[str, dict[str, CompiledPolicy]] = {}
         self._members: dict[AddressSet, dict[Key, tuple[str, ...]]] = {}
@@ -63,7 +63,7 @@ class PolicyTable:
     def has_policies(self) -> bool:
         return any(self._policies.values())
 
-    def selects(self, pod: Pod) -> bool:
+    def is_pod_selected(self, pod: Pod) -> bool:
         policies = self._policies.get(pod.metadata.namespace, {}).values()
         return any(policy.pods.matches(pod.metadata.labels) for policy in policies)
 
@@ -75,9 +75,9 @@ class PolicyTable:
             return  # stale update: a newer pod with this name has a sandbox
         if pod.spec.node_name == self._node:
             self._local[key] = uid, ips
-        self._put_pod(key, policy_pod(pod, ips))
+        self._put_pod(key, to_policy_pod(pod, ips))
 
-    def isolate(self, pod: Pod, ips: tuple[str, ...]) -> None:
+    def set_sandbox_ips(self, pod: Pod, ips: tuple[str, ...]) -> None:
         """Adds a local pod with the IPs of its new sandbox, before they appear in the pod's status.
 
         This puts the pod's rules in place before its first container starts.
@@ -97,7 +97,7 @@ class PolicyTable:
             self._namespaces[name] = labels
             for key, pod in self._pods.items():
                 if key[0] == name:
-                    self._select(key, pod)
+                    self._update_set_memberships(key, pod)
 
     def remove_namespace(self, name: str) -> None:
         self._namespaces.pop(name, None)
@@ -111,17 +111,17 @@ class PolicyTable:
                 continue
             self._members[wanted] = {}
             for key, pod in self._pods.items():
-                self._add_member(wanted, key, pod)
-        self._forget_chains(policy.metadata.namespace)
+                self._update_membership(wanted, key, pod)
+        self._invalidate_chains(policy.metadata.namespace)
 
     def remove_policy(self, namespace: str, name: str) -> None:
         named = self._policies.get(namespace, {})
         named.pop(name, None)
         if not named:
             self._policies.pop(namespace, None)
-        self._forget_chains(namespace)
+        self._invalidate_chains(namespace)
 
-    def table(self) -> Table:
+    def build_table(self) -> Table:
         """Builds the nftables table. Unchanged sets and chains are the same objects as in the previous result."""
         policies = [
             (namespace, name, policy)
@@ -132,20 +132,20 @@ class PolicyTable:
         for unused in [each for each in self._members if each not in needed]:
             del self._members[unused]
             self._sets.pop(unused, None)
-        sets = {wanted.name: self._set(wanted) for wanted in self._members}
+        sets = {wanted.name: self._get_nft_set(wanted) for wanted in self._members}
         chains = {
-            _chain(direction, namespace, name): Chain(rules)
+            _chain_name(direction, namespace, name): Chain(rules)
             for namespace, name, policy in policies
             for direction, rules in policy.rules.items()
         }
         verdicts: dict[tuple[Direction, Family], dict[str, str]] = {}
         for key in filter(self._pods.__contains__, self._local):
             pod = self._pods[key]
-            chains.update(self._pod_chains(key, pod))
+            chains.update(self._get_pod_chains(key, pod))
             for direction in _SIDES:
-                if (chain := _chain(f"{direction}-pod", *key)) in chains:
+                if (chain := _chain_name(f"{direction}-pod", *key)) in chains:
                     for ip in pod.ips:
-                        verdicts.setdefault((direction, family_of(ip)), {})[ip] = f"goto {chain}"
+                        verdicts.setdefault((direction, ip_family(ip)), {})[ip] = f"goto {chain}"
         for direction, (side, priority) in _SIDES.items():
             rules = ["ct state established,related accept"]
             for family in self._families:
@@ -163,18 +163,18 @@ class PolicyTable:
         self._chains.pop(key, None)
         if pod is not None:
             self._pods[key] = pod
-            self._select(key, pod)
+            self._update_set_memberships(key, pod)
             return
         del self._pods[key]
         for wanted, members in self._members.items():
             if members.pop(key, None) is not None:
                 self._sets.pop(wanted, None)
 
-    def _select(self, key: Key, pod: PolicyPod) -> None:
+    def _update_set_memberships(self, key: Key, pod: PolicyPod) -> None:
         for wanted in self._members:
-            self._add_member(wanted, key, pod)
+            self._update_membership(wanted, key, pod)
 
-    def _add_member(self, wanted: AddressSet, key: Key, pod: PolicyPod) -> None:
+    def _update_membership(self, wanted: AddressSet, key: Key, pod: PolicyPod) -> None:
         members = self._members[wanted]
         elements = tuple(wanted.elements(pod, self._namespaces.get(pod.namespace, EMPTY_MAP)))
         if elements != members.get(key, ()):
@@ -184,17 +184,17 @@ class PolicyTable:
             else:
                 del members[key]
 
-    def _set(self, wanted: AddressSet) -> Set:
+    def _get_nft_set(self, wanted: AddressSet) -> Set:
         if wanted not in self._sets:
             elements = {each: "" for members in self._members[wanted].values() for each in members}
             self._sets[wanted] = Set(wanted.type, elements)
         return self._sets[wanted]
 
-    def _forget_chains(self, namespace: str) -> None:
+    def _invalidate_chains(self, namespace: str) -> None:
         for key in [key for key in self._chains if key[0] == namespace]:
             del self._chains[key]
 
-    def _pod_chains(self, key: Key, pod: PolicyPod) -> dict[str, Chain]:
+    def _get_pod_chains(self, key: Key, pod: PolicyPod) -> dict[str, Chain]:
         """Returns a chain for each direction in which the pod is isolated. Each chain jumps to every policy
         that selects the pod.
         """
@@ -206,13 +206,13 @@ class PolicyTable:
                 asked = [name for name, policy in selecting if direction in policy.rules]
                 if asked:
                     other = "daddr" if direction == "egress" else "saddr"
-                    itself = (f"{family_of(ip)} {other} {ip} accept" for ip in pod.ips)
-                    jumps = (f"jump {_chain(direction, key[0], name)}" for name in asked)
-                    chains[_chain(f"{direction}-pod", *key)] = Chain((*itself, *jumps, "drop"))
+                    itself = (f"{ip_family(ip)} {other} {ip} accept" for ip in pod.ips)
+                    jumps = (f"jump {_chain_name(direction, key[0], name)}" for name in asked)
+                    chains[_chain_name(f"{direction}-pod", *key)] = Chain((*itself, *jumps, "drop"))
         return self._chains[key]
 
 
-def _chain(kind: str, namespace: str, name: str) -> str:
+def _chain_name(kind: str, namespace: str, name: str) -> str:
     """Returns a readable chain name that identifies the object, such as ``ingress/default/web``."""
     chain = f"{kind}/{namespace}/{name}"
     if len(chain) > _LONGEST_NAME:

@@ -13,9 +13,9 @@ import msgspec
 
 from kube.api.types.core_v1 import Pod
 from kube.api.types.networking_v1 import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
-from kube.api.validation.checks import parse_cidr, valid_ips
+from kube.api.validation.checks import normalize_ips, parse_cidr
 from kube.apimachinery.labels import Selector, from_stored_selector
-from kube.apimachinery.names import port_name
+from kube.apimachinery.names import check_port_name
 
 Direction = Literal["ingress", "egress"]
 Family = Literal["ip", "ip6"]
@@ -26,7 +26,7 @@ _EVERY_NAMESPACE: Final = Selector()
 _MAX_PORT: Final = 65535
 
 
-def family_of(address: str) -> Family:
+def ip_family(address: str) -> Family:
     return "ip6" if ":" in address else "ip"
 
 
@@ -39,12 +39,12 @@ class PolicyPod(msgspec.Struct, frozen=True):
     ports: tuple[tuple[str, str, int], ...]
 
 
-def policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
+def to_policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
     """Extracts the fields that policies depend on. ``ips``, if given, overrides the IPs in the pod's status.
 
     Returns None if no policy applies because the pod has terminated, has no IP yet, or uses the host network.
     """
-    ips = ips or valid_ips(each.ip for each in pod.status.pod_ips)
+    ips = ips or normalize_ips(each.ip for each in pod.status.pod_ips)
     if not ips or pod.spec.host_network or pod.status.phase in {"Succeeded", "Failed"}:
         return None
     sidecars = (each for each in pod.spec.init_containers if each.restart_policy == "Always")
@@ -79,7 +79,7 @@ class PeerSet(msgspec.Struct, frozen=True):
         if self.namespace not in {"", pod.namespace}:
             return
         if self.namespaces.matches(namespace) and self.pods.matches(pod.labels):
-            yield from (ip for ip in pod.ips if family_of(ip) == self.family)
+            yield from (ip for ip in pod.ips if ip_family(ip) == self.family)
 
 
 class PortSet(msgspec.Struct, frozen=True):
@@ -100,7 +100,7 @@ class PortSet(msgspec.Struct, frozen=True):
     def elements(self, pod: PolicyPod, _: Mapping[str, str]) -> Iterator[str]:
         for protocol, name, number in pod.ports:
             if (protocol, name) == (self.protocol, self.port):
-                yield from (f"{ip} . {number}" for ip in pod.ips if family_of(ip) == self.family)
+                yield from (f"{ip} . {number}" for ip in pod.ips if ip_family(ip) == self.family)
 
 
 AddressSet = PeerSet | PortSet
@@ -143,8 +143,8 @@ def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> Compi
         side = "saddr" if direction == "ingress" else "daddr"
         texts = []
         for peers, ports in entries:
-            for peer in _peers(peers, side, namespace, families) if peers else ALL:
-                for port in _ports(ports, families) if ports else ALL:
+            for peer in _compile_peers(peers, side, namespace, families) if peers else ALL:
+                for port in _compile_ports(ports, families) if ports else ALL:
                     if peer.family is None or port.family in {None, peer.family}:
                         texts.append(" ".join(filter(None, (peer.text, port.text, "accept"))))
                         sets.update(dict.fromkeys((*peer.sets, *port.sets)))
@@ -152,12 +152,12 @@ def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> Compi
     return CompiledPolicy(from_stored_selector(spec.pod_selector), rules, tuple(sets))
 
 
-def _peers(
+def _compile_peers(
     peers: Iterable[NetworkPolicyPeer], side: str, namespace: str, families: tuple[Family, ...]
 ) -> Iterator[Match]:
     for peer in peers:
         if peer.ip_block is not None:
-            yield from _ip_block(peer.ip_block, side)
+            yield from _compile_ip_block(peer.ip_block, side)
             continue
         pods = Selector() if peer.pod_selector is None else from_stored_selector(peer.pod_selector)
         within, namespaces = namespace, _EVERY_NAMESPACE
@@ -168,12 +168,12 @@ def _peers(
             yield Match(f"{family} {side} @{selected.name}", family, (selected,))
 
 
-def _ip_block(block: IPBlock, side: str) -> Iterator[Match]:
+def _compile_ip_block(block: IPBlock, side: str) -> Iterator[Match]:
     network = parse_cidr(block.cidr)
     networks: list[Any] = list(map(parse_cidr, block.except_))
     if network is None or any(type(each) is not type(network) for each in networks):
         return
-    family = family_of(block.cidr)
+    family = ip_family(block.cidr)
     text = f"{family} {side} {network}"
     if networks:
         excluded = ipaddress.collapse_addresses(networks)
@@ -181,7 +181,7 @@ def _ip_block(block: IPBlock, side: str) -> Iterator[Match]:
     yield Match(text, family)
 
 
-def _ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> Iterator[Match]:
+def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> Iterator[Match]:
     """Yields one match per protocol for numeric ports, and one match per named port and IP family."""
     ranges: dict[str, list[tuple[int, int]]] = {}
     for port in ports:
@@ -189,7 +189,7 @@ def _ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> 
         if protocol not in ("TCP", "UDP", "SCTP"):
             continue
         if isinstance(port.port, str):
-            for family in () if port_name(port.port) else families:
+            for family in () if check_port_name(port.port) else families:
                 named = PortSet(family, protocol, port.port)
                 text = f"{family} daddr . {protocol.lower()} dport @{named.name}"
                 yield Match(text, family, (named,))
@@ -200,12 +200,12 @@ def _ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> 
                 ranges.setdefault(protocol, []).append((first, last))
     for protocol, numbers in ranges.items():
         merged = ", ".join(
-            f"{first}-{last}" if first < last else str(first) for first, last in _merged(numbers)
+            f"{first}-{last}" if first < last else str(first) for first, last in _merge_ranges(numbers)
         )
         yield Match(f"{protocol.lower()} dport {{ {merged} }}")
 
 
-def _merged(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+def _merge_ranges(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
     """Merges overlapping port ranges, because nftables rejects overlaps."""
     merged: list[tuple[int, int]] = []
     for first, last in sorted(ranges):

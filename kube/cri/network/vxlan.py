@@ -14,13 +14,13 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
-from kube.base.child_process import output_of
+from kube.base.child_process import communicate_or_kill
 from kube.cri.machine import Machine, MachineError
-from kube.cri.network.links import unreachable
+from kube.cri.network.links import unreachable_route_command
 
 PORT: Final = 8472
 """The Linux default VXLAN port, which Flannel also uses. All VNIs share it."""
-LARGEST_NUMBER: Final = (1 << 24) - 1
+MAX_VNI: Final = (1 << 24) - 1
 _TEXT: Final = re.compile(r"([0-9a-f.:]+) id (\d{1,8})")
 DEVICE: Final = "hosts"
 """The router's interface for packets to other hosts."""
@@ -48,7 +48,7 @@ _PATH_MTU: Final = {4: (socket.IPPROTO_IP, 14), 6: (socket.IPPROTO_IPV6, 24)}
 """The Linux socket option that returns a connected socket's path MTU, for each IP version."""
 
 
-class Host(NamedTuple):
+class TunnelEndpoint(NamedTuple):
     """A process's VXLAN tunnel endpoint: its host's IP and its VNI."""
 
     ip: str
@@ -62,7 +62,7 @@ class Host(NamedTuple):
         """Parses ``IP id VNI``. Returns None if the string is invalid."""
         found = _TEXT.fullmatch(text)
         with suppress(ValueError):
-            if found is not None and 0 < int(found[2]) <= LARGEST_NUMBER:
+            if found is not None and 0 < int(found[2]) <= MAX_VNI:
                 return cls(str(ipaddress.ip_address(found[1])), int(found[2]))
         return None
 
@@ -71,7 +71,7 @@ class Host(NamedTuple):
         return sha256(str(self).encode()).hexdigest()[:10]
 
     @property
-    def hardware(self) -> str:
+    def mac_address(self) -> str:
         """The MAC address of the interface."""
         return ":".join(("0a", *(self._digest[i : i + 2] for i in range(0, 10, 2))))
 
@@ -83,62 +83,64 @@ class Host(NamedTuple):
         return str(ipaddress.IPv6Address((0xFE80 << 112) + int(self._digest, 16)))
 
 
-class Tunnels:
+class VxlanTunnels:
     """The routes from one router to the routers of other hosts. The VXLAN interface is created with the first route."""
 
-    def __init__(self, router: Machine, own: Host) -> None:
+    def __init__(self, router: Machine, own: TunnelEndpoint) -> None:
         self.own = own
         self._router = router
-        self._routes: Mapping[str, Host] = {}
+        self._routes: Mapping[str, TunnelEndpoint] = {}
 
-    async def lead(self, routes: Mapping[str, Host]) -> None:
+    async def set_routes(self, routes: Mapping[str, TunnelEndpoint]) -> None:
         """Replaces all routes to other hosts with ``routes``. Raises MachineError, after which the next call
         sets all routes again.
         """
         old, self._routes = self._routes, {}
         if not routes and not old:
             return
-        await self._make_interface(next(iter(routes.values()), self.own))
+        await self._ensure_interface(next(iter(routes.values()), self.own))
         hosts, gone = set(routes.values()), set(old.values()) - set(routes.values())
-        await self._batch("bridge", (f"fdb replace {_entry(host)}" for host in hosts))
+        await self._run_batch("bridge", (f"fdb replace {_fdb_entry(host)}" for host in hosts))
         changes = [
-            f"neigh replace {host.gateway} lladdr {host.hardware} nud permanent dev {DEVICE}"
+            f"neigh replace {host.gateway} lladdr {host.mac_address} nud permanent dev {DEVICE}"
             for host in hosts
         ]
         changes += [
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        changes += map(unreachable, routes)  # remains after the nodes are deleted
-        await self._batch("ip", changes)
+        changes += map(unreachable_route_command, routes)  # remains after the nodes are deleted
+        await self._run_batch("ip", changes)
         with suppress(MachineError):  # some entries may already be deleted
-            await self._batch("ip", (f"route del {cidr} dev {DEVICE}" for cidr in old.keys() - routes.keys()))
-            await self._batch("ip", (f"neigh del {host.gateway} dev {DEVICE}" for host in gone))
-            await self._batch("bridge", (f"fdb del {_entry(host)}" for host in gone))
+            await self._run_batch(
+                "ip", (f"route del {cidr} dev {DEVICE}" for cidr in old.keys() - routes.keys())
+            )
+            await self._run_batch("ip", (f"neigh del {host.gateway} dev {DEVICE}" for host in gone))
+            await self._run_batch("bridge", (f"fdb del {_fdb_entry(host)}" for host in gone))
         self._routes = routes
 
-    async def _make_interface(self, other: Host) -> None:
+    async def _ensure_interface(self, other: TunnelEndpoint) -> None:
         with suppress(MachineError):
             await self._router.run("ip", "link", "show", "vxlan")
             return
-        own, mtu = self.own, _mtu(other.ip)
+        own, mtu = self.own, _get_tunnel_mtu(other.ip)
         command = (
             f"ip link add vxlan netns {self._router.netns} mtu {mtu} "
             f"type vxlan id {own.number} local {own.ip} dstport {PORT} nolearning"
         )
         await _run_on_host(*command.split())
-        await self._batch("ip", (_SWITCH.format(device=DEVICE, hardware=own.hardware, mtu=mtu),))
+        await self._run_batch("ip", (_SWITCH.format(device=DEVICE, hardware=own.mac_address, mtu=mtu),))
 
-    async def _batch(self, program: str, commands: Iterable[str]) -> None:
+    async def _run_batch(self, program: str, commands: Iterable[str]) -> None:
         if lines := "\n".join(commands):
             await self._router.run(program, "-force", "-batch", "-", stdin=lines.encode())
 
 
-def _entry(host: Host) -> str:
-    return f"{host.hardware} dev vxlan dst {host.ip} vni {host.number}"
+def _fdb_entry(host: TunnelEndpoint) -> str:
+    return f"{host.mac_address} dev vxlan dst {host.ip} vni {host.number}"
 
 
-def _mtu(ip: str) -> int:
+def _get_tunnel_mtu(ip: str) -> int:
     """Returns the largest packet size that fits in one VXLAN packet to a host."""
     version = ipaddress.ip_address(ip).version
     with socket.socket(socket.AF_INET6 if version == 6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
@@ -152,6 +154,6 @@ def _mtu(ip: str) -> int:
 async def _run_on_host(*command: str) -> None:
     """Runs a command on the host. On failure, raises MachineError with the last line of stderr."""
     process = await asyncio.create_subprocess_exec(*command, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
-    _, errors = await output_of(process)
+    _, errors = await communicate_or_kill(process)
     if process.returncode:
         raise MachineError(errors.decode(errors="replace").strip().rpartition("\n")[2])

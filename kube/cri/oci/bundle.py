@@ -4,7 +4,7 @@ import platform
 from pathlib import Path
 
 from kube.base.clock import Clock
-from kube.cri.host.cgroups import is_unified
+from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.images.image_root import ImageRoot
 from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus
 from kube.cri.linux import NamespaceMode
@@ -13,21 +13,27 @@ from kube.cri.oci import image_files, specifications
 from kube.cri.oci.devices import container_devices
 from kube.cri.oci.profiles import apparmor_profile, seccomp_profile
 from kube.cri.oci.records import ContainerRecord, SandboxRecord
-from kube.cri.oci.sandbox import Sandboxes
-from kube.cri.oci.spec import CAPABILITIES, Place, container_capabilities, runtime_spec, stop_signal
+from kube.cri.oci.sandbox import SandboxManager
+from kube.cri.oci.spec import (
+    CAPABILITIES,
+    HostContext,
+    build_runtime_spec,
+    container_capabilities,
+    stop_signal,
+)
 from kube.cri.oci.user_namespace import root_path
-from kube.cri.oci.users import container_user
+from kube.cri.oci.users import resolve_container_user
 
 
-class Bundler:
+class BundleWriter:
     """Writes OCI bundles. ``folder`` has a subdirectory for each container."""
 
-    def __init__(self, machine: Machine, shared: Sandboxes, clock: Clock, folder: Path) -> None:
+    def __init__(self, machine: Machine, shared: SandboxManager, clock: Clock, folder: Path) -> None:
         self._machine = machine
         self._shared = shared
         self._clock = clock
         self._folder = folder
-        self._capabilities, self._lowest_oom_score = own_rights(machine)
+        self._capabilities, self._lowest_oom_score = get_process_privileges(machine)
 
     def write(
         self,
@@ -44,30 +50,30 @@ class Bundler:
         """
         pod, sandbox_id = sandbox.config, sandbox.status.id
         context = config.linux.security_context
-        root = self._machine.path(self._folder.resolve() / container_id / "rootfs")
+        root = self._machine.resolve_path(self._folder.resolve() / container_id / "rootfs")
         passwd, group = (image_files.read_text(root, path) for path in ("/etc/passwd", "/etc/group"))
-        user = container_user(context, image.config.user, passwd, group)
-        namespaces = dict(self._shared.namespaces(sandbox_id, pod))
+        user = resolve_container_user(context, image.config.user, passwd, group)
+        namespaces = dict(self._shared.shared_namespaces(sandbox_id, pod))
         if context.namespace_options.pid is NamespaceMode.TARGET:
             namespaces["pid"] = f"/proc/{target_pid}/ns/pid"
         parent = pod.linux.cgroup_parent or self._machine.cgroup
         capabilities = container_capabilities(config, self._capabilities)
-        place = Place(
+        place = HostContext(
             hostname=pod.hostname or self._machine.name,
-            rootfs=root_path(container_id, self._shared.users(sandbox_id, pod)),
+            rootfs=root_path(container_id, self._shared.get_user_namespace(sandbox_id, pod)),
             namespaces=namespaces,
-            files=tuple(self._shared.files(sandbox_id, pod, readonly=context.readonly_rootfs)),
+            files=tuple(self._shared.shared_mounts(sandbox_id, pod, readonly=context.readonly_rootfs)),
             cgroup=f"{parent}/{container_id}" if self._machine.is_root else "",
             capabilities=capabilities,
             lowest_oom_score=self._lowest_oom_score,
             devices=container_devices(config),
             seccomp=seccomp_profile(context, platform.machine(), capabilities),
             apparmor=apparmor_profile(context),
-            is_unified=is_unified(),
+            is_unified=is_cgroup_v2(),
         )
-        spec = runtime_spec(config, image.config, user, place)
+        spec = build_runtime_spec(config, image.config, user, place)
         link = self._folder / container_id / specifications.CONFIG
-        specifications.write(self._machine, container_id, link.name, spec, link)
+        specifications.write_spec(self._machine, container_id, link.name, spec, link)
         status = ContainerStatus(
             id=container_id,
             name=config.name,
@@ -85,7 +91,7 @@ class Bundler:
         return ContainerRecord(sandbox_id, config, status, spec["process"], place.cgroup, signal)
 
 
-def own_rights(machine: Machine) -> tuple[tuple[str, ...], int]:
+def get_process_privileges(machine: Machine) -> tuple[tuple[str, ...], int]:
     """Returns the capabilities that this process can grant to containers, and the lowest oom_score_adj that
     it can set.
     """

@@ -7,7 +7,7 @@ from typing import Final
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.host import cgroups as host
-from kube.cri.host.cgroups import is_unified
+from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.interface import ContainerStatus
 from kube.cri.stats import ContainerStats, CpuUsage, DiskIo, MemoryUsage, PsiData, PsiStats, SwapUsage
 
@@ -15,15 +15,15 @@ _DISKS: Final = Path("/sys/dev/block")
 _IO: Final = ("reads", "writes", "read_bytes", "written_bytes")
 
 
-def pressure_of(cgroup: str) -> Mapping[str, PsiStats]:
+def read_cgroup_pressure(cgroup: str) -> Mapping[str, PsiStats]:
     """Returns a cgroup's pressure stall information. The result is empty with cgroup v1, which does not track it."""
-    return pressure(host.ROOT / cgroup.lstrip("/"), ".pressure") if is_unified() else EMPTY_MAP
+    return read_pressure_files(host.ROOT / cgroup.lstrip("/"), ".pressure") if is_cgroup_v2() else EMPTY_MAP
 
 
-def oom_kills(cgroup: str) -> int:
+def count_oom_kills(cgroup: str) -> int:
     """Returns how many of the cgroup's processes the OOM killer has killed."""
-    file = "memory.events" if is_unified() else "memory.oom_control"
-    return _fields("memory", cgroup, file).get("oom_kill", 0)
+    file = "memory.events" if is_cgroup_v2() else "memory.oom_control"
+    return _read_key_values("memory", cgroup, file).get("oom_kill", 0)
 
 
 def container_stats(cgroup: str, status: ContainerStatus, now: float) -> ContainerStats:
@@ -34,18 +34,18 @@ def container_stats(cgroup: str, status: ContainerStatus, now: float) -> Contain
         cpu=cpu_usage(cgroup, now),
         memory=memory_usage(cgroup, now),
         swap=swap_usage(cgroup, now),
-        pressure=pressure_of(cgroup),
+        pressure=read_cgroup_pressure(cgroup),
         disks=disk_io(cgroup),
     )
 
 
 def cpu_usage(cgroup: str, now: float) -> CpuUsage:
-    found = _fields("cpu", cgroup, "cpu.stat")
+    found = _read_key_values("cpu", cgroup, "cpu.stat")
     used: int | None
-    if is_unified():
+    if is_cgroup_v2():
         used, throttled = (found.get(name, 0) * 1000 for name in ("usage_usec", "throttled_usec"))
     else:
-        used, throttled = _number("cpuacct", cgroup, "cpuacct.usage"), found.get("throttled_time", 0)
+        used, throttled = _read_int("cpuacct", cgroup, "cpuacct.usage"), found.get("throttled_time", 0)
     periods = found.get("nr_periods")
     if not periods:  # there is no limit
         return CpuUsage(now, used)
@@ -53,15 +53,15 @@ def cpu_usage(cgroup: str, now: float) -> CpuUsage:
 
 
 def memory_usage(cgroup: str, now: float) -> MemoryUsage:
-    fields = _fields("memory", cgroup, "memory.stat")
-    if is_unified():
+    fields = _read_key_values("memory", cgroup, "memory.stat")
+    if is_cgroup_v2():
         names = ("memory.current", "memory.max", "inactive_file", "anon", "pgfault", "pgmajfault", "file")
     else:
         names = (
             *("memory.usage_in_bytes", "memory.limit_in_bytes"),
             *("total_inactive_file", "total_rss", "total_pgfault", "total_pgmajfault", "total_cache"),
         )
-    usage, limit = (_number("memory", cgroup, name) for name in names[:2])
+    usage, limit = (_read_int("memory", cgroup, name) for name in names[:2])
     inactive, resident, faults, major, cache = (fields.get(name, 0) for name in names[2:])
     working_set = max((usage or 0) - inactive, 0)
     return MemoryUsage(
@@ -78,40 +78,40 @@ def memory_usage(cgroup: str, now: float) -> MemoryUsage:
 
 def swap_usage(cgroup: str, now: float) -> SwapUsage | None:
     """Returns the swap usage, or None if swap accounting is disabled."""
-    if is_unified():
-        usage, limit = (_number("", cgroup, f"memory.swap.{name}") for name in ("current", "max"))
+    if is_cgroup_v2():
+        usage, limit = (_read_int("", cgroup, f"memory.swap.{name}") for name in ("current", "max"))
     else:
-        usage, limit = (_swap_of_both(cgroup, kind) for kind in ("usage", "limit"))
+        usage, limit = (_read_v1_swap(cgroup, kind) for kind in ("usage", "limit"))
     if usage is None:
         return None
     return SwapUsage(now, max(limit - usage, 0) if limit is not None else None, usage)
 
 
-def _swap_of_both(cgroup: str, kind: str) -> int | None:
+def _read_v1_swap(cgroup: str, kind: str) -> int | None:
     """Returns the cgroup v1 swap usage or limit, computed as memory+swap minus memory. Returns None if swap
     accounting is disabled or there is no limit.
     """
-    memory, both = (_number("memory", cgroup, f"memory.{of}{kind}_in_bytes") for of in ("", "memsw."))
+    memory, both = (_read_int("memory", cgroup, f"memory.{of}{kind}_in_bytes") for of in ("", "memsw."))
     return None if memory is None or both is None or both >= 2**62 else max(both - memory, 0)
 
 
 def disk_io(cgroup: str) -> tuple[DiskIo, ...]:
     """Returns the cgroup's I/O counters for each disk."""
     found: dict[str, dict[str, int]] = {}
-    if is_unified():
-        for words in _lines("", cgroup, "io.stat"):
+    if is_cgroup_v2():
+        for words in _read_lines("", cgroup, "io.stat"):
             counts = dict(word.split("=") for word in words if "=" in word)
             names = ("rios", "wios", "rbytes", "wbytes")
             found[words[0]] = dict(zip(_IO, (int(counts.get(name, 0)) for name in names), strict=True))
     else:
         for file, fields in (("io_serviced", _IO[:2]), ("io_service_bytes", _IO[2:])):
-            for words in _lines("blkio", cgroup, f"blkio.throttle.{file}_recursive"):
+            for words in _read_lines("blkio", cgroup, f"blkio.throttle.{file}_recursive"):
                 if len(words) == 3 and words[1] in {"Read", "Write"}:
                     found.setdefault(words[0], {})[fields[words[1] == "Write"]] = int(words[2])
-    return tuple(DiskIo(_device(number), **counts) for number, counts in found.items())
+    return tuple(DiskIo(_device_path(number), **counts) for number, counts in found.items())
 
 
-def _device(number: str) -> str:
+def _device_path(number: str) -> str:
     """Returns the device path for a major:minor number such as ``8:0``."""
     try:
         return f"/dev/{(_DISKS / number).readlink().name}"
@@ -119,17 +119,19 @@ def _device(number: str) -> str:
         return number
 
 
-def pressure(folder: Path, ending: str = "") -> Mapping[str, PsiStats]:
+def read_pressure_files(folder: Path, ending: str = "") -> Mapping[str, PsiStats]:
     """Reads Pressure Stall Information from the ``cpu``, ``memory`` and ``io`` files in a directory."""
     found = {}
     for resource in ("cpu", "memory", "io"):
         with suppress(OSError, ValueError, TypeError):
             lines = (folder / f"{resource}{ending}").read_text().splitlines()
-            found[resource] = PsiStats(**{kind: _psi_data(words) for kind, *words in map(str.split, lines)})
+            found[resource] = PsiStats(
+                **{kind: _parse_psi_line(words) for kind, *words in map(str.split, lines)}
+            )
     return found
 
 
-def _psi_data(words: list[str]) -> PsiData:
+def _parse_psi_line(words: list[str]) -> PsiData:
     """Parses ``avg10=0.00 avg60=0.00 avg300=0.00 total=0``."""
     values = dict(word.split("=") for word in words)
     averages = (float(values[f"avg{seconds}"]) for seconds in (10, 60, 300))
@@ -137,28 +139,28 @@ def _psi_data(words: list[str]) -> PsiData:
 
 
 def process_count(cgroup: str) -> int | None:
-    return _number("pids", cgroup, "pids.current")
+    return _read_int("pids", cgroup, "pids.current")
 
 
-def _file(controller: str, cgroup: str, name: str) -> Path:
-    return host.ROOT / ("" if is_unified() else controller) / cgroup.lstrip("/") / name
+def _cgroup_file_path(controller: str, cgroup: str, name: str) -> Path:
+    return host.ROOT / ("" if is_cgroup_v2() else controller) / cgroup.lstrip("/") / name
 
 
-def _lines(controller: str, cgroup: str, name: str) -> list[list[str]]:
+def _read_lines(controller: str, cgroup: str, name: str) -> list[list[str]]:
     """Returns each line of a cgroup file split into words, or an empty list if the file is missing."""
     try:
-        return [line.split() for line in _file(controller, cgroup, name).read_text().splitlines()]
+        return [line.split() for line in _cgroup_file_path(controller, cgroup, name).read_text().splitlines()]
     except OSError:
         return []
 
 
-def _number(controller: str, cgroup: str, name: str) -> int | None:
+def _read_int(controller: str, cgroup: str, name: str) -> int | None:
     """Returns the integer in a cgroup file, or None if the file is missing or the value is unlimited."""
     with suppress(OSError, ValueError):
-        return int(_file(controller, cgroup, name).read_text())
+        return int(_cgroup_file_path(controller, cgroup, name).read_text())
     return None
 
 
-def _fields(controller: str, cgroup: str, name: str) -> dict[str, int]:
+def _read_key_values(controller: str, cgroup: str, name: str) -> dict[str, int]:
     """Parses a cgroup file of "name value" lines. Returns an empty dict if the file is missing."""
-    return {words[0]: int(words[1]) for words in _lines(controller, cgroup, name) if len(words) == 2}
+    return {words[0]: int(words[1]) for words in _read_lines(controller, cgroup, name) if len(words) == 2}

@@ -15,7 +15,7 @@ from tempfile import TemporaryFile
 from typing import Final
 
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.local_sockets import answer_pipe, connect
+from kube.cri.local_sockets import connect_unix_socket, open_reply_pipe
 from kube.cri.machine import Machine
 
 SEARCH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -28,7 +28,7 @@ class Conmon:
         self._machine = machine
         self._engine = engine
 
-    async def create(
+    async def create_container(
         self,
         container_id: str,
         bundle: Path,
@@ -47,12 +47,12 @@ class Conmon:
             ["--stdin"] * has_input + ["--terminal"] * has_terminal + ["--leave-stdin-open"] * (not once)
         )
         command = (
-            *self._command(container_id, bundle, f"k8s-file:{log}" if log else "none"),
+            *self._build_command(container_id, bundle, f"k8s-file:{log}" if log else "none"),
             *("--persist-dir", str(bundle), "--no-sync-log", *options),
         )
-        async with answer_pipe() as (answers, sync):
+        async with open_reply_pipe() as (answers, sync):
             errors = await self._start(command, {"_OCI_SYNCPIPE": sync})
-            return await _answer(answers, errors, bundle)
+            return await _read_started_pid(answers, errors, bundle)
 
     async def exec(self, container_id: str, folder: Path, talk: Callable[[socket], Awaitable[None]]) -> int:
         """Runs the process defined in ``folder/process.json`` with a terminal, and returns its exit code.
@@ -60,27 +60,27 @@ class Conmon:
         ``talk`` relays terminal data over a connection to conmon until the process exits.
         """
         command = (
-            *self._command(container_id, folder, "none"),
+            *self._build_command(container_id, folder, "none"),
             *("--exec", "--exec-attach", "--exec-process-spec", str(folder / "process.json")),
             *("--terminal", "--stdin", "--leave-stdin-open"),
         )
         start, go = os.pipe()
         try:
-            async with answer_pipe() as (answers, sync), answer_pipe() as (ready, attach):
+            async with open_reply_pipe() as (answers, sync), open_reply_pipe() as (ready, attach):
                 os.write(go, b"+")  # let conmon open its socket
                 pipes = {"_OCI_SYNCPIPE": sync, "_OCI_ATTACHPIPE": attach, "_OCI_STARTPIPE": start}
                 errors = await self._start(command, pipes)
                 if not await ready.readline():
                     raise RuntimeServiceError(last_line(errors) or "conmon has exited")
-                with connect(folder / "attach") as connection:
+                with connect_unix_socket(folder / "attach") as connection:
                     os.write(go, b"+")  # the client is attached, so let the process start
-                    await _answer(answers, errors, folder)
+                    await _read_started_pid(answers, errors, folder)
                     await talk(connection)
                     return int(json.loads(await answers.readline(), strict=False)["data"])
         finally:
             os.close(go)
 
-    def _command(self, container_id: str, bundle: Path, log: str) -> tuple[str, ...]:
+    def _build_command(self, container_id: str, bundle: Path, log: str) -> tuple[str, ...]:
         program, *options = self._engine
         return (
             *("conmon", "--api-version", "1", "--cid", container_id, "--cuuid", container_id),
@@ -132,9 +132,9 @@ class ConmonWatch:
         except OSError:  # conmon has already exited
             self._call = self._loop.call_soon(ended)
         else:
-            self._loop.add_reader(self._file, self._notice)
+            self._loop.add_reader(self._file, self._on_conmon_exit)
 
-    def _notice(self) -> None:
+    def _on_conmon_exit(self) -> None:
         self.close()
         self._ended()
 
@@ -149,19 +149,19 @@ class ConmonWatch:
 
 
 def reopen_log(bundle: Path) -> None:
-    _control(bundle, "2 0 0")
+    _send_control_message(bundle, "2 0 0")
 
 
 def resize_terminal(folder: Path, width: int, height: int) -> None:
-    _control(folder, f"1 {height} {width}")
+    _send_control_message(folder, f"1 {height} {width}")
 
 
-def _control(folder: Path, message: str) -> None:
+def _send_control_message(folder: Path, message: str) -> None:
     with (folder / "ctl").open("wb", buffering=0) as fifo:
         fifo.write(f"{message}\n".encode())
 
 
-async def _answer(answers: asyncio.StreamReader, errors: bytes, bundle: Path) -> int:
+async def _read_started_pid(answers: asyncio.StreamReader, errors: bytes, bundle: Path) -> int:
     """Returns the PID of the process that conmon started. Raises RuntimeServiceError with the engine's message."""
     given = json.loads(await answers.readline() or b'{"data": -1}', strict=False)
     if given["data"] >= 0:

@@ -58,43 +58,43 @@ class Container:
         return self.record.status.state
 
     @property
-    def _shares_processes(self) -> bool:
+    def _shares_pid_namespace(self) -> bool:
         return self.record.config.linux.security_context.namespace_options.pid is not NamespaceMode.CONTAINER
 
-    def follow(self) -> None:
+    def start_monitoring(self) -> None:
         """Watches conmon and reads the exit code when it exits."""
-        self._watch = ConmonWatch(self.bundle, self._notice_end)
+        self._watch = ConmonWatch(self.bundle, self._on_conmon_exit)
 
-    def unfollow(self) -> None:
+    def stop_monitoring(self) -> None:
         if self._watch is not None:
             self._watch.close()
             self._watch = None
 
-    def _notice_end(self) -> None:
-        if not self.read_exit():
-            self._tasks.start(self._lose(), name=f"end {self.id}")
-        elif self._shares_processes:
+    def _on_conmon_exit(self) -> None:
+        if not self.read_exit_code():
+            self._tasks.start(self._handle_lost_conmon(), name=f"end {self.id}")
+        elif self._shares_pid_namespace:
             # In a shared PID namespace, the kernel does not kill the container's remaining processes.
             self._tasks.start(self.kill(), name=f"end {self.id}")
 
-    def read_exit(self) -> bool:
+    def read_exit_code(self) -> bool:
         """Read the exit code that conmon has written. Returns False if conmon has not written it yet."""
         file, cgroup = self.bundle / "exit", self.record.cgroup
         try:
             code, at = int(file.read_text()), file.stat().st_mtime
         except (OSError, ValueError):
             return False
-        is_oom = bool(cgroup) and cgroups.oom_kills(cgroup) > 0
-        self.finish(code, "OOMKilled" if is_oom else "Error" if code else "Completed", at=at)
+        is_oom = bool(cgroup) and cgroups.count_oom_kills(cgroup) > 0
+        self.mark_exited(code, "OOMKilled" if is_oom else "Error" if code else "Completed", at=at)
         return True
 
-    async def _lose(self) -> None:
+    async def _handle_lost_conmon(self) -> None:
         """Kills a container whose conmon has died, because its log and exit code would be lost. containerd
         does the same when it loses a shim.
         """
         await self.kill()
         if not self.exited.is_set():
-            self.finish(_KILLED_EXIT, "Error")
+            self.mark_exited(_KILLED_EXIT, "Error")
 
     async def stop(self, seconds: float) -> None:
         """Sends the stop signal, then kills the container if it does not exit in time. Raises
@@ -102,13 +102,13 @@ class Container:
         """
         if seconds > 0:
             await self.engine.kill(self.id, self.record.stop_signal)
-            if await self._has_exited(seconds):
+            if await self._wait_for_exit(seconds):
                 return
         await self.kill()
-        if not await self._has_exited(_KILL_SECONDS):
+        if not await self._wait_for_exit(_KILL_SECONDS):
             raise RuntimeServiceError(f'failed to kill container "{self.id}": context deadline exceeded')
 
-    async def _has_exited(self, seconds: float) -> bool:
+    async def _wait_for_exit(self, seconds: float) -> bool:
         try:
             async with asyncio.timeout(seconds):
                 await self.exited.wait()
@@ -120,11 +120,11 @@ class Container:
         """Sends SIGKILL to every process in the container's cgroup. If the container has its own PID
         namespace, killing its init process is enough.
         """
-        everything = bool(self.record.cgroup) and self._shares_processes
+        everything = bool(self.record.cgroup) and self._shares_pid_namespace
         await self.engine.kill(self.id, "KILL", everything=everything)
 
-    def finish(self, code: int, reason: str, message: str = "", at: float = 0.0) -> None:
-        self.unfollow()
+    def mark_exited(self, code: int, reason: str, message: str = "", at: float = 0.0) -> None:
+        self.stop_monitoring()
         self.record.status = replace(
             self.record.status,
             state=ContainerState.EXITED,
@@ -142,6 +142,6 @@ class Container:
         last saved state.
         """
         try:
-            records.save(self.bundle, self.record)
+            records.save_record(self.bundle, self.record)
         except OSError as error:
             _LOG.warning("the state of a container can't be saved", container=self.id, error=str(error))

@@ -24,23 +24,28 @@ from kube.cri.interface import (
 from kube.cri.linux import LinuxContainerResources
 from kube.cri.machine import Machine, MachineError
 from kube.cri.oci import host_images, records, specifications
-from kube.cri.oci.bundle import Bundler
+from kube.cri.oci.bundle import BundleWriter
 from kube.cri.oci.conmon import reopen_log
 from kube.cri.oci.container import Container
 from kube.cri.oci.engine import Engine
 from kube.cri.oci.exec_sync import exec_sync
-from kube.cri.oci.records import ContainerRecord, SandboxRecord, file_errors
-from kube.cri.oci.rootfs import copy_volumes, make_folders, mount_images, mount_rootfs
-from kube.cri.oci.sandbox import Sandboxes
-from kube.cri.oci.spec import resources_spec
-from kube.cri.oci.user_namespace import mapped_volumes, mount_for_users
+from kube.cri.oci.records import ContainerRecord, SandboxRecord, translate_os_errors
+from kube.cri.oci.rootfs import (
+    copy_declared_volumes,
+    create_missing_mount_sources,
+    mount_image_volumes,
+    mount_rootfs,
+)
+from kube.cri.oci.sandbox import SandboxManager
+from kube.cri.oci.spec import build_resources_spec
+from kube.cri.oci.user_namespace import mount_idmapped, prepare_idmapped_volumes
 
 _LOG: Final = get_logger(__name__)
 _UNKNOWN_EXIT: Final = 255
 _START_ERROR: Final = 128
 
 
-class Containers:
+class ContainerManager:
     """The containers of one node. ``engines`` maps each runtime handler to its engine, with "" as the
     default. ``folder`` holds the bundles, and ``sandboxes`` maps IDs to sandbox records. ``new_id`` generates
     container IDs. ``on_exit`` is called when a container exits.
@@ -55,7 +60,7 @@ class Containers:
         engines: Mapping[str, Engine],
         images: RootFileSystems,
         *,
-        shared: Sandboxes,
+        shared: SandboxManager,
         sandboxes: Mapping[str, SandboxRecord],
         clock: Clock,
         folder: Path,
@@ -71,29 +76,31 @@ class Containers:
         self._new_id = new_id
         self._on_exit = on_exit
         self._shared = shared
-        self._bundler = Bundler(machine, shared, clock, folder)
+        self._bundler = BundleWriter(machine, shared, clock, folder)
         self._containers: dict[str, Container] = {}
         self._tasks = TaskOwner("containers")
 
     async def start(self, *, is_new: bool) -> None:
         """Recovers the containers of the previous process. If the machine ``is_new``, they have all exited."""
         self.folder.mkdir(mode=0o700, exist_ok=True)
-        for container_id, record in records.load(self.folder, ContainerRecord):
+        for container_id, record in records.load_records(self.folder, ContainerRecord):
             if record is None or record.sandbox_id not in self._sandboxes:
-                await self._discard(container_id, self._engines[""])
+                await self._delete_container(container_id, self._engines[""])
                 continue
-            container = self._add(record)
+            container = self._add_container(record)
             if record.process:  # rewrite an old-format record without this field
                 container.save()
-            record.process = specifications.process_of(self._machine, container.bundle)
+            record.process = specifications.load_process_spec(self._machine, container.bundle)
             was_starting = container.state is ContainerState.CREATED and (container.bundle / "pid").exists()
             if container.state is ContainerState.RUNNING and not is_new:
-                container.follow()
-            elif was_starting or (container.state is ContainerState.RUNNING and not container.read_exit()):
+                container.start_monitoring()
+            elif was_starting or (
+                container.state is ContainerState.RUNNING and not container.read_exit_code()
+            ):
                 await container.kill()
-                container.finish(_UNKNOWN_EXIT, "Unknown")
+                container.mark_exited(_UNKNOWN_EXIT, "Unknown")
 
-    def _add(self, record: ContainerRecord) -> Container:
+    def _add_container(self, record: ContainerRecord) -> Container:
         folder = self.folder / record.status.id
         engine = self._engines[self._sandboxes[record.sandbox_id].handler]
         made = Container(record, folder, engine, clock=self._clock, tasks=self._tasks, on_exit=self._on_exit)
@@ -103,33 +110,33 @@ class Containers:
     async def aclose(self) -> None:
         """Stops monitoring the containers and leaves them running."""
         for container in self._containers.values():
-            container.unfollow()
+            container.stop_monitoring()
         await self._tasks.aclose()
 
-    async def forget_all(self) -> None:
+    async def release_all_images(self) -> None:
         """Releases the images of all containers and forgets them. The containers and their directories must
         already be deleted.
         """
         await asyncio.gather(*map(self._images.release, self._containers))
         self._containers.clear()
 
-    def container(self, container_id: str) -> Container:
+    def get_container(self, container_id: str) -> Container:
         """Returns a container by ID. Raises NotFoundError."""
         container = self._containers.get(container_id)
         if container is None:
             raise NotFoundError(f"there is no container {container_id}")
         return container
 
-    def of_sandboxes(self, sandbox_ids: Collection[str]) -> tuple[ContainerRecord, ...]:
+    def records_for_sandboxes(self, sandbox_ids: Collection[str]) -> tuple[ContainerRecord, ...]:
         return tuple(
             each.record for each in self._containers.values() if each.record.sandbox_id in sandbox_ids
         )
 
-    def process(
+    def build_exec_spec(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
         """Returns the OCI process spec for executing a command in a running container."""
-        container = self.container(container_id)
+        container = self.get_container(container_id)
         if container.state is not ContainerState.RUNNING:
             raise RuntimeServiceError(f"container is in {container.state.value} state")
         return {**container.record.process, "args": list(command), "terminal": terminal}
@@ -149,55 +156,59 @@ class Containers:
         folder = self.folder / container_id
         target = config.linux.security_context.namespace_options.target_id
         try:
-            with file_errors():
+            with translate_os_errors():
                 folder.mkdir(mode=0o700)
                 image = await self._images.rootfs(config.image_ref, container_id)
-                config = await mount_images(self._machine, self._images, folder, config)
-                await make_folders(self._machine, config.mounts)
-                users, given = self._shared.users(sandbox_id, sandbox.config), config
+                config = await mount_image_volumes(self._machine, self._images, folder, config)
+                await create_missing_mount_sources(self._machine, config.mounts)
+                users, given = self._shared.get_user_namespace(sandbox_id, sandbox.config), config
                 if config.image_ref.startswith(host_images.PREFIX):
                     if users is not None:
                         raise RuntimeServiceError("a host image can't run with hostUsers: false")
-                    await host_images.mount_host(self._machine, folder, config, image.config)
+                    await host_images.mount_host_rootfs(self._machine, folder, config, image.config)
                 elif users is None:
                     await mount_rootfs(self._machine, folder, image.layers)
                 else:
-                    config = mapped_volumes(self._machine, folder, config)
+                    config = prepare_idmapped_volumes(self._machine, folder, config)
                     pairs = zip(given.mounts, config.mounts, strict=True)
                     volumes = [(old.host_path, new.host_path) for old, new in pairs if old is not new]
-                    await mount_for_users(self._machine, folder, image.layers, users, volumes)
-                config = await copy_volumes(self._machine, folder, image.config.volumes, config)
+                    await mount_idmapped(self._machine, folder, image.layers, users, volumes)
+                config = await copy_declared_volumes(self._machine, folder, image.config.volumes, config)
                 record = self._bundler.write(
-                    container_id, sandbox, config, image, self.container(target).record.pid if target else 0
+                    container_id,
+                    sandbox,
+                    config,
+                    image,
+                    self.get_container(target).record.pid if target else 0,
                 )
-                records.save(folder, record)
+                records.save_record(folder, record)
         except BaseException:
-            undo = self._undo(container_id, self._engines[sandbox.handler])
+            undo = self._roll_back_creation(container_id, self._engines[sandbox.handler])
             await self._tasks.start(undo, name=f"undo {container_id}")
             raise
-        self._add(record)
+        self._add_container(record)
         return container_id
 
-    async def _undo(self, container_id: str, engine: Engine) -> None:
+    async def _roll_back_creation(self, container_id: str, engine: Engine) -> None:
         try:
-            await self._discard(container_id, engine)
+            await self._delete_container(container_id, engine)
         except MachineError as error:
             _LOG.warning("a container that was not created could not be removed", error=str(error))
 
-    async def _discard(self, container_id: str, engine: Engine) -> None:
+    async def _delete_container(self, container_id: str, engine: Engine) -> None:
         await engine.remove(container_id)
         await self._images.release(container_id)
 
     async def start_container(self, container_id: str) -> None:
-        container = self.container(container_id)
+        container = self.get_container(container_id)
         record, engine = container.record, container.engine
         if container.state is not ContainerState.CREATED:
             raise RuntimeServiceError(f"container {container_id} is in {container.state.value} state")
         try:
-            with file_errors():
+            with translate_os_errors():
                 if record.status.log_path:
                     Path(record.status.log_path).parent.mkdir(parents=True, exist_ok=True)
-                record.pid = await engine.conmon.create(
+                record.pid = await engine.conmon.create_container(
                     container_id,
                     container.bundle,
                     record.status.log_path,
@@ -209,11 +220,11 @@ class Containers:
                 await engine.run("start", container_id)
         except RuntimeServiceError as error:
             message = f"failed to create task: {error}"
-            container.finish(_START_ERROR, "StartError", message)
+            container.mark_exited(_START_ERROR, "StartError", message)
             raise RuntimeServiceError(message) from None
         record.status = replace(record.status, state=ContainerState.RUNNING, started_at=started_at)
         container.save()
-        container.follow()
+        container.start_monitoring()
 
     async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
         container = self._containers.get(container_id)
@@ -224,23 +235,23 @@ class Containers:
         container = self._containers.get(container_id)
         if container is not None:
             await self.stop_container(container_id, 0)
-            await self._discard(container_id, container.engine)
+            await self._delete_container(container_id, container.engine)
             self._containers.pop(container_id, None)
 
     async def update_container_resources(self, container_id: str, resources: LinuxContainerResources) -> None:
-        container = self.container(container_id)
+        container = self.get_container(container_id)
         if container.record.cgroup and container.state is ContainerState.RUNNING:
-            limits = msgspec.json.encode(resources_spec(resources))
+            limits = msgspec.json.encode(build_resources_spec(resources))
             await container.engine.run("update", "--resources", "-", container_id, stdin=limits)
         container.record.status = replace(container.record.status, resources=resources)
         container.save()
 
     async def reopen_container_log(self, container_id: str) -> None:
-        container = self.container(container_id)
+        container = self.get_container(container_id)
         if container.state is not ContainerState.RUNNING:
             raise RuntimeServiceError("container is not running")
         reopen_log(container.bundle)
 
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
-        process = self.process(container_id, cmd)
-        return await exec_sync(self.container(container_id).engine, container_id, process, timeout)
+        process = self.build_exec_spec(container_id, cmd)
+        return await exec_sync(self.get_container(container_id).engine, container_id, process, timeout)

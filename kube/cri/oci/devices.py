@@ -27,8 +27,10 @@ def container_devices(config: ContainerConfig) -> tuple[tuple[dict[str, Any], st
     found: dict[str, tuple[dict[str, Any], str]] = {}
     for device in wanted:
         try:
-            for path, place in _files(Path(device.host_path).resolve(strict=True), device.container_path):
-                found.setdefault(place, (_described(path, place), device.permissions))
+            for path, place in _walk_devices(
+                Path(device.host_path).resolve(strict=True), device.container_path
+            ):
+                found.setdefault(place, (_to_oci_device(path, place), device.permissions))
         except (OSError, KeyError) as error:
             why = (
                 "not a device node" if isinstance(error, KeyError) else os.strerror(error.errno or 0).lower()
@@ -37,7 +39,7 @@ def container_devices(config: ContainerConfig) -> tuple[tuple[dict[str, Any], st
     return tuple(found.values())
 
 
-def _files(path: Path, place: str) -> Iterator[tuple[Path, str]]:
+def _walk_devices(path: Path, place: str) -> Iterator[tuple[Path, str]]:
     """Yields (host path, container path) for the device at ``path``, or for all devices under it if it is a
     directory.
     """
@@ -47,10 +49,10 @@ def _files(path: Path, place: str) -> Iterator[tuple[Path, str]]:
     for each in path.iterdir():
         is_device = stat.S_IFMT(each.lstat().st_mode) in _KINDS
         if each.name not in _SKIPPED and (is_device or (each.is_dir() and not each.is_symlink())):
-            yield from _files(each, f"{place}/{each.name}")
+            yield from _walk_devices(each, f"{place}/{each.name}")
 
 
-def _described(path: Path, place: str) -> dict[str, Any]:
+def _to_oci_device(path: Path, place: str) -> dict[str, Any]:
     """Returns the OCI device entry for a file. Raises KeyError if the file is not a device."""
     status = path.stat()
     return {

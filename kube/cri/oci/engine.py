@@ -88,7 +88,7 @@ class Engine:
 
         ``talk`` relays the process's input and output until EOF.
         """
-        with self._exec_folder(container_id, process) as folder:
+        with self._temporary_exec_dir(container_id, process) as folder:
             log = folder / "log"
             running = await self._machine.spawn(
                 *(*self._command, "--log", str(log), "exec", "--process", str(folder / "process.json")),
@@ -106,7 +106,7 @@ class Engine:
                     kill_group(running.pid)
                 await running.wait()
                 raise
-            if code and (words := _content(log)):
+            if code and (words := _read_if_exists(log)):
                 raise RuntimeServiceError(f"failed to exec in container: {last_line(words)}")
             return code
 
@@ -119,7 +119,7 @@ class Engine:
         """Runs a process with a terminal and returns its exit code. ``talk`` receives a connection to conmon
         and conmon's control directory.
         """
-        with self._exec_folder(container_id, process) as folder:
+        with self._temporary_exec_dir(container_id, process) as folder:
             try:
                 return await self.conmon.exec(container_id, folder, lambda client: talk(client, folder))
             except RuntimeServiceError as error:
@@ -129,21 +129,23 @@ class Engine:
                 raise
 
     @contextmanager
-    def _exec_folder(self, container_id: str, process: Mapping[str, Any]) -> Iterator[Path]:
+    def _temporary_exec_dir(self, container_id: str, process: Mapping[str, Any]) -> Iterator[Path]:
         folder = self._containers / container_id / f"exec-{next(self._numbers)}"
         folder.mkdir()
         with ExitStack() as stack:
             stack.callback(shutil.rmtree, folder, ignore_errors=True)
             link = folder / "process.json"
-            file = specifications.write(self._machine, container_id, f"{folder.name}.json", process, link)
+            file = specifications.write_spec(
+                self._machine, container_id, f"{folder.name}.json", process, link
+            )
             stack.callback(file.unlink, missing_ok=True)
             yield folder
 
     async def _kill_process(self, folder: Path) -> None:
-        if number := _content(folder / "pid").decode():
+        if number := _read_if_exists(folder / "pid").decode():
             with suppress(MachineError):
                 await self._machine.run("kill", "-KILL", number)
 
 
-def _content(path: Path) -> bytes:
+def _read_if_exists(path: Path) -> bytes:
     return path.read_bytes() if path.exists() else b""

@@ -10,7 +10,7 @@ from kube.cri.oci.engine import Engine
 
 _MAX_OUTPUT: Final = 16 * 1024 * 1024
 """Output beyond this size is dropped, as in containerd."""
-_PIECE: Final = 64 * 1024
+_CHUNK_SIZE: Final = 64 * 1024
 
 
 async def exec_sync(
@@ -19,14 +19,14 @@ async def exec_sync(
     """Runs a process and collects its output. Raises ExecTimeoutError after ``seconds``; 0 means no timeout."""
     output, errors = bytearray(), bytearray()
 
-    async def collect(running: Process) -> None:
+    async def collect_output(running: Process) -> None:
         assert running.stdout is not None
         assert running.stderr is not None
-        await asyncio.gather(_read(running.stdout, output), _read(running.stderr, errors))
+        await asyncio.gather(_read_limited(running.stdout, output), _read_limited(running.stderr, errors))
 
     try:
         async with asyncio.timeout(seconds or None):
-            code = await engine.exec(container_id, process, collect)
+            code = await engine.exec(container_id, process, collect_output)
     except TimeoutError:
         raise ExecTimeoutError(
             f"failed to exec in container: timeout {seconds:g}s exceeded: context deadline exceeded"
@@ -34,6 +34,6 @@ async def exec_sync(
     return ExecSyncResponse(bytes(output), bytes(errors), code)
 
 
-async def _read(stream: asyncio.StreamReader, into: bytearray) -> None:
-    while data := await stream.read(_PIECE):
+async def _read_limited(stream: asyncio.StreamReader, into: bytearray) -> None:
+    while data := await stream.read(_CHUNK_SIZE):
         into += data[: _MAX_OUTPUT - len(into)]

@@ -6,7 +6,7 @@ _NETWORKED: Final = frozenset({"9p", "nfs", "nfs4", "virtiofs", "zfs"})
 _SYSTEM: Final = ("/boot", "/dev", "/etc", "/proc", "/run", "/snap", "/sys")
 
 
-def other_file_systems(mountinfo: str) -> tuple[str, ...]:
+def find_data_mount_points(mountinfo: str) -> tuple[str, ...]:
     """Returns the top-level mount points of local and network disks, such as ``/home``. ``mountinfo`` is the
     content of ``/proc/self/mountinfo``.
     """

@@ -20,8 +20,8 @@ from kube.cri.interface import (
 )
 from kube.cri.machine import Machine
 from kube.cri.oci import host_root
-from kube.cri.oci.host_files import other_file_systems
-from kube.cri.oci.rootfs import HOST, overlay_option
+from kube.cri.oci.host_files import find_data_mount_points
+from kube.cri.oci.rootfs import HOST, overlay_options_suffix
 from kube.cri.stats import ImageFsInfo
 
 PREFIX: Final = "host-image://"
@@ -30,11 +30,11 @@ INHERITED: Final = ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG
 """The only environment variables that containers get from this process. Others may hold credentials."""
 
 
-class Images(ImageService, RootFileSystems, Protocol):
+class MountableImageService(ImageService, RootFileSystems, Protocol):
     """An image service that also provides root file systems for the runtime to mount."""
 
 
-class HostImages:
+class HostImageService:
     """Implements Images. Serves images that match ``rules`` from the host, unless ``has_program`` returns
     true for them, and delegates the rest to ``others``.
     """
@@ -42,25 +42,27 @@ class HostImages:
     def __init__(
         self,
         rules: Sequence[HostImageRule],
-        others: Images,
+        others: MountableImageService,
         has_program: Callable[[str], object] = lambda _: False,
     ) -> None:
         self._rules = rules
         self._others = others
         self._has_program = has_program
-        self._environment = tuple(f"{name}={value}" for name, value in environment(os.environ).items())
+        self._environment = tuple(
+            f"{name}={value}" for name, value in host_image_environment(os.environ).items()
+        )
         self._working_dir = str(Path.cwd())
 
-    def _find(self, name: str) -> Image | None:
+    def _find_host_image(self, name: str) -> Image | None:
         if find_host_image(self._rules, name) is None or self._has_program(name):
             return None
         return Image(id=PREFIX + name)
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
-        return self._find(spec.image) or await self._others.image_status(spec)
+        return self._find_host_image(spec.image) or await self._others.image_status(spec)
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:
-        return self._find(spec.image) or await self._others.pull_image(spec, auth)
+        return self._find_host_image(spec.image) or await self._others.pull_image(spec, auth)
 
     async def list_images(self) -> tuple[Image, ...]:
         return await self._others.list_images()
@@ -85,7 +87,7 @@ class HostImages:
         await self._others.release(holder)
 
 
-def environment(host: Mapping[str, str]) -> dict[str, str]:
+def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
     """Returns the environment variables for a host image. An activated virtual environment takes precedence
     over this process's own, because ``kube`` may have been installed with pipx.
     """
@@ -102,7 +104,9 @@ def environment(host: Mapping[str, str]) -> dict[str, str]:
     return variables | {"HOME": host_root.HOME}
 
 
-async def mount_host(machine: Machine, bundle: Path, config: ContainerConfig, image: ImageConfig) -> None:
+async def mount_host_rootfs(
+    machine: Machine, bundle: Path, config: ContainerConfig, image: ImageConfig
+) -> None:
     """Mounts the host's files at ``rootfs`` in the bundle. Raises RuntimeServiceError."""
     if not (config.command or config.args or image.entrypoint):
         raise RuntimeServiceError(
@@ -114,9 +118,9 @@ async def mount_host(machine: Machine, bundle: Path, config: ContainerConfig, im
     python = Path(variables["PATH"].partition(os.pathsep)[0], "python3")
     code = [*(each for paths in places for each in paths if each.startswith("/")), str(python)]
     mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # procfs does not block
-    plan: host_root.Plan = {
+    plan: host_root.MountPlan = {
         "mountinfo": mountinfo,
-        "disks": list(other_file_systems(mountinfo)),
+        "disks": list(find_data_mount_points(mountinfo)),
         "code": [*code, image.working_dir],
         "targets": {
             config.working_dir or image.working_dir: "/",
@@ -124,7 +128,7 @@ async def mount_host(machine: Machine, bundle: Path, config: ContainerConfig, im
             "/etc/resolv.conf": os.devnull,
             **{mount.container_path: mount.host_path for mount in config.mounts},
         },
-        "options": overlay_option(machine),
+        "options": overlay_options_suffix(machine),
         "readonly": config.linux.security_context.readonly_rootfs,
     }
     program = (sys.executable, "-I", "-S", host_root.__file__)

@@ -1,7 +1,7 @@
 """Mounts the root file system for a host image: the host's files, with all writes kept in memory.
 
 This module runs as a script in the node's namespaces, with the container's bundle as working directory. It
-reads a ``Plan`` as JSON from stdin.
+reads a ``MountPlan`` as JSON from stdin.
 
 A single overlay on ``/`` does not work in a user namespace. The kernel rejects an overlay on a directory that
 contains a host mount, so such directories are rebuilt entry by entry. It also rejects writes to directories
@@ -30,7 +30,7 @@ _DETACH: Final = 2
 _LIBC: Final = ctypes.CDLL(None, use_errno=True) if sys.platform == "linux" else None
 
 
-class Plan(TypedDict):
+class MountPlan(TypedDict):
     mountinfo: str
     """The host's ``/proc/self/mountinfo``, which does not include the node's own mounts."""
     disks: list[str]
@@ -43,8 +43,8 @@ class Plan(TypedDict):
     readonly: bool
 
 
-class _Builder:
-    def __init__(self, bundle: Path, plan: Plan) -> None:
+class _RootfsBuilder:
+    def __init__(self, bundle: Path, plan: MountPlan) -> None:
         self._plan = plan
         self._root = bundle / "rootfs"
         self._scratch = bundle / "upper"
@@ -54,8 +54,8 @@ class _Builder:
             Path(os.fsdecode(os.fsencode(line.split()[4]).decode("unicode_escape").encode("latin-1")))
             for line in plan["mountinfo"].splitlines()
         }
-        self._targets = {_resolved(path): source for path, source in plan["targets"].items()}
-        code = set(map(_resolved, plan["code"]))
+        self._targets = {_resolve_path(path): source for path, source in plan["targets"].items()}
+        code = set(map(_resolve_path, plan["code"]))
         self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # it never raises
         self._shown = set(map(Path, plan["disks"])) | (self._mounts & self._open)
         self._writable = sorted(self._open.union(_TEMPORARY, *(path.parents for path in self._targets)))
@@ -66,22 +66,22 @@ class _Builder:
             _mount("tmpfs", folder, "tmpfs", 0, "mode=755")
             _mount("none", folder, "", _PRIVATE)
         for entry in _ROOT.iterdir():
-            self._show(entry)
-        self._create(Path(HOME), 0o777)
+            self._expose_entry(entry)
+        self._create_if_missing(Path(HOME), 0o777)
         for path, source in self._targets.items():
             with suppress(OSError):  # the engine retries and reports a clearer error
-                self._create(path, 0o755 if Path(source).is_dir() else None)
+                self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
         if self._plan["readonly"]:  # the engine remounts only the root as read-only
             for place in self._overlays:
                 _make_read_only(place)
-        _call("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep the tmpfs alive
+        _call_libc("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep the tmpfs alive
 
-    def _place(self, path: Path) -> Path:
+    def _path_in_rootfs(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
 
-    def _show(self, path: Path) -> None:
+    def _expose_entry(self, path: Path) -> None:
         """Recreates a host file, symlink or directory in the container's tmpfs root."""
-        place = self._place(path)
+        place = self._path_in_rootfs(path)
         # The entry may be deleted concurrently. An unreadable entry is left empty or omitted.
         with suppress(FileNotFoundError, PermissionError):
             mode = path.lstat().st_mode
@@ -91,54 +91,54 @@ class _Builder:
                 place.touch()
                 _bind_read_only(path, place)
             elif stat.S_ISDIR(mode):
-                self._copy_folder(path, place)
+                self._create_matching_directory(path, place)
                 if path not in _EMPTY and os.access(path, os.X_OK):
-                    self._show_folder(path)
+                    self._expose_directory(path)
 
-    def _show_folder(self, path: Path) -> None:
+    def _expose_directory(self, path: Path) -> None:
         inner = sorted(each for each in self._mounts if path in each.parents)
         try:
-            self._overlay(path)
+            self._mount_overlay(path)
         except OSError:
             if not inner:  # overlayfs does not support this file system
-                _bind_read_only(path, self._place(path))
+                _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():
-                self._show(entry)
+                self._expose_entry(entry)
             return
         # An overlay does not include nested mounts, so mount them separately.
         shown = [each for each in inner if each in self._shown and each.is_dir()]
         for each in shown:
             if not any(parent in shown for parent in each.parents):
-                self._create(each, 0o755)
-                self._show_folder(each)
+                self._create_if_missing(each, 0o755)
+                self._expose_directory(each)
 
-    def _overlay(self, path: Path) -> None:
+    def _mount_overlay(self, path: Path) -> None:
         own = self._scratch / str(next(self._numbers))
         (own / "work").mkdir(parents=True)
-        self._copy_folder(path, own / "upper")
+        self._create_matching_directory(path, own / "upper")
         for folder in self._writable:
             if path in folder.parents and os.path.isdir(folder):  # noqa: PTH112  # it never raises
-                self._copy_folder(folder, own / "upper" / folder.relative_to(path))
+                self._create_matching_directory(folder, own / "upper" / folder.relative_to(path))
         os.chdir(own)
         lower = os.open(path, os.O_RDONLY)  # a path in the mount options would need escaping
         try:
             options = f"lowerdir=/proc/self/fd/{lower},upperdir=upper,workdir=work{self._plan['options']}"
-            _mount("overlay", self._place(path), "overlay", 0, options)
+            _mount("overlay", self._path_in_rootfs(path), "overlay", 0, options)
         finally:
             os.close(lower)
-        self._overlays.append(self._place(path))
+        self._overlays.append(self._path_in_rootfs(path))
 
-    def _copy_folder(self, path: Path, place: Path) -> None:
+    def _create_matching_directory(self, path: Path, place: Path) -> None:
         found = path.stat()
         place.mkdir(parents=True, exist_ok=True)
         with suppress(OSError):  # if the owner is unmapped, the container's root owns it
             os.chown(place, found.st_uid, found.st_gid)
         place.chmod(stat.S_IMODE(found.st_mode) | (0o055 if path in self._open else 0))
 
-    def _create(self, path: Path, mode: int | None) -> None:
+    def _create_if_missing(self, path: Path, mode: int | None) -> None:
         """Creates a missing path: a directory with ``mode``, or an empty file if ``mode`` is None."""
-        place = self._place(path)
+        place = self._path_in_rootfs(path)
         if place == place.resolve() and not place.exists():  # a symlink could point to the host's real files
             place.parent.mkdir(parents=True, exist_ok=True)
             if mode is None:
@@ -148,11 +148,11 @@ class _Builder:
                 place.chmod(mode)
 
 
-def _resolved(path: str) -> Path:
+def _resolve_path(path: str) -> Path:
     return Path(os.path.realpath(_ROOT / path))
 
 
-def _call(name: str, *arguments: object) -> None:
+def _call_libc(name: str, *arguments: object) -> None:
     """Call a function of the C library. Raises OSError."""
     if getattr(_LIBC, name)(*arguments) != 0:
         number = ctypes.get_errno()
@@ -161,7 +161,7 @@ def _call(name: str, *arguments: object) -> None:
 
 def _mount(source: Path | str, target: Path, kind: str, flags: int, options: str = "") -> None:
     paths = map(os.fsencode, (source, target, kind))
-    _call("mount", *paths, ctypes.c_ulong(flags), options.encode() or None)
+    _call_libc("mount", *paths, ctypes.c_ulong(flags), options.encode() or None)
 
 
 def _bind_read_only(path: Path, place: Path) -> None:
@@ -169,7 +169,7 @@ def _bind_read_only(path: Path, place: Path) -> None:
     try:
         _make_read_only(place)
     except OSError:
-        _call("umount2", os.fsencode(place), _DETACH)
+        _call_libc("umount2", os.fsencode(place), _DETACH)
         raise
 
 
@@ -180,7 +180,7 @@ def _make_read_only(place: Path) -> None:
 def main() -> None:
     os.umask(0o022)
     try:
-        _Builder(Path.cwd(), json.load(sys.stdin)).build()
+        _RootfsBuilder(Path.cwd(), json.load(sys.stdin)).build()
     except OSError as error:
         sys.exit(f"failed to mount the files of the host: {error}")
 

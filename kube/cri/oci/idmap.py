@@ -14,7 +14,7 @@ from typing import Final
 _OPEN_TREE: Final = 428
 _MOVE_MOUNT: Final = 429
 _MOUNT_SETATTR: Final = 442
-_HERE: Final = -100
+_AT_FDCWD: Final = -100
 _EMPTY_PATH: Final = 0x1000
 _CLONE: Final = 0x1
 _MAP_IDS: Final = 0x10_0000
@@ -27,17 +27,17 @@ def main() -> None:
     with Path(namespace).open("rb") as users:
         attributes = struct.pack("4Q", _MAP_IDS, 0, 0, users.fileno())
         for source, place in zip(pairs[::2], pairs[1::2], strict=True):
-            tree = _call(source, _OPEN_TREE, _HERE, os.fsencode(source), _CLONE)
+            tree = _syscall_or_exit(source, _OPEN_TREE, _AT_FDCWD, os.fsencode(source), _CLONE)
             try:
-                _call(source, _MOUNT_SETATTR, tree, b"", _EMPTY_PATH, attributes, len(attributes))
+                _syscall_or_exit(source, _MOUNT_SETATTR, tree, b"", _EMPTY_PATH, attributes, len(attributes))
             except SystemExit:
                 # Linux before 6.3 can't ID-map a tmpfs. Most Secrets and tokens are world-readable anyway.
                 if not source.startswith(_SECRETS):
                     raise
-            _call(place, _MOVE_MOUNT, tree, b"", _HERE, os.fsencode(place), _FROM_EMPTY_PATH)
+            _syscall_or_exit(place, _MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(place), _FROM_EMPTY_PATH)
 
 
-def _call(path: str, number: int, *arguments: int | bytes) -> int:
+def _syscall_or_exit(path: str, number: int, *arguments: int | bytes) -> int:
     """Makes a system call by number (these numbers are the same on all architectures). Exits with an error
     message if it fails.
     """

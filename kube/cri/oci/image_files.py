@@ -18,7 +18,7 @@ _MAX_FILE: Final = 10 << 20
 _MAX_LINKS: Final = 255
 
 
-def resolve(root: Path, path: str) -> Path:
+def resolve_in_root(root: Path, path: str) -> Path:
     """Resolves symlinks in a path as if ``root`` were ``/``. The result need not exist. Raises OSError."""
     found, links = root, 0
     left = path.split("/")
@@ -39,18 +39,18 @@ def resolve(root: Path, path: str) -> Path:
 
 def read_text(root: Path, path: str) -> str:
     """Returns the content of a small file, or an empty string if it does not exist. Raises OSError."""
-    found = resolve(root, path)
+    found = resolve_in_root(root, path)
     if not found.is_file():
         return ""
     with found.open(encoding="utf-8", errors="replace") as file:
         return file.read(_MAX_FILE)
 
 
-def fill_volume(root: Path, path: str, target: Path) -> None:
+def populate_volume(root: Path, path: str, target: Path) -> None:
     """Copies a directory from the image, preserving owners and modes. If the image lacks it, creates an empty
     volume with the same owner as the image's root directory.
     """
-    source = resolve(root, path)
+    source = resolve_in_root(root, path)
     target.parent.mkdir(exist_ok=True)
     if source.exists():
         command = ("cp", "-aT", "--", source, target)
@@ -66,7 +66,7 @@ def main() -> None:
     root, *pairs = sys.argv[1:]
     for path, target in zip(pairs[::2], pairs[1::2], strict=True):
         try:
-            fill_volume(Path(root), path, Path(target))
+            populate_volume(Path(root), path, Path(target))
         except subprocess.CalledProcessError as error:
             sys.exit(f"failed to copy the image's VOLUME {path}: {' '.join(error.stderr.splitlines()[:1])}")
         except OSError as error:

@@ -10,9 +10,9 @@ from typing import Final
 
 import msgspec
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.cri.host import programs
-from kube.cri.host.cgroups import is_unified
+from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.images.image_root import ImageConfig
 from kube.cri.images.store import ImageStore
 from kube.cri.interface import ContainerConfig, ImageService, Mount, RuntimeService, RuntimeServiceError
@@ -20,14 +20,14 @@ from kube.cri.linux import LinuxContainerUser
 from kube.cri.machine import Machine
 from kube.cri.network.pod_network import PodNetwork
 from kube.cri.node_runtime import TRIAL_LIMITS, NodeOptions, NodeRuntime
-from kube.cri.oci.bundle import own_rights
+from kube.cri.oci.bundle import get_process_privileges
 from kube.cri.oci.conmon import SEARCH, ConmonWatch
-from kube.cri.oci.containers import Containers
+from kube.cri.oci.containers import ContainerManager
 from kube.cri.oci.engine import Engine, find_engines
-from kube.cri.oci.host_images import HostImages, Images
-from kube.cri.oci.rootfs import overlay_option
+from kube.cri.oci.host_images import HostImageService, MountableImageService
+from kube.cri.oci.rootfs import overlay_options_suffix
 from kube.cri.oci.runtime import OciRuntime
-from kube.cri.oci.spec import Place, container_capabilities, runtime_spec
+from kube.cri.oci.spec import HostContext, build_runtime_spec, container_capabilities
 from kube.cri.oci.streams import OciStreams
 from kube.cri.streaming import StreamingService
 
@@ -51,9 +51,9 @@ class OciNode:
     def __init__(
         self,
         options: NodeOptions,
-        images: Images,
+        images: MountableImageService,
         name: str = "oci",
-        make_containers: Callable[..., Containers] = Containers,
+        make_containers: Callable[..., ContainerManager] = ContainerManager,
     ) -> None:
         self._network = options.network
         self._number = options.number
@@ -61,13 +61,13 @@ class OciNode:
         self.machine = Machine(
             options.name, options.root / "machine", lasting=options.lasting, within=options.network.router
         )
-        pods = PodNetwork(self.machine, self._route)
+        pods = PodNetwork(self.machine, self._route_pod_cidrs)
         self._runtime = OciRuntime(
             self.machine,
             images,
             pods,
             options.clock,
-            Chance.system(),
+            SeededRandom.system(),
             name=name,
             make_containers=make_containers,
         )
@@ -80,13 +80,13 @@ class OciNode:
         self.resolv_conf = options.network.resolv_conf
         self._ips: tuple[str, ...] = ()
 
-    def _route(self, pod_cidrs: tuple[str, ...]) -> Awaitable[None]:
-        return self._network.route(pod_cidrs, self._ips)
+    def _route_pod_cidrs(self, pod_cidrs: tuple[str, ...]) -> Awaitable[None]:
+        return self._network.route_pod_cidrs(pod_cidrs, self._ips)
 
     async def start(self) -> None:
         is_new = await self.machine.start()
         try:
-            self._ips = await self._network.connect(self.machine, self._number)
+            self._ips = await self._network.connect_node(self.machine, self._number)
             self.node_ip = self._ips[0]
             await self._runtime.start(is_new=is_new)
         except BaseException:
@@ -97,7 +97,7 @@ class OciNode:
         await self._streams.aclose()
         await self._runtime.aclose()
         if self._is_lasting:
-            self.machine.leave()
+            self.machine.disconnect()
         else:
             try:
                 if self.machine.is_running:
@@ -108,46 +108,57 @@ class OciNode:
 
 def make(options: NodeOptions) -> NodeRuntime:
     store = ImageStore(options.images, options.registries, options.clock)
-    return OciNode(options, HostImages(options.host_images, store) if options.host_images else store)
+    return OciNode(options, HostImageService(options.host_images, store) if options.host_images else store)
 
 
 async def trial(folder: Path, *, in_memory: bool = False) -> str:
     """Runs a test container and returns the engine's name and version. With ``in_memory``, the writable layer
     is on a tmpfs instead of in ``folder``.
     """
-    programs.require(programs.missing("conmon", programs.ENGINE, path=SEARCH))
+    programs.require_programs(programs.find_missing_programs("conmon", programs.ENGINE, path=SEARCH))
     name, path = next(iter(find_engines().items()))
     machine = Machine("trial", folder)
     await machine.start()
     try:
         engine = Engine(machine, path, folder)
-        await _run_container(machine, engine, in_memory=in_memory)
+        await _run_test_container(machine, engine, in_memory=in_memory)
         return f"{name} {await engine.version()}"
     finally:
         await machine.close()
 
 
-async def _run_container(machine: Machine, engine: Engine, *, in_memory: bool) -> None:
+async def _run_test_container(machine: Machine, engine: Engine, *, in_memory: bool) -> None:
     """Runs the host's ``true`` in a container whose bundle is the machine's directory. Raises RuntimeServiceError."""
-    capabilities, lowest_oom_score = own_rights(machine)
+    capabilities, lowest_oom_score = get_process_privileges(machine)
     config = ContainerConfig(
-        name="trial", image="", image_ref="", command=("true",), mounts=_programs(), linux=TRIAL_LIMITS
+        name="trial",
+        image="",
+        image_ref="",
+        command=("true",),
+        mounts=_host_program_mounts(),
+        linux=TRIAL_LIMITS,
     )
-    place = Place(
+    place = HostContext(
         hostname="trial",
         rootfs="rootfs",
         namespaces={},
         cgroup=f"{machine.cgroup}/trial" if machine.is_root else "",
         capabilities=container_capabilities(config, capabilities),
         lowest_oom_score=lowest_oom_score,
-        is_unified=is_unified(),
+        is_unified=is_cgroup_v2(),
     )
-    spec = msgspec.json.encode(runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place))
+    spec = msgspec.json.encode(build_runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place))
     bundle, ended = machine.folder, asyncio.Event()
     await machine.run(
-        "sh", "-ec", _TRIAL, overlay_option(machine), "yes" if in_memory else "", stdin=spec, cwd=bundle
+        "sh",
+        "-ec",
+        _TRIAL,
+        overlay_options_suffix(machine),
+        "yes" if in_memory else "",
+        stdin=spec,
+        cwd=bundle,
     )
-    await engine.conmon.create("trial", bundle, "", has_input=False, has_terminal=False, once=False)
+    await engine.conmon.create_container("trial", bundle, "", has_input=False, has_terminal=False, once=False)
     with closing(ConmonWatch(bundle, ended.set)):
         await engine.run("start", "trial")
         await ended.wait()
@@ -155,5 +166,5 @@ async def _run_container(machine: Machine, engine: Engine, *, in_memory: bool) -
         raise RuntimeServiceError(f"the test container running `true` exited with code {code}")
 
 
-def _programs() -> tuple[Mount, ...]:
+def _host_program_mounts() -> tuple[Mount, ...]:
     return tuple(Mount(path, path, readonly=True) for path in _PROGRAMS if Path(path).exists())

@@ -20,7 +20,7 @@ _ESCAPED: Final = re.compile("[\udc80-\udcff%\\\\]")
 _VARIABLE: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
-def through_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
+def wrap_in_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
     """Wraps a process spec in a shell that decodes the raw bytes. Returns the spec unchanged if it has a
     variable name such as ``a.b``, which a shell may drop.
     """

@@ -49,7 +49,7 @@ class ContainerRecord(msgspec.Struct):
 Record = TypeVar("Record", SandboxRecord, ContainerRecord)
 
 
-def save(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
+def save_record(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
     """Writes a record atomically. Environment variables and arguments are omitted, because they may contain Secrets."""
     if isinstance(record, ContainerRecord):
         config = replace(record.config, command=(), args=(), envs=())
@@ -59,7 +59,7 @@ def save(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
     new.replace(folder / _FILE)
 
 
-def load(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]]:
+def load_records(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]]:
     """Yields each ID in a directory with its record. The record is None if it is missing or has an
     incompatible format.
     """
@@ -71,7 +71,7 @@ def load(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]
 
 
 @contextmanager
-def file_errors() -> Iterator[None]:
+def translate_os_errors() -> Iterator[None]:
     """Converts an OSError, for example from a full disk, to RuntimeServiceError."""
     try:
         yield

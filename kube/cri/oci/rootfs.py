@@ -36,14 +36,14 @@ there because an overlay needs two directories.
 
 
 HOST: Final = Path("/")
-_IN_MEMORY: Final = """
+_MOUNT_HOST_ROOT: Final = """
 mount -t tmpfs written .
 mkdir -m 755 upper
 mkdir work
 mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work ../rootfs
 umount -l "$PWD"  # the overlay keeps it
 """
-_FOLDER_BY_FOLDER: Final = """
+_MOUNT_HOST_ROOT_ROOTLESS: Final = """
 mount -t tmpfs written .
 mount -t tmpfs -o mode=755 root ../rootfs
 mount --make-private ../rootfs
@@ -85,29 +85,31 @@ async def mount_rootfs(machine: Machine, bundle: Path, layers: Sequence[Path]) -
     for name in ("upper", "work", "rootfs", "l"):
         (bundle / name).mkdir()
     if HOST in layers:
-        script = _IN_MEMORY if machine.is_root else _FOLDER_BY_FOLDER
+        script = _MOUNT_HOST_ROOT if machine.is_root else _MOUNT_HOST_ROOT_ROOTLESS
         await machine.run("sh", "-ec", script, cwd=bundle / "upper")
         return
     (bundle / "upper").chmod(0o755)  # sets the mode of the container's root directory
-    lower = _link(bundle / "l", layers)
-    options = f"lowerdir={lower},upperdir=upper,workdir=work{overlay_option(machine)}"
+    lower = _symlink_layers(bundle / "l", layers)
+    options = f"lowerdir={lower},upperdir=upper,workdir=work{overlay_options_suffix(machine)}"
     await machine.run(*MOUNT_OVERLAY.split(), "-o", options, "rootfs", cwd=bundle)
 
 
-def overlay_option(machine: Machine) -> str:
+def overlay_options_suffix(machine: Machine) -> str:
     """Returns the suffix for overlay mount options. In a user namespace, even as root, opaque directories are
     marked with a ``user.*`` attribute (see ``kube.cri.images.unpack``).
     """
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 
 
-async def copy_volumes(
+async def copy_declared_volumes(
     machine: Machine, bundle: Path, volumes: Iterable[str], config: ContainerConfig
 ) -> ContainerConfig:
     """Copies each of the image's ``volumes`` that no mount overrides, and returns the config with mounts for
     the copies. The root file system must be mounted. Raises RuntimeServiceError.
     """
-    missing = set(map(_absolute, volumes)) - {_absolute(mount.container_path) for mount in config.mounts}
+    missing = set(map(_to_absolute_path, volumes)) - {
+        _to_absolute_path(mount.container_path) for mount in config.mounts
+    }
     pairs = [(path, str(bundle / "copies" / str(number))) for number, path in enumerate(sorted(missing))]
     if not pairs:
         return config
@@ -116,11 +118,11 @@ async def copy_volumes(
     return replace(config, mounts=(*config.mounts, *(Mount(*pair) for pair in pairs)))
 
 
-def _absolute(path: str) -> str:
+def _to_absolute_path(path: str) -> str:
     return posixpath.normpath(f"/{path.lstrip('/')}")
 
 
-async def mount_images(
+async def mount_image_volumes(
     machine: Machine, images: RootFileSystems, bundle: Path, config: ContainerConfig
 ) -> ContainerConfig:
     """Mounts the container's image volumes and returns the config with their host paths filled in. Raises
@@ -132,7 +134,11 @@ async def mount_images(
             image = await images.rootfs(mount.image.image, f"{bundle.name}/{number}")
             folder = bundle / "volumes" / str(number)
             (folder / "l").mkdir(parents=True)
-            arguments = _link(folder / "l", image.layers), mount.image_sub_path, overlay_option(machine)
+            arguments = (
+                _symlink_layers(folder / "l", image.layers),
+                mount.image_sub_path,
+                overlay_options_suffix(machine),
+            )
             path = await machine.run("sh", "-ec", _MOUNT_IMAGE, str(folder), *arguments)
             if not path:
                 raise RuntimeServiceError(
@@ -143,7 +149,7 @@ async def mount_images(
     return replace(config, mounts=tuple(mounts))
 
 
-async def make_folders(machine: Machine, mounts: Iterable[Mount]) -> None:
+async def create_missing_mount_sources(machine: Machine, mounts: Iterable[Mount]) -> None:
     """Creates missing mount sources as directories on the node, as containerd does. Raises RuntimeServiceError."""
     paths = [mount.host_path for mount in mounts if _may_be_missing(machine, mount.host_path)]
     if paths:
@@ -154,10 +160,10 @@ async def make_folders(machine: Machine, mounts: Iterable[Mount]) -> None:
 def _may_be_missing(machine: Machine, path: str) -> bool:
     """Returns whether a path may be missing on the node, whose /run differs from this process's."""
     place = Path(path).resolve()
-    return not (machine.path(place) if place.is_relative_to("/run") else place).exists()
+    return not (machine.resolve_path(place) if place.is_relative_to("/run") else place).exists()
 
 
-def _link(folder: Path, layers: Sequence[Path]) -> str:
+def _symlink_layers(folder: Path, layers: Sequence[Path]) -> str:
     """Creates short symlinks to the layers and returns the ``lowerdir`` value, because mount options are
     limited to 4 KB. If there are no layers, the empty directory is used.
     """

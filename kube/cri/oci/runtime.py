@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.cri.images.image_root import RootFileSystems
@@ -25,13 +25,13 @@ from kube.cri.interface import (
     SandboxState,
     check_user_namespaces,
 )
-from kube.cri.machine import ENDED, Machine
+from kube.cri.machine import MACHINE_STOPPED_MESSAGE, Machine
 from kube.cri.network.pod_network import PodNetwork
 from kube.cri.oci import records
-from kube.cri.oci.containers import Containers
+from kube.cri.oci.containers import ContainerManager
 from kube.cri.oci.engine import Engine, find_engines
-from kube.cri.oci.records import ContainerRecord, SandboxRecord, file_errors
-from kube.cri.oci.sandbox import Sandboxes, network_namespace
+from kube.cri.oci.records import ContainerRecord, SandboxRecord, translate_os_errors
+from kube.cri.oci.sandbox import SandboxManager, network_namespace
 from kube.cri.oci.stats import StatsReader
 from kube.cri.stats import PodSandboxStats
 
@@ -47,7 +47,7 @@ class OciRuntime:
     files.
 
     A pod's runtime handler is an engine name, ``crun`` or ``runc``. ``make_containers`` takes the same
-    arguments as ``Containers``.
+    arguments as ``ContainerManager``.
     """
 
     recursive_read_only = True
@@ -58,21 +58,21 @@ class OciRuntime:
         images: RootFileSystems,
         network: PodNetwork,
         clock: Clock,
-        chance: Chance,
+        chance: SeededRandom,
         *,
         name: str = "oci",
-        make_containers: Callable[..., Containers] = Containers,
+        make_containers: Callable[..., ContainerManager] = ContainerManager,
     ) -> None:
         self.name = name
         self.version = ""
         self.machine = machine
         self._network = network
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         bundles, self._folder = (machine.folder.absolute() / name for name in ("containers", "sandboxes"))
         engines = {name: Engine(machine, path, bundles) for name, path in find_engines().items()}
         self._engines = {"": next(iter(engines.values())), **engines}
-        self._shared = Sandboxes(machine, self._folder)
+        self._shared = SandboxManager(machine, self._folder)
         self._sandboxes: dict[str, SandboxRecord] = {}
         self._listener: EventListener | None = None
         self._has_started = False
@@ -111,9 +111,9 @@ class OciRuntime:
         """
         self._folder.mkdir(mode=0o700, exist_ok=True)
         self.version = await self._engines[""].version()
-        for sandbox_id, sandbox in records.load(self._folder, SandboxRecord):
+        for sandbox_id, sandbox in records.load_records(self._folder, SandboxRecord):
             if sandbox is None or sandbox.handler not in self._engines:
-                await self._remove(sandbox_id)
+                await self._delete_sandbox(sandbox_id)
                 continue
             if is_new:
                 sandbox.status = replace(sandbox.status, state=SandboxState.NOT_READY)
@@ -136,27 +136,27 @@ class OciRuntime:
         folders = str(self.containers.folder), str(self._folder)
         await self.machine.run("sh", "-c", _REMOVE_ALL, *folders)
         with suppress(OSError):  # the disk may be full
-            self._save_ended()
-        await self.containers.forget_all()
+            self._save_terminated_pods()
+        await self.containers.release_all_images()
         self._sandboxes.clear()
 
-    def _save_ended(self) -> None:
+    def _save_terminated_pods(self) -> None:
         sandboxes = self._sandboxes
         running = {each.config.uid for each in sandboxes.values() if each.status.state is SandboxState.READY}
         ended = {key: each for key, each in sandboxes.items() if each.config.uid not in running}
         for parent, kept in (
             (self._folder, ended.values()),
-            (self.containers.folder, self.containers.of_sandboxes(ended)),
+            (self.containers.folder, self.containers.records_for_sandboxes(ended)),
         ):
             for record in kept:
                 (parent / record.status.id).mkdir(mode=0o700, parents=True, exist_ok=True)
-                records.save(parent / record.status.id, record)
+                records.save_record(parent / record.status.id, record)
 
     async def status(self) -> str:
         if not self._has_started:
             return "the runtime has not started"
         if not self.machine.is_running:
-            return ENDED
+            return MACHINE_STOPPED_MESSAGE
         try:
             find_engines()
         except RuntimeServiceError as error:
@@ -172,7 +172,7 @@ class OciRuntime:
             self._listener(ContainerEvent(EventType.STOPPED, status.id, uid, status.finished_at))
 
     def _new_id(self) -> str:
-        return f"{self._chance.getrandbits(256):064x}"
+        return f"{self._rng.getrandbits(256):064x}"
 
     # Sandboxes
 
@@ -193,17 +193,17 @@ class OciRuntime:
                     sandbox_id,
                     config.port_mappings,
                     config.annotations,
-                    make_namespace=self._shared.maker_of_users(sandbox_id, config),
+                    make_namespace=self._shared.user_namespace_factory(sandbox_id, config),
                 )
             status = PodSandboxStatus(
                 sandbox_id, config.uid, config.attempt, SandboxState.READY, self._clock.now(), ips
             )
             sandbox = SandboxRecord(config, status, runtime_handler)
-            with file_errors():
-                await self._shared.make(sandbox_id, config)
-                records.save(self._folder / sandbox_id, sandbox)
+            with translate_os_errors():
+                await self._shared.create(sandbox_id, config)
+                records.save_record(self._folder / sandbox_id, sandbox)
         except BaseException:
-            await self._tasks.start(self._remove(sandbox_id), name=f"undo {sandbox_id}")
+            await self._tasks.start(self._delete_sandbox(sandbox_id), name=f"undo {sandbox_id}")
             raise
         self._sandboxes[sandbox_id] = sandbox
         return sandbox_id
@@ -212,25 +212,27 @@ class OciRuntime:
         sandbox = self._sandboxes.get(sandbox_id)
         if sandbox is None or sandbox.status.state is SandboxState.NOT_READY:
             return
-        await asyncio.gather(*[self.stop_container(each, 0) for each in self._of_sandbox(sandbox_id)])
+        await asyncio.gather(*[self.stop_container(each, 0) for each in self._list_container_ids(sandbox_id)])
         await self._network.detach(sandbox_id)
         sandbox.status = replace(sandbox.status, state=SandboxState.NOT_READY)
         with suppress(OSError):  # if the disk is full, the sandbox is stopped again after a restart
-            records.save(self._folder / sandbox_id, sandbox)
+            records.save_record(self._folder / sandbox_id, sandbox)
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:
         if sandbox_id in self._sandboxes:
             await self.stop_pod_sandbox(sandbox_id)
-            await asyncio.gather(*[self.remove_container(each) for each in self._of_sandbox(sandbox_id)])
+            await asyncio.gather(
+                *[self.remove_container(each) for each in self._list_container_ids(sandbox_id)]
+            )
             await self._shared.remove(sandbox_id)
             self._sandboxes.pop(sandbox_id, None)
 
-    async def _remove(self, sandbox_id: str) -> None:
+    async def _delete_sandbox(self, sandbox_id: str) -> None:
         await self._network.detach(sandbox_id)
         await self._shared.remove(sandbox_id)
 
-    def _of_sandbox(self, sandbox_id: str) -> list[str]:
-        return [each.status.id for each in self.containers.of_sandboxes((sandbox_id,))]
+    def _list_container_ids(self, sandbox_id: str) -> list[str]:
+        return [each.status.id for each in self.containers.records_for_sandboxes((sandbox_id,))]
 
     async def network_namespace(self, pod_uid: str) -> str:
         """Returns the path of the pod's network namespace inside the machine, or an empty string for a
@@ -247,11 +249,11 @@ class OciRuntime:
         sandboxes = {key: each for key, each in self._sandboxes.items() if each.config.uid == pod_uid}
         if not sandboxes:
             return NO_STATUS
-        containers = [each.status for each in self.containers.of_sandboxes(sandboxes)]
+        containers = [each.status for each in self.containers.records_for_sandboxes(sandboxes)]
         return PodStatus(
             max((each.status for each in sandboxes.values()), key=lambda status: status.created_at),
             tuple(sorted(containers, key=lambda status: status.created_at, reverse=True)),
         )
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
-        return await self._stats.read(self._sandboxes, self.containers.of_sandboxes(self._sandboxes))
+        return await self._stats.read(self._sandboxes, self.containers.records_for_sandboxes(self._sandboxes))

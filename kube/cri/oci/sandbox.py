@@ -15,10 +15,10 @@ from typing import Final
 from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.interface import DNSConfig, Mount, PodSandboxConfig
 from kube.cri.linux import NamespaceMode, UserNamespace
-from kube.cri.local_sockets import answer_pipe
+from kube.cri.local_sockets import open_reply_pipe
 from kube.cri.machine import Machine, MachineError
 from kube.cri.oci import pause, user_namespace
-from kube.cri.oci.user_namespace import PodUsers
+from kube.cri.oci.user_namespace import PodUserNamespace
 
 _SHARED: Final = "/run/sandboxes"
 _MAKE: Final = """
@@ -33,7 +33,10 @@ _REMOVE: Final = """
 umount -l "$0"/* 2>/dev/null
 rm -rf --one-file-system "$0" "$1"
 """
-_OPEN: Final = {"net/ipv4/ip_unprivileged_port_start": "0", "net/ipv4/ping_group_range": "0 2147483647"}
+_DEFAULT_SYSCTLS: Final = {
+    "net/ipv4/ip_unprivileged_port_start": "0",
+    "net/ipv4/ping_group_range": "0 2147483647",
+}
 """Default sysctls that let any user bind low ports and send pings in a pod's private network, as in containerd 2."""
 
 
@@ -41,44 +44,46 @@ def network_namespace(sandbox_id: str) -> str:
     return f"/run/netns/{sandbox_id}"
 
 
-class Sandboxes:
+class SandboxManager:
     """Creates and removes sandboxes. ``folder`` has a subdirectory for each sandbox."""
 
     def __init__(self, machine: Machine, folder: Path) -> None:
         self._machine = machine
         self._folder = folder
 
-    def maker_of_users(
+    def user_namespace_factory(
         self, sandbox_id: str, config: PodSandboxConfig
     ) -> Callable[[], Awaitable[None]] | None:
         """Returns a function that creates the pod's user namespace and the namespaces that it owns, or None
         if the pod uses the host's users.
         """
         users = config.linux.security_context.namespace_options.userns_options
-        return None if config.host_users else partial(self._make_users, sandbox_id, users)
+        return None if config.host_users else partial(self._create_user_namespace, sandbox_id, users)
 
-    async def _make_users(self, sandbox_id: str, users: UserNamespace) -> None:
+    async def _create_user_namespace(self, sandbox_id: str, users: UserNamespace) -> None:
         paths = f"{_SHARED}/{sandbox_id}", network_namespace(sandbox_id)
-        await self._machine.run("sh", "-ec", user_namespace.MAKE, *paths, *user_namespace.maps(users))
+        await self._machine.run(
+            "sh", "-ec", user_namespace.MAKE, *paths, *user_namespace.format_id_maps(users)
+        )
 
-    async def make(self, sandbox_id: str, config: PodSandboxConfig) -> None:
+    async def create(self, sandbox_id: str, config: PodSandboxConfig) -> None:
         """Creates a sandbox. Its network namespace must already exist, unless the pod uses the host network."""
         own = self._folder / sandbox_id
         own.mkdir(mode=0o700, parents=True)
         hostname = "" if config.host_network else config.hostname
         (own / "hostname").write_text(f"{hostname or self._machine.name}\n")
         if config.dns_config is not None:
-            (own / "resolv.conf").write_text(resolv_conf(config.dns_config))
+            (own / "resolv.conf").write_text(format_resolv_conf(config.dns_config))
         place = f"{_SHARED}/{sandbox_id}"
         shared = Path(f"{self._machine.root}{place}")
         for folder in ("shm", "root"):
             (shared / folder).mkdir(parents=True)
         for file in ("ipc", "uts", "pid") if config.host_users else ("pid",):
             (shared / file).touch()
-        settings = {} if config.host_network else dict(_OPEN)
+        settings = {} if config.host_network else dict(_DEFAULT_SYSCTLS)
         if not self._machine.is_root or in_user_namespace():
             settings.pop("net/ipv4/ping_group_range", None)  # the range includes unmapped GIDs
-        settings |= {_setting(name): value for name, value in config.linux.sysctls.items()}
+        settings |= {_sysctl_path(name): value for name, value in config.linux.sysctls.items()}
         await self._machine.run(
             *("unshare" if config.host_users else "nsenter", f"--ipc={place}/ipc", f"--uts={place}/uts"),
             *("sh", "-ec", _MAKE, place, hostname, *[f"{name}={value}" for name, value in settings.items()]),
@@ -88,7 +93,7 @@ class Sandboxes:
             await self._start_pause(place)
 
     async def _start_pause(self, place: str) -> None:
-        async with answer_pipe() as (answer, writing):
+        async with open_reply_pipe() as (answer, writing):
             try:
                 process = await self._machine.spawn(
                     *("setsid", "--fork", "sh", "-ec", _PAUSE, place),
@@ -112,13 +117,13 @@ class Sandboxes:
             "sh", "-c", _REMOVE, f"{_SHARED}/{sandbox_id}", str(self._folder / sandbox_id)
         )
 
-    def users(self, sandbox_id: str, config: PodSandboxConfig) -> PodUsers | None:
+    def get_user_namespace(self, sandbox_id: str, config: PodSandboxConfig) -> PodUserNamespace | None:
         if config.host_users:
             return None
         users = config.linux.security_context.namespace_options.userns_options
-        return PodUsers(f"{_SHARED}/{sandbox_id}/user", users.uids[0].host_id, users.gids[0].host_id)
+        return PodUserNamespace(f"{_SHARED}/{sandbox_id}/user", users.uids[0].host_id, users.gids[0].host_id)
 
-    def namespaces(self, sandbox_id: str, config: PodSandboxConfig) -> Iterator[tuple[str, str]]:
+    def shared_namespaces(self, sandbox_id: str, config: PodSandboxConfig) -> Iterator[tuple[str, str]]:
         """Yields the type and path of each namespace that the pod's containers share."""
         options = config.linux.security_context.namespace_options
         if not config.host_users:
@@ -131,7 +136,7 @@ class Sandboxes:
         if options.pid is NamespaceMode.POD:
             yield "pid", f"{_SHARED}/{sandbox_id}/pid"
 
-    def files(self, sandbox_id: str, config: PodSandboxConfig, *, readonly: bool) -> Iterator[Mount]:
+    def shared_mounts(self, sandbox_id: str, config: PodSandboxConfig, *, readonly: bool) -> Iterator[Mount]:
         """Yields the pod-level mounts that every container gets."""
         own = self._folder / sandbox_id
         is_node = config.linux.security_context.namespace_options.ipc is NamespaceMode.NODE
@@ -141,7 +146,7 @@ class Sandboxes:
         yield Mount("/etc/resolv.conf", str(resolv), readonly=readonly)
 
 
-def resolv_conf(config: DNSConfig) -> str:
+def format_resolv_conf(config: DNSConfig) -> str:
     lines = [f"search {' '.join(config.searches)}"] if config.searches else []
     lines += [f"nameserver {server}" for server in config.servers]
     if config.options:
@@ -149,7 +154,7 @@ def resolv_conf(config: DNSConfig) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _setting(name: str) -> str:
+def _sysctl_path(name: str) -> str:
     """Converts a sysctl name to its path under /proc/sys. A name that uses slashes as separators may contain dots."""
     has_dots = "." in name.partition("/")[0]
     return name.translate(str.maketrans("./", "/.")) if has_dots else name

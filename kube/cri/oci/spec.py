@@ -43,7 +43,7 @@ _PROPAGATION: Final = {
 }
 
 
-class Place(msgspec.Struct, frozen=True, kw_only=True):
+class HostContext(msgspec.Struct, frozen=True, kw_only=True):
     """The node-specific inputs to a container's OCI spec.
 
     ``namespaces`` maps each OCI namespace type to the path of the shared namespace to join. ``cgroup`` is
@@ -66,20 +66,23 @@ class Place(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the node has cgroup v2."""
 
 
-def runtime_spec(
+def build_runtime_spec(
     config: ContainerConfig,
     image: ImageConfig,
     user: LinuxContainerUser,
-    place: Place,
+    place: HostContext,
 ) -> dict[str, Any]:
     """Builds the container's ``config.json``. Raises RuntimeServiceError."""
     context = config.linux.security_context
-    mounts = tuple(_mounts(config, place))
+    mounts = tuple(_build_mounts(config, place))
     linux: dict[str, Any] = {
-        "namespaces": list(_namespaces(config, place)),
+        "namespaces": list(_build_namespaces(config, place)),
         "resources": {
-            "devices": [{"allow": context.privileged, "access": "rwm"}, *map(_permission, place.devices)],
-            **resources_spec(config.linux.resources),
+            "devices": [
+                {"allow": context.privileged, "access": "rwm"},
+                *map(_device_cgroup_rule, place.devices),
+            ],
+            **build_resources_spec(config.linux.resources),
         },
         "maskedPaths": [] if context.privileged else list(context.masked_paths),
         "readonlyPaths": [] if context.privileged else list(context.readonly_paths),
@@ -103,8 +106,8 @@ def runtime_spec(
         "process": {
             "terminal": config.tty,
             "user": {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.supplemental_groups)},
-            "args": _arguments(config, image),
-            "env": _environment(config, image, place.hostname),
+            "args": _build_args(config, image),
+            "env": _build_env(config, image, place.hostname),
             "cwd": config.working_dir or image.working_dir or "/",
             "capabilities": dict.fromkeys(("bounding", "permitted", "effective"), place.capabilities),
             "noNewPrivileges": context.no_new_privs,
@@ -115,13 +118,13 @@ def runtime_spec(
     }
 
 
-def _permission(device: tuple[Mapping[str, Any], str]) -> dict[str, Any]:
+def _device_cgroup_rule(device: tuple[Mapping[str, Any], str]) -> dict[str, Any]:
     """Returns the cgroup rule that allows access to a device."""
     given, access = device
     return {"allow": True, "access": access, **{name: given[name] for name in ("type", "major", "minor")}}
 
 
-def resources_spec(resources: LinuxContainerResources) -> dict[str, Any]:
+def build_resources_spec(resources: LinuxContainerResources) -> dict[str, Any]:
     """Builds ``linux.resources``, for creating a container or updating a running one."""
     limit = resources.memory_limit_in_bytes
     values: dict[str, dict[str, int | str]] = {
@@ -149,7 +152,7 @@ def resources_spec(resources: LinuxContainerResources) -> dict[str, Any]:
     return spec
 
 
-def _arguments(config: ContainerConfig, image: ImageConfig) -> list[str]:
+def _build_args(config: ContainerConfig, image: ImageConfig) -> list[str]:
     if config.command:
         return [*config.command, *config.args]
     entrypoint = (
@@ -161,7 +164,7 @@ def _arguments(config: ContainerConfig, image: ImageConfig) -> list[str]:
     return arguments
 
 
-def _environment(config: ContainerConfig, image: ImageConfig, hostname: str) -> list[str]:
+def _build_env(config: ContainerConfig, image: ImageConfig, hostname: str) -> list[str]:
     """Merges the default, image and container environment variables, in that order. An image entry without
     ``=`` unsets a default.
     """
@@ -197,7 +200,7 @@ def container_capabilities(config: ContainerConfig, held: Collection[str]) -> li
     return [name for name in names if name in held and name.removeprefix("CAP_") not in dropped]
 
 
-def _namespaces(config: ContainerConfig, place: Place) -> Iterator[dict[str, str]]:
+def _build_namespaces(config: ContainerConfig, place: HostContext) -> Iterator[dict[str, str]]:
     options = config.linux.security_context.namespace_options
     yield {"type": "mount"}
     if options.pid is NamespaceMode.CONTAINER:
@@ -208,7 +211,7 @@ def _namespaces(config: ContainerConfig, place: Place) -> Iterator[dict[str, str
         yield {"type": kind, "path": path}
 
 
-def _mounts(config: ContainerConfig, place: Place) -> Iterator[dict[str, Any]]:
+def _build_mounts(config: ContainerConfig, place: HostContext) -> Iterator[dict[str, Any]]:
     """Yields the OCI mounts, parent directories first. A container mount replaces the default mount at the
     same path.
     """

@@ -21,13 +21,15 @@ _ORIGINAL: Final = "original.json"
 """The file that keeps a container's original process spec when the engine is given a rewritten one."""
 
 
-def write(machine: Machine, container_id: str, name: str, content: Mapping[str, Any], link: Path) -> Path:
+def write_spec(
+    machine: Machine, container_id: str, name: str, content: Mapping[str, Any], link: Path
+) -> Path:
     """Writes a spec to the tmpfs and symlinks it from ``link``, a path in the bundle. ``content`` is a full
     spec for CONFIG, and otherwise a process spec. The root file system must be mounted. Returns the file's
     path as seen from this process. Raises OSError.
     """
     inside = FOLDER / container_id / name
-    file = machine.path(inside)
+    file = machine.resolve_path(inside)
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
         file.write_bytes(msgspec.json.encode(content))
@@ -35,36 +37,36 @@ def write(machine: Machine, container_id: str, name: str, content: Mapping[str, 
         if name == CONFIG:
             file.with_name(_ORIGINAL).write_text(json.dumps(content["process"]), "ascii")
         bundle = next(each for each in link.resolve().parents if each.name == container_id)
-        file.write_bytes(_with_raw_bytes(content, machine.path(bundle / "rootfs")))
+        file.write_bytes(_encode_with_raw_bytes(content, machine.resolve_path(bundle / "rootfs")))
     link.symlink_to(inside)
     return file
 
 
-def _with_raw_bytes(content: Mapping[str, Any], root: Path) -> bytes:
+def _encode_with_raw_bytes(content: Mapping[str, Any], root: Path) -> bytes:
     """Encodes a spec that contains non-UTF-8 bytes. If the image has no shell to decode them, they become
     U+FFFD, as in containerd.
     """
-    if image_files.resolve(root, raw_bytes.SHELL).is_file():
-        process = raw_bytes.through_shell(content.get("process", content))
+    if image_files.resolve_in_root(root, raw_bytes.SHELL).is_file():
+        process = raw_bytes.wrap_in_shell(content.get("process", content))
         content = {**content, "process": process} if "process" in content else process
     text = json.dumps(content, ensure_ascii=False)
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "replace").encode()
 
 
-def process_of(machine: Machine, bundle: Path) -> Mapping[str, Any]:
+def load_process_spec(machine: Machine, bundle: Path) -> Mapping[str, Any]:
     """Loads the process spec of a container created before a restart. Returns an empty mapping if the machine
     has stopped since then. Raises OSError.
     """
     link = bundle / CONFIG
     try:
         spec: dict[str, Any] = msgspec.json.decode(
-            (machine.path(link.readlink()) if link.is_symlink() else link).read_bytes()
+            (machine.resolve_path(link.readlink()) if link.is_symlink() else link).read_bytes()
         )
     except (FileNotFoundError, msgspec.DecodeError):
         return {}
     if not link.is_symlink():  # migrate an old-format spec from disk to the tmpfs
         link.unlink()
-        write(machine, bundle.name, CONFIG, spec, link)
-    original = machine.path(FOLDER / bundle.name / _ORIGINAL)
+        write_spec(machine, bundle.name, CONFIG, spec, link)
+    original = machine.resolve_path(FOLDER / bundle.name / _ORIGINAL)
     process: Mapping[str, Any] = json.loads(original.read_bytes()) if original.exists() else spec["process"]
     return process

@@ -37,7 +37,7 @@ class StatsReader:
         self._machine = machine
         self._bundles = bundles
         self._clock = clock
-        self._written: dict[str, FilesystemUsage] = {}
+        self._writable_layer_usage: dict[str, FilesystemUsage] = {}
 
     async def read(
         self, sandboxes: Mapping[str, SandboxRecord], containers: Iterable[ContainerRecord]
@@ -49,17 +49,19 @@ class StatsReader:
             if sandbox.status.state is SandboxState.READY
         ]
         ids = {each.status.id for each in running}
-        self._written = {key: usage for key, usage in self._written.items() if key in ids}
-        return await asyncio.to_thread(lambda: tuple(self._pod(*each) for each in pods))
+        self._writable_layer_usage = {
+            key: usage for key, usage in self._writable_layer_usage.items() if key in ids
+        }
+        return await asyncio.to_thread(lambda: tuple(self._read_pod_stats(*each) for each in pods))
 
-    def _pod(
+    def _read_pod_stats(
         self, sandbox_id: str, sandbox: SandboxRecord, containers: list[ContainerRecord]
     ) -> PodSandboxStats:
         now, group = self._clock.now(), sandbox.config.linux.cgroup_parent
         stats = PodSandboxStats(
             id=sandbox_id,
             uid=sandbox.config.uid,
-            containers=tuple(self._container(each, now) for each in containers),
+            containers=tuple(self._read_container_stats(each, now) for each in containers),
         )
         if containers and not sandbox.config.host_network:
             path = self._machine.root / "proc" / str(containers[0].pid) / "net/dev"
@@ -72,19 +74,21 @@ class StatsReader:
             memory=cgroups.memory_usage(group, now),
             process_count=cgroups.process_count(group),
             swap=cgroups.swap_usage(group, now),
-            pressure=cgroups.pressure_of(group),
+            pressure=cgroups.read_cgroup_pressure(group),
             disks=cgroups.disk_io(group),
         )
 
-    def _container(self, record: ContainerRecord, now: float) -> ContainerStats:
+    def _read_container_stats(self, record: ContainerRecord, now: float) -> ContainerStats:
         status = record.status
         stats = ContainerStats(status.id, status.name, status.attempt)
         if record.cgroup:
             stats = cgroups.container_stats(record.cgroup, status, now)
-        usage = self._written.get(status.id)
+        usage = self._writable_layer_usage.get(status.id)
         if usage is None or now - usage.timestamp >= _DISK_SECONDS:
             upper = self._bundles / status.id / "upper"
-            usage = self._written[status.id] = FilesystemUsage(now, str(self._bundles), *disk_usage(upper))
+            usage = self._writable_layer_usage[status.id] = FilesystemUsage(
+                now, str(self._bundles), *disk_usage(upper)
+            )
         return replace(stats, writable_layer=usage)
 
 

@@ -11,16 +11,16 @@ from typing import Final
 
 from kube.base.child_process import Process
 from kube.base.clock import Clock
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.local_sockets import connect
+from kube.cri.local_sockets import connect_unix_socket
 from kube.cri.log_file import LogFile
 from kube.cri.oci.conmon import resize_terminal
 from kube.cri.oci.runtime import OciRuntime
-from kube.cri.relay import Relay, Streams
+from kube.cri.relay import PodPortRelay, Streams
 from kube.cri.streaming import ContainerLog, Terminal
 
-_PIECE: Final = 32 * 1024
+_CHUNK_SIZE: Final = 32 * 1024
 _STDERR: Final = 3
 """conmon's stream number for stderr, sent as the first byte of a packet."""
 
@@ -31,10 +31,10 @@ class OciStreams:
     def __init__(self, runtime: OciRuntime, clock: Clock) -> None:
         self._runtime = runtime
         self._clock = clock
-        self._relay = Relay(self.dial)
+        self._relay = PodPortRelay(self.dial)
 
     def container_log(self, container_id: str) -> ContainerLog:
-        container = self._runtime.containers.container(container_id)
+        container = self._runtime.containers.get_container(container_id)
         path = container.record.status.log_path
         if not path:
             raise RuntimeServiceError(f"container {container_id} has no log")
@@ -42,51 +42,51 @@ class OciStreams:
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
         containers = self._runtime.containers
-        process = containers.process(container_id, command, terminal=terminal.is_tty)
-        engine = containers.container(container_id).engine
+        process = containers.build_exec_spec(container_id, command, terminal=terminal.is_tty)
+        engine = containers.get_container(container_id).engine
         if terminal.is_tty:
             return await engine.exec_terminal(
-                container_id, process, lambda client, folder: _relay_packets(client, folder, terminal)
+                container_id, process, lambda client, folder: _relay_conmon_socket(client, folder, terminal)
             )
         return await engine.exec(
             container_id, process, lambda running: _relay_pipes(running, terminal), stdin=PIPE
         )
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
-        container = self._runtime.containers.container(container_id)
+        container = self._runtime.containers.get_container(container_id)
         bundle, config = container.bundle, container.record.config
         # As in containerd, the client detaches at EOF if the container's stdin stays open.
         leaves = terminal.has_stdin and (config.tty or not config.stdin_once)
         try:
-            client = connect(bundle / "attach")
+            client = connect_unix_socket(bundle / "attach")
         except OSError:
             raise RuntimeServiceError(f"container {container_id} is not running") from None
         with client:
-            await _relay_packets(client, bundle, terminal, leaves=leaves)
+            await _relay_conmon_socket(client, bundle, terminal, leaves=leaves)
 
     async def port_address(self, pod_uid: str, port: int) -> tuple[str, int]:
         status = await self._runtime.pod_status(pod_uid)
         if status.sandbox is None:
             raise RuntimeServiceError(f"the pod {pod_uid} has no sandbox")
-        return await self._relay.address((*status.sandbox.ips, "127.0.0.1")[0], port, pod_uid)
+        return await self._relay.get_local_address((*status.sandbox.ips, "127.0.0.1")[0], port, pod_uid)
 
-    def forget(self, pod_uid: str) -> None:
-        self._relay.forget(pod_uid)
+    def close_pod_ports(self, pod_uid: str) -> None:
+        self._relay.forget_pod(pod_uid)
 
     async def connect(self, pod_uid: str, port: int) -> Streams:
         """Connects to a pod's port on 127.0.0.1, falling back to ::1. If both fail, raises the IPv4 error."""
         namespace = await self._runtime.network_namespace(pod_uid)
         try:
-            return await self._open("127.0.0.1", port, namespace)
+            return await self._open_connection("127.0.0.1", port, namespace)
         except OSError:
             with suppress(OSError, RuntimeServiceError):
-                return await self._open("::1", port, namespace)
+                return await self._open_connection("::1", port, namespace)
             raise
 
     async def dial(self, host: str, port: int) -> Streams:
-        return await self._open(host, port, "")
+        return await self._open_connection(host, port, "")
 
-    async def _open(self, host: str, port: int, namespace: str) -> Streams:
+    async def _open_connection(self, host: str, port: int, namespace: str) -> Streams:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         opened = await self._runtime.machine.open_socket(family, namespace=namespace)
         try:
@@ -109,15 +109,15 @@ async def _relay_pipes(running: Process, terminal: Terminal) -> None:
     assert running.stdout is not None
     assert running.stderr is not None
 
-    async def write(stream: asyncio.StreamReader, *, error: bool) -> None:
-        while data := await stream.read(_PIECE):
+    async def copy_output(stream: asyncio.StreamReader, *, error: bool) -> None:
+        while data := await stream.read(_CHUNK_SIZE):
             await terminal.write(data, error=error)
 
     async with TaskOwner("exec", on_error=lambda *_: None) as tasks:
         tasks.start(_write_input(running.stdin, terminal), name="input")
-        errors = tasks.start(write(running.stderr, error=True), name="errors")
-        await write(running.stdout, error=False)
-        await ended(errors)
+        errors = tasks.start(copy_output(running.stderr, error=True), name="errors")
+        await copy_output(running.stdout, error=False)
+        await wait_for_task(errors)
 
 
 async def _write_input(stream: asyncio.StreamWriter, terminal: Terminal) -> None:
@@ -127,7 +127,7 @@ async def _write_input(stream: asyncio.StreamWriter, terminal: Terminal) -> None
     stream.close()
 
 
-async def _relay_packets(
+async def _relay_conmon_socket(
     client: socket.socket, folder: Path, terminal: Terminal, *, leaves: bool = False
 ) -> None:
     """Relays between a client and conmon until the process exits or, if ``leaves`` is true, until the
@@ -138,18 +138,18 @@ async def _relay_packets(
 
     async def write_input() -> None:
         while data := await terminal.read():
-            for start in range(0, len(data), _PIECE):
-                await loop.sock_sendall(client, data[start : start + _PIECE])
+            for start in range(0, len(data), _CHUNK_SIZE):
+                await loop.sock_sendall(client, data[start : start + _CHUNK_SIZE])
         client.shutdown(socket.SHUT_RDWR if leaves else socket.SHUT_WR)
 
-    async def follow_size() -> None:
-        while (size := await terminal.resized()) is not None:
+    async def forward_resizes() -> None:
+        while (size := await terminal.wait_for_resize()) is not None:
             resize_terminal(folder, *size)
 
     async with TaskOwner("attach", on_error=lambda *_: None) as tasks:
         if terminal.has_stdin:  # otherwise keep stdin open for other clients
             tasks.start(write_input(), name="input")
         if terminal.is_tty:
-            tasks.start(follow_size(), name="size")
-        while packet := await loop.sock_recv(client, _PIECE):
+            tasks.start(forward_resizes(), name="size")
+        while packet := await loop.sock_recv(client, _CHUNK_SIZE):
             await terminal.write(packet[1:], error=packet[0] == _STDERR)

@@ -16,7 +16,7 @@ from kube.cri.interface import ContainerConfig, MountPropagation
 from kube.cri.linux import UserNamespace
 from kube.cri.machine import Machine
 from kube.cri.oci import idmap
-from kube.cri.oci.rootfs import MOUNT_OVERLAY, overlay_option
+from kube.cri.oci.rootfs import MOUNT_OVERLAY, overlay_options_suffix
 
 MAKE: Final = """
 mkdir -p "$0"
@@ -47,7 +47,7 @@ mount --bind rootfs "$place"
 """
 
 
-class PodUsers(NamedTuple):
+class PodUserNamespace(NamedTuple):
     """The path of a pod's user namespace, and the host UID and GID of the pod's root user."""
 
     namespace: str
@@ -55,7 +55,7 @@ class PodUsers(NamedTuple):
     gid: int
 
 
-def maps(users: UserNamespace) -> tuple[str, ...]:
+def format_id_maps(users: UserNamespace) -> tuple[str, ...]:
     """Returns the contents of ``uid_map`` and ``gid_map``."""
     return tuple(
         "\n".join(f"{each.container_id} {each.host_id} {each.length}" for each in mappings)
@@ -63,14 +63,14 @@ def maps(users: UserNamespace) -> tuple[str, ...]:
     )
 
 
-def root_path(container_id: str, users: PodUsers | None) -> str:
+def root_path(container_id: str, users: PodUserNamespace | None) -> str:
     """Returns the rootfs path for the OCI spec. User-namespaced pods need a separate path, because their
     users can't enter the runtime's directories.
     """
     return "rootfs" if users is None else f"/run/roots/{container_id}"
 
 
-def mapped_volumes(machine: Machine, bundle: Path, config: ContainerConfig) -> ContainerConfig:
+def prepare_idmapped_volumes(machine: Machine, bundle: Path, config: ContainerConfig) -> ContainerConfig:
     """Returns the config with each volume redirected to a new mount point for its ID-mapped mount. Mounts
     with propagation are unchanged. So are image volumes, because most kernels can't ID-map an overlay.
     """
@@ -90,11 +90,11 @@ def mapped_volumes(machine: Machine, bundle: Path, config: ContainerConfig) -> C
     return replace(config, mounts=tuple(mounts))
 
 
-async def mount_for_users(
+async def mount_idmapped(
     machine: Machine,
     bundle: Path,
     layers: Sequence[Path],
-    users: PodUsers,
+    users: PodUserNamespace,
     volumes: Sequence[tuple[str, str]],
 ) -> None:
     """Creates ID-mapped mounts for the root file system and for ``volumes``, which are (source, mount point)
@@ -108,6 +108,8 @@ async def mount_for_users(
     for place in places:
         (bundle / place).mkdir()
     pairs = [*zip(map(str, layers), places, strict=True), *volumes]
-    options = f"lowerdir={':'.join(places) or 'l'},upperdir=upper,workdir=work{overlay_option(machine)}"
+    options = (
+        f"lowerdir={':'.join(places) or 'l'},upperdir=upper,workdir=work{overlay_options_suffix(machine)}"
+    )
     program = (sys.executable, "-I", "-S", idmap.__file__, users.namespace, *chain.from_iterable(pairs))
     await machine.run("sh", "-ec", _MOUNT, options, *program, cwd=bundle)

@@ -15,14 +15,14 @@ from msgspec.structs import replace
 
 from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
 from kube.cri.oci import host_images
-from kube.cri.oci.containers import Containers
-from kube.cri.oci.host_files import other_file_systems
-from kube.cri.oci.records import file_errors
-from kube.cri.process.stand_in import SCRIPT, StandIn
+from kube.cri.oci.containers import ContainerManager
+from kube.cri.oci.host_files import find_data_mount_points
+from kube.cri.oci.records import translate_os_errors
+from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge
 from kube.cri.programs.file_names import is_renamed_file
 from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.references import HOST
-from kube.cri.programs.rewriting import Rewriting, is_safe
+from kube.cri.programs.rewriting import HostRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostPrograms
 
@@ -30,7 +30,7 @@ _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_
 """Mounts added by the kubelet. They keep their paths, because they hide nothing that a host program needs."""
 
 
-class ProgramContainers(Containers):
+class ProgramContainers(ContainerManager):
     can_map_files = False
 
     def __init__(self, programs: HostPrograms, *arguments: Any, **options: Any) -> None:
@@ -38,20 +38,20 @@ class ProgramContainers(Containers):
         self._programs = programs
         self._wanted: dict[str, tuple[ContainerConfig, ImageRule]] = {}
         """Maps the ID of each container whose program runs outside of it to its original config and rule."""
-        self._stand_ins: dict[str, StandIn] = {}
+        self._stand_ins: dict[str, ExternalProgramBridge] = {}
 
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, sandbox_config: PodSandboxConfig | None = None
     ) -> str:
         if config.image_ref.startswith(host_images.PREFIX):
             return await super().create_container(sandbox_id, config, sandbox_config)
-        rule = self._programs.rule(config.image)
+        rule = self._programs.find_rule(config.image)
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
         files = [mount for mount in config.mounts if is_renamed_file(mount)]
-        possible = program_config(config, rule, environment, str(Path.cwd()), files)
-        possible = replace(possible, mounts=(*_disks(), *possible.mounts))
+        possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
+        possible = replace(possible, mounts=(*_host_disk_mounts(), *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
         if not rule.command:
             self._wanted[container_id] = config, rule
@@ -61,11 +61,11 @@ class ProgramContainers(Containers):
         await super().start_container(container_id)
         if container_id in self._wanted:
             config, rule = self._wanted[container_id]
-            container = self.container(container_id)
-            stand_in = StandIn(self._machine, self._programs, container)
+            container = self.get_container(container_id)
+            stand_in = ExternalProgramBridge(self._machine, self._programs, container)
             self._stand_ins[container_id] = stand_in
             try:
-                with file_errors():
+                with translate_os_errors():
                     await stand_in.start(self._sandboxes[container.record.sandbox_id], config, rule)
             except BaseException:
                 await self.stop_container(container_id, 0)
@@ -87,31 +87,31 @@ class ProgramContainers(Containers):
             await stand_in.aclose()
         await super().aclose()
 
-    def process(
+    def build_exec_spec(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
         """Returns the process spec for an exec command, such as a probe. The command is a host program, so a
         rule must allow it.
         """
-        if self.container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
-            return super().process(container_id, command, terminal=terminal)
+        if self.get_container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
+            return super().build_exec_spec(container_id, command, terminal=terminal)
         program = command[0]
         names = (program, shutil.which(program) or program)
-        if all(self._programs.rule(f"{HOST}{name}") is None for name in names):
+        if all(self._programs.find_rule(f"{HOST}{name}") is None for name in names):
             raise RuntimeServiceError(
                 f'exec: "{program}": pods may run only commands that the cluster\'s owner allows, with '
                 f"kube up --program {HOST}{names[1]}, or with programs= of Cluster"
             )
-        return super().process(container_id, command, terminal=terminal)
+        return super().build_exec_spec(container_id, command, terminal=terminal)
 
 
-def _disks() -> Iterator[Mount]:
+def _host_disk_mounts() -> Iterator[Mount]:
     """Yields read-only mounts for the host's non-root file systems."""
-    for path in other_file_systems(Path("/proc/self/mountinfo").read_text()):
+    for path in find_data_mount_points(Path("/proc/self/mountinfo").read_text()):
         yield Mount(path, path, readonly=True, recursive_read_only=True)
 
 
-def program_config(
+def build_program_config(
     config: ContainerConfig,
     rule: ImageRule,
     environment: Mapping[str, str],
@@ -128,11 +128,11 @@ def program_config(
         for number, mount in enumerate(config.mounts)
         if mount.container_path not in _SYSTEM_FILES
     }
-    rewrite = Rewriting((), int, folders)
-    own = {name: rewrite(value) for name, value in config.envs if is_safe(name)}
+    rewrite = HostRewriter((), int, folders)
+    own = {name: rewrite(value) for name, value in config.envs if is_safe_env_var(name)}
     return replace(
         config,
-        command=(*rule.words, *map(rewrite, (*config.command[1:], *config.args))) if rule.command else SCRIPT,
+        command=(*rule.argv, *map(rewrite, (*config.command[1:], *config.args))) if rule.command else SCRIPT,
         args=(),
         working_dir=folder,
         envs=tuple({**environment, **own, **rule.environment}.items()),

@@ -5,7 +5,7 @@ from pathlib import Path
 from kube.base.clock import Clock
 from kube.cri.images.image_root import ImageConfig, ImageRoot
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
-from kube.cri.programs.references import is_reference
+from kube.cri.programs.references import is_program_reference
 from kube.cri.programs.runner import HostPrograms
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
 
@@ -18,13 +18,13 @@ class ProgramImages:
         self._clock = clock
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
-        return None if self._programs.rule(spec.image) is None else Image(id=spec.image)
+        return None if self._programs.find_rule(spec.image) is None else Image(id=spec.image)
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:  # noqa: ARG002  # there is no registry
         found = await self.image_status(spec)
         if found is not None:
             return found
-        if is_reference(spec.image):
+        if is_program_reference(spec.image):
             raise RuntimeServiceError(
                 f'pull access denied for "{spec.image}": pods may name only programs that the cluster\'s owner allows, with '
                 f"kube up --program {spec.image}, or with programs= of Cluster"

@@ -4,7 +4,7 @@ from functools import partial
 
 from kube.cri.node_runtime import NodeOptions, NodeRuntime
 from kube.cri.oci import node as oci
-from kube.cri.oci.host_images import HostImages, Images
+from kube.cri.oci.host_images import HostImageService, MountableImageService
 from kube.cri.process.containers import ProgramContainers
 from kube.cri.process.images import ProgramImages
 from kube.cri.programs.references import RUNTIME
@@ -15,7 +15,7 @@ trial = partial(oci.trial, in_memory=True)
 
 def make(options: NodeOptions) -> NodeRuntime:
     programs = options.programs or HostPrograms((), options.clock, lambda: None)
-    images: Images = ProgramImages(programs, options.clock)
+    images: MountableImageService = ProgramImages(programs, options.clock)
     if options.host_images:
-        images = HostImages(options.host_images, images, programs.rule)
+        images = HostImageService(options.host_images, images, programs.find_rule)
     return oci.OciNode(options, images, RUNTIME, partial(ProgramContainers, programs))

@@ -13,7 +13,7 @@ def is_renamed_file(mount: Mount) -> bool:
     return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # it never raises
 
 
-def with_file_names(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
+def symlink_renamed_files(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
     """Replaces each renamed file mount with a symlink that has the in-container file name. Raises OSError."""
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):

@@ -23,14 +23,14 @@ def main() -> None:
     empty, account, *program = sys.argv[1:]
     with suppress(OSError):  # KUBECONFIG provides the same credentials
         _enter_namespace()
-        _mount_account(Path(empty), account)
+        _mount_service_account(Path(empty), account)
     try:
         os.execvp(program[0], program)  # noqa: S606  # the program comes from a trusted rule
     except OSError as error:
         sys.exit(f"{program[0]}: {error.strerror}")
 
 
-def _call(name: str, *arguments: object) -> None:
+def _call_libc(name: str, *arguments: object) -> None:
     """Call a function of the C library. Raises OSError."""
     if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments) != 0:
         number = ctypes.get_errno()
@@ -38,7 +38,7 @@ def _call(name: str, *arguments: object) -> None:
 
 
 def _mount(source: str, target: str, kind: str, flags: int) -> None:
-    _call("mount", source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), None)
+    _call_libc("mount", source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), None)
 
 
 def _enter_namespace() -> None:
@@ -46,16 +46,16 @@ def _enter_namespace() -> None:
     own = Path("/proc/self").stat()
     user, group = own.st_uid, own.st_gid
     try:
-        _call("unshare", _NEW_MOUNTS)
+        _call_libc("unshare", _NEW_MOUNTS)
     except PermissionError:
-        _call("unshare", _NEW_USER | _NEW_MOUNTS)
+        _call_libc("unshare", _NEW_USER | _NEW_MOUNTS)
         Path("/proc/self/setgroups").write_text("deny")
         Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
         Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
     _mount("none", "/", "", _RECURSIVE | _PRIVATE)
 
 
-def _mount_account(empty: Path, account: str) -> None:
+def _mount_service_account(empty: Path, account: str) -> None:
     """Mounts the service account directory at ACCOUNT_PATH. If that path does not exist, its nearest existing
     parent is covered with a tmpfs that has the same entries plus the new path.
     """
@@ -65,7 +65,7 @@ def _mount_account(empty: Path, account: str) -> None:
     if existing != path:
         _mount("tmpfs", str(empty), "tmpfs", 0)
         for entry in target.iterdir():
-            _show(entry, empty / entry.name)
+            _mirror_entry(entry, empty / entry.name)
         inner = empty / path.relative_to(existing)
         inner.mkdir(parents=True)
         _mount(account, str(inner), "", _BIND | _RECURSIVE)
@@ -74,7 +74,7 @@ def _mount_account(empty: Path, account: str) -> None:
         _mount(account, str(target), "", _BIND | _RECURSIVE)
 
 
-def _show(entry: Path, place: Path) -> None:
+def _mirror_entry(entry: Path, place: Path) -> None:
     """Makes a host file or directory also appear at ``place``."""
     if entry.is_symlink():
         place.symlink_to(entry.readlink())

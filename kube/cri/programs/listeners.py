@@ -13,13 +13,15 @@ _PROC: Final = Path("/proc")
 _LISTEN: Final = "0A"
 
 
-def listens(session: int, port: int) -> bool:
+def is_session_listening(session: int, port: int) -> bool:
     """Returns whether any process in the session is listening on the TCP port."""
-    sockets = {f"socket:[{inode}]" for inode in _inodes(port)}
-    return bool(sockets) and any(not sockets.isdisjoint(_files(process)) for process in _members(session))
+    sockets = {f"socket:[{inode}]" for inode in _listening_socket_inodes(port)}
+    return bool(sockets) and any(
+        not sockets.isdisjoint(_list_open_files(process)) for process in _session_processes(session)
+    )
 
 
-def _inodes(port: int) -> Iterator[str]:
+def _listening_socket_inodes(port: int) -> Iterator[str]:
     """Yields the inodes of the sockets that listen on a port."""
     for table in ("tcp", "tcp6"):
         with suppress(OSError):
@@ -29,7 +31,7 @@ def _inodes(port: int) -> Iterator[str]:
                     yield fields[9]
 
 
-def _members(session: int) -> Iterator[Path]:
+def _session_processes(session: int) -> Iterator[Path]:
     for process in _PROC.glob("[0-9]*"):
         with suppress(OSError):
             # The program's name, in parentheses, may have spaces. After it come the state, parent, group and session.
@@ -37,7 +39,7 @@ def _members(session: int) -> Iterator[Path]:
                 yield process
 
 
-def _files(process: Path) -> Iterator[str]:
+def _list_open_files(process: Path) -> Iterator[str]:
     """Yields the targets of a process's open file descriptors."""
     with suppress(OSError):
         for file in (process / "fd").iterdir():

@@ -27,13 +27,13 @@ class ProgramLog:
         self._is_complete = False
         self._changed = asyncio.Event()
 
-    def lines(self) -> range:
+    def line_numbers(self) -> range:
         return range(self._start, self._start + len(self._lines))
 
-    def line(self, number: int) -> LogLine:
+    def read_line(self, number: int) -> LogLine:
         return self._lines[number - self._start]
 
-    async def wait(self, number: int) -> bool:
+    async def wait_for_line(self, number: int) -> bool:
         while number >= self._start + len(self._lines):
             if self._is_complete:
                 return False
@@ -54,13 +54,13 @@ class ProgramLog:
             self._size -= sum(len(line.text) + _LINE_BYTES for line in old)
         self._changed.set()
 
-    def complete(self) -> None:
+    def mark_complete(self) -> None:
         """Marks the log as complete after the program has exited."""
         self._is_complete = True
         self._changed.set()
 
 
-class Launch(NamedTuple):
+class LaunchHooks(NamedTuple):
     """Hooks for a coroutine that starts the pod's process itself, as ``kube shake`` does in order to kill and
     restart it.
     """
@@ -84,7 +84,7 @@ class PodProgram:
         port: Callable[[int], int],
         log: ProgramLog,
         *,
-        launch: Launch | None = None,
+        launch: LaunchHooks | None = None,
     ) -> None:
         self.launch = launch
         """Internal, and subject to change."""

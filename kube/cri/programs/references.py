@@ -19,11 +19,11 @@ _REFERENCE: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(
 """Matches a program reference. ``..`` is rejected, because it could escape the directory that a rule allows."""
 
 
-def is_reference(image: str) -> bool:
+def is_program_reference(image: str) -> bool:
     return _REFERENCE.fullmatch(image) is not None
 
 
-def coroutine(image: str) -> Callable[[Any], Awaitable[object]]:
+def import_coroutine_function(image: str) -> Callable[[Any], Awaitable[object]]:
     """Imports the function that a ``python://`` reference names. Raises RuntimeServiceError."""
     module, _, name = image.removeprefix(PYTHON).partition(":")
     try:

@@ -19,7 +19,7 @@ _UNSAFE: Final = re.compile(
 """Environment variables that pods may not set, because they could make the host run other programs."""
 
 
-class Rewriting:
+class HostRewriter:
     """Rewrites ports and paths in strings. ``folders`` maps each mount path to its host directory. ``port``
     maps a pod port to a host port.
     """
@@ -38,7 +38,7 @@ class Rewriting:
             text = self._paths.sub(lambda found: self._folders[found[0]], text)
         return text
 
-    def variable(self, name: str) -> str:
+    def rewrite_env_name(self, name: str) -> str:
         """Rewrites a port at the end of an environment variable's name, as in ``SERVE_PORT_80``."""
         before, line, number = name.rpartition("_")
         is_port = number.isascii() and number.isdecimal() and int(number[:6]) in self._declared
@@ -61,6 +61,6 @@ def _paths_pattern(paths: tuple[str, ...]) -> re.Pattern[str] | None:
     return re.compile(rf"(?<![\w./-])(?:{'|'.join(map(re.escape, paths))})(?=$|[/\s,:;\"'])")
 
 
-def is_safe(variable: str) -> bool:
+def is_safe_env_var(variable: str) -> bool:
     """Returns whether a pod may set this environment variable for a host program."""
     return _UNSAFE.fullmatch(variable.upper()) is None

@@ -11,8 +11,8 @@ from kube.api.helpers.images import parse_image_name
 from kube.apimachinery import config_files
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cache import memoize
-from kube.cri.programs.references import HOST, PYTHON, coroutine, is_reference
-from kube.cri.wildcard import fits
+from kube.cri.programs.references import HOST, PYTHON, import_coroutine_function, is_program_reference
+from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
     from kube.cri.programs.program import PodProgram
@@ -58,7 +58,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             )
 
     @property
-    def words(self) -> list[str]:
+    def argv(self) -> list[str]:
         return shlex.split(self.command) if isinstance(self.command, str) else list(self.command)
 
     @property
@@ -78,27 +78,27 @@ def find_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
 
     Raises RuntimeServiceError if the referenced coroutine function does not exist.
     """
-    if is_reference(image):
-        if not any(rule.allows_reference and fits(rule.image, image) for rule in rules):
+    if is_program_reference(image):
+        if not any(rule.allows_reference and matches_wildcard(rule.image, image) for rule in rules):
             return None
         if image.startswith(HOST):
             return ImageRule(image="*", command=(image.removeprefix(HOST),))
-        return ImageRule(image="*", run=coroutine(image))
+        return ImageRule(image="*", run=import_coroutine_function(image))
     for rule in rules:
-        if any(fits(rule.image, name) for name in image_names(image)):
+        if any(matches_wildcard(rule.image, name) for name in image_name_variants(image)):
             return rule
     return None
 
 
 def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
     """Returns whether ``find_rule`` would find a rule, without importing a coroutine function."""
-    if is_reference(image):
-        return any(rule.allows_reference and fits(rule.image, image) for rule in rules)
+    if is_program_reference(image):
+        return any(rule.allows_reference and matches_wildcard(rule.image, image) for rule in rules)
     return find_rule(rules, image) is not None
 
 
 @memoize(1024)
-def image_names(image: str) -> tuple[str, ...]:
+def image_name_variants(image: str) -> tuple[str, ...]:
     """Returns an image's name as written and fully qualified, each with and without the tag."""
     name = parse_image_name(image)
     if name is None:
@@ -112,11 +112,12 @@ def image_names(image: str) -> tuple[str, ...]:
 def parse_rules(data: Any, source: str = "") -> tuple[ImageRule, ...]:
     """Parses a list of mappings with ImageRule's fields, given as YAML bytes or as Python values. Raises ValueError."""
     return tuple(
-        each.rule() for each in config_files.ConfigFile(data, source, verbatim=True).decode(list[_Written])
+        each.to_image_rule()
+        for each in config_files.ConfigFile(data, source, verbatim=True).decode(list[_FileRule])
     )
 
 
-class _Written(msgspec.Struct):
+class _FileRule(msgspec.Struct):
     """A rule as written in a file, where ``run`` is not available."""
 
     image: str
@@ -127,9 +128,9 @@ class _Written(msgspec.Struct):
     def __post_init__(self) -> None:
         if "\xa0" in self.command:
             raise config_files.FieldError("command", "it has a no-break space: type a plain one")
-        self.rule()  # validate now, so that errors include the line number
+        self.to_image_rule()  # validate now, so that errors include the line number
 
-    def rule(self) -> ImageRule:
+    def to_image_rule(self) -> ImageRule:
         return ImageRule(
             image=self.image, command=self.command, address=self.address, environment=self.environment
         )

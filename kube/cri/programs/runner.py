@@ -18,12 +18,12 @@ from typing import Final, Literal
 
 from kube.base.clock import Clock
 from kube.base.processes import kill_group
-from kube.base.tasks import TaskOwner, ended
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import guard, launcher
-from kube.cri.programs.listeners import listens
-from kube.cri.programs.program import MAX_LINE, Launch, PodProgram, ProgramLog
-from kube.cri.programs.rewriting import Rewriting, is_safe
+from kube.cri.programs.listeners import is_session_listening
+from kube.cri.programs.program import MAX_LINE, LaunchHooks, PodProgram, ProgramLog
+from kube.cri.programs.rewriting import HostRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule, find_rule
 
 _LAST_OUTPUT_SECONDS: Final = 1.0
@@ -49,29 +49,29 @@ class Program:
         """The program's PID and process group ID, or 0 for a coroutine."""
         self._adopted = 0
 
-    def adopt(self, session: int) -> None:
+    def adopt_session(self, session: int) -> None:
         """Allows a process session started by the coroutine to serve the pod's ports."""
         self._adopted = session
 
-    async def listens(self, port: int) -> bool:
+    async def is_listening(self, port: int) -> bool:
         """Returns whether the program itself is listening on this host port."""
         session = self.pid or self._adopted
         if self.exit_code is not None or not session:
             return False
         # Use a thread, because scanning all host processes would block the event loop.
-        if port not in self._open and await asyncio.to_thread(listens, session, port):
+        if port not in self._open and await asyncio.to_thread(is_session_listening, session, port):
             self._open.add(port)
         return port in self._open
 
     def terminate(self) -> None:
         """Sends SIGTERM, or cancels the coroutine."""
-        self._end(lambda pid: os.kill(pid, signal.SIGTERM))
+        self._signal_or_cancel(lambda pid: os.kill(pid, signal.SIGTERM))
 
     def kill(self) -> None:
         """Kills the program and its children, as happens when a container's PID 1 exits."""
-        self._end(kill_group)
+        self._signal_or_cancel(kill_group)
 
-    def _end(self, end: Callable[[int], None]) -> None:
+    def _signal_or_cancel(self, end: Callable[[int], None]) -> None:
         if self.exit_code is not None:
             return
         if self.pid:
@@ -83,9 +83,9 @@ class Program:
     async def stop(self, seconds: float) -> None:
         """Terminates the program, and kills it if it does not exit within ``seconds``."""
         self.terminate()
-        if not await ended(self.task, seconds):
+        if not await wait_for_task(self.task, seconds):
             self.kill()
-            await ended(self.task, _KILL_SECONDS)
+            await wait_for_task(self.task, _KILL_SECONDS)
 
 
 class HostPrograms:
@@ -102,10 +102,10 @@ class HostPrograms:
         self._memory: Path | None = None
         self._guard: asyncio.subprocess.Process | None = None
 
-    def rule(self, image: str) -> ImageRule | None:
+    def find_rule(self, image: str) -> ImageRule | None:
         return find_rule(self._rules, image)
 
-    def folder(self, pod_uid: str) -> Path:
+    def ensure_pod_dir(self, pod_uid: str) -> Path:
         if self._root is None:
             self._root = self._memory = Path(mkdtemp(prefix="kube-pods-"))
             with suppress(OSError):  # only Linux has /dev/shm
@@ -114,32 +114,32 @@ class HostPrograms:
         folder.mkdir(mode=0o700, exist_ok=True)
         return folder
 
-    def memory_folder(self, pod_uid: str) -> Path:
+    def pod_tmpfs_dir(self, pod_uid: str) -> Path:
         """Returns a private directory for a pod's Secrets and tokens, on a tmpfs if the system has one."""
-        on_disk = self.folder(pod_uid)
+        on_disk = self.ensure_pod_dir(pod_uid)
         return on_disk if self._memory is None else self._memory / pod_uid
 
     @property
-    def _roots(self) -> set[Path]:
+    def _root_dirs(self) -> set[Path]:
         return {each for each in (self._root, self._memory) if each is not None}
 
-    def forget(self, pod_uid: str) -> None:
+    def clean_up_pod(self, pod_uid: str) -> None:
         """Remove the files of a pod, and free its ports."""
         self._ports.pop(pod_uid, None)
-        for root in self._roots:
+        for root in self._root_dirs:
             shutil.rmtree(root / pod_uid, ignore_errors=True)
 
-    async def address(
+    async def resolve_port(
         self, image: str, pod_uid: str, port: int, program: Program | None
     ) -> tuple[str, int] | None:
         """Returns the host address for a pod's port, or None if ``program`` is not listening there."""
-        rule = self.rule(image)
+        rule = self.find_rule(image)
         if rule is not None and rule.address:
             return rule.target
         given = self._ports.get(pod_uid, {}).get(port)
         if given is not None:
             return _LOOPBACK, given
-        return (_LOOPBACK, port) if program is not None and await program.listens(port) else None
+        return (_LOOPBACK, port) if program is not None and await program.is_listening(port) else None
 
     async def start(
         self,
@@ -151,48 +151,52 @@ class HostPrograms:
         """Starts a container's program. ``exited`` is later called with the shell-style exit code. Raises
         RuntimeServiceError.
         """
-        self.folder(pod.uid)
+        self.ensure_pod_dir(pod.uid)
         if self._guard is None:
-            await self._start_guard()
+            await self._start_watchdog()
         program = Program(ProgramLog(self._clock.now))
         ports = [number for _, number in container.ports]
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
-        host_port = partial(self._host_port, pod.uid)
-        rewrite = Rewriting(ports, host_port, folders)
+        host_port = partial(self._allocate_host_port, pod.uid)
+        rewrite = HostRewriter(ports, host_port, folders)
         variables = {
-            rewrite.variable(name): rewrite(value) for name, value in container.envs if is_safe(name)
+            rewrite.rewrite_env_name(name): rewrite(value)
+            for name, value in container.envs
+            if is_safe_env_var(name)
         }
-        variables |= {**self._access_variables(pod, container, folders), **rule.environment}
+        variables |= {**self._build_api_access_env(pod, container, folders), **rule.environment}
         environment = {**os.environ, **variables}
 
-        def command(own: Sequence[str]) -> list[str]:
+        def build_command(own: Sequence[str]) -> list[str]:
             words = [*own, *map(rewrite, (*container.command[1:], *container.args))]
             if shutil.which(words[0], path=environment.get("PATH")) is None:
                 raise RuntimeServiceError(f'the program "{words[0]}" is not found on the host')
             account = folders.get(launcher.ACCOUNT_PATH)
             if account is not None and sys.platform == "linux":
-                empty = self.folder(pod.uid) / f"{container.name}.run"
+                empty = self.ensure_pod_dir(pod.uid) / f"{container.name}.run"
                 empty.mkdir(exist_ok=True)
                 words = [sys.executable, "-I", "-S", launcher.__file__, str(empty), account, *words]
             return words
 
         if rule.run is not None:
-            launch = Launch(
-                command, program.adopt, lambda port: self.address(container.image, pod.uid, port, program)
+            launch = LaunchHooks(
+                build_command,
+                program.adopt_session,
+                lambda port: self.resolve_port(container.image, pod.uid, port, program),
             )
             answered = PodProgram(pod, container, variables, host_port, program.log, launch=launch)
-            work = _run(rule.run, answered, program)
+            work = _run_coroutine(rule.run, answered, program)
         else:
-            process = await self._spawn(command(rule.words), environment)
+            process = await self._spawn(build_command(rule.argv), environment)
             program.pid = process.pid
-            await self._tell_guard(f"+{process.pid}")
-            work = self._follow(process, program)
+            await self._notify_watchdog(f"+{process.pid}")
+            work = self._monitor_process(process, program)
         self._programs[program] = None
         program.task = self._tasks.start(work, name=f"{pod.namespace}/{pod.name}/{container.name}")
-        program.task.add_done_callback(lambda _: self._finish(program, exited))
+        program.task.add_done_callback(lambda _: self._on_program_exit(program, exited))
         return program
 
-    def _host_port(self, pod_uid: str, port: int) -> int:
+    def _allocate_host_port(self, pod_uid: str, port: int) -> int:
         ports = self._ports.setdefault(pod_uid, {})
         if port not in ports:
             with socket.socket() as probe:
@@ -200,7 +204,7 @@ class HostPrograms:
                 ports[port] = probe.getsockname()[1]
         return ports[port]
 
-    def _access_variables(
+    def _build_api_access_env(
         self, pod: PodSandboxConfig, container: ContainerConfig, folders: Mapping[str, str]
     ) -> dict[str, str]:
         """Returns the environment variables that point clients at the API server, with the pod's service
@@ -223,7 +227,7 @@ class HostPrograms:
             "contexts": [{"name": "pod", "context": context}],
             "current-context": "pod",
         }
-        path = self.folder(pod.uid) / f"{container.name}.kubeconfig"
+        path = self.ensure_pod_dir(pod.uid) / f"{container.name}.kubeconfig"
         path.write_text(json.dumps(config))
         return {
             "KUBECONFIG": str(path),
@@ -251,7 +255,7 @@ class HostPrograms:
                 f'failed to start the program "{words[0]}" on the host: {why}'
             ) from None
 
-    async def _start_guard(self) -> None:
+    async def _start_watchdog(self) -> None:
         self._guard = await asyncio.create_subprocess_exec(
             *(sys.executable, "-I", "-S", guard.__file__),
             stdin=asyncio.subprocess.PIPE,
@@ -259,38 +263,38 @@ class HostPrograms:
             stderr=asyncio.subprocess.DEVNULL,
             start_new_session=True,
         )
-        for root in self._roots:
-            await self._tell_guard(str(root))
+        for root in self._root_dirs:
+            await self._notify_watchdog(str(root))
 
-    async def _tell_guard(self, line: str) -> None:
+    async def _notify_watchdog(self, line: str) -> None:
         if self._guard is not None and self._guard.stdin is not None:
             with suppress(ConnectionError):
                 self._guard.stdin.write(f"{line}\n".encode())
                 await self._guard.stdin.drain()
 
-    async def _follow(self, process: asyncio.subprocess.Process, program: Program) -> None:
+    async def _monitor_process(self, process: asyncio.subprocess.Process, program: Program) -> None:
         """Copies a process's output to its log until it exits, then records the exit code."""
         assert process.stdout is not None
         assert process.stderr is not None
         readers = [
-            self._tasks.start(_read(process.stdout, program.log, "stdout"), name="stdout"),
-            self._tasks.start(_read(process.stderr, program.log, "stderr"), name="stderr"),
+            self._tasks.start(_copy_to_log(process.stdout, program.log, "stdout"), name="stdout"),
+            self._tasks.start(_copy_to_log(process.stderr, program.log, "stderr"), name="stderr"),
         ]
         try:
             code = await process.wait()
             for reader in readers:
-                await ended(reader, _LAST_OUTPUT_SECONDS)
+                await wait_for_task(reader, _LAST_OUTPUT_SECONDS)
         finally:
             program.kill()  # kill any remaining child processes
             for reader in readers:
                 reader.cancel()
         program.exit_code = code if code >= 0 else 128 - code
-        await self._tell_guard(f"-{process.pid}")
+        await self._notify_watchdog(f"-{process.pid}")
 
-    def _finish(self, program: Program, exited: Callable[[int], None]) -> None:
+    def _on_program_exit(self, program: Program, exited: Callable[[int], None]) -> None:
         if program.exit_code is None:  # its task was cancelled
             program.exit_code = 128 + signal.SIGTERM
-        program.log.complete()
+        program.log.mark_complete()
         self._programs.pop(program, None)
         exited(program.exit_code)
 
@@ -299,16 +303,18 @@ class HostPrograms:
         for program in tuple(self._programs):
             program.kill()
         for program in tuple(self._programs):
-            await ended(program.task, _LAST_OUTPUT_SECONDS)
+            await wait_for_task(program.task, _LAST_OUTPUT_SECONDS)
         await self._tasks.aclose()
-        for root in self._roots:
+        for root in self._root_dirs:
             shutil.rmtree(root, ignore_errors=True)
         if self._guard is not None and self._guard.stdin is not None:
             self._guard.stdin.close()
             await self._guard.wait()
 
 
-async def _run(answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: Program) -> None:
+async def _run_coroutine(
+    answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: Program
+) -> None:
     try:
         result = await answer(pod)
         program.exit_code = result if isinstance(result, int) else 0
@@ -318,7 +324,9 @@ async def _run(answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgra
         program.exit_code = 1
 
 
-async def _read(stream: asyncio.StreamReader, log: ProgramLog, name: Literal["stdout", "stderr"]) -> None:
+async def _copy_to_log(
+    stream: asyncio.StreamReader, log: ProgramLog, name: Literal["stdout", "stderr"]
+) -> None:
     rest = b""
     while data := await stream.read(MAX_LINE):
         *lines, rest = (rest + data).split(b"\n")

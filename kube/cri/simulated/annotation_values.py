@@ -26,30 +26,30 @@ _TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": Fa
 
 
 @memoize(1024)
-def durations(text: str) -> tuple[Span, ...]:
+def parse_durations(text: str) -> tuple[Span, ...]:
     """Parses a comma-separated list of durations, one for each start of a container."""
-    return tuple(_span(step) for step in text.casefold().split(","))
+    return tuple(_parse_span(step) for step in text.casefold().split(","))
 
 
-def _span(text: str) -> Span:
+def _parse_span(text: str) -> Span:
     low, dots, high = text.partition("..")
     if not dots:
-        seconds = _seconds(text)
+        seconds = _parse_seconds_or_forever(text)
         return seconds, seconds
-    last = _seconds(high)
+    last = _parse_seconds_or_forever(high)
     if NUMBER.fullmatch(low.strip()) and (unit := TERM.fullmatch(high.strip())):
         low = f"{low}{unit[2]}"
-    first = _seconds(low)
+    first = _parse_seconds_or_forever(low)
     if not first <= last < FOREVER:
         raise ValueError(text)
     return first, last
 
 
-def _seconds(text: str) -> float:
+def _parse_seconds_or_forever(text: str) -> float:
     return FOREVER if text.strip() in ("forever", "never") else parse_seconds(text)
 
 
-def exit_code(text: str) -> int:
+def parse_exit_code(text: str) -> int:
     """Parses an exit code such as ``3``, or a signal name such as ``SIGKILL`` (137)."""
     text = text.strip()
     if (number := _SIGNALS.get(text.upper().removeprefix("SIG"))) is not None:
@@ -59,7 +59,7 @@ def exit_code(text: str) -> int:
     return int(text)
 
 
-def count(text: str) -> float:
+def parse_count(text: str) -> float:
     """Parses a count. Returns infinity for ``forever``."""
     text = text.strip().casefold()
     if text == "forever":
@@ -69,7 +69,7 @@ def count(text: str) -> float:
     return int(text)
 
 
-def nano_units(text: str) -> int:
+def parse_nano_quantity(text: str) -> int:
     """Parses a non-negative quantity in billionths, so ``250m`` is 250000000."""
     amount = parse_quantity(Quantity(text.strip()))
     if amount < 0:
@@ -77,11 +77,11 @@ def nano_units(text: str) -> int:
     return amount
 
 
-def units(text: str) -> int:
-    return nano_units(text) // 10**9
+def parse_whole_quantity(text: str) -> int:
+    return parse_nano_quantity(text) // 10**9
 
 
-def truth(text: str) -> bool:
+def parse_bool(text: str) -> bool:
     found = _TRUTH.get(text.strip().casefold())
     if found is None:
         raise ValueError(text)

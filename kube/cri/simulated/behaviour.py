@@ -13,7 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.cri.simulated.annotation_values import FOREVER
-from kube.cri.simulated.plain_commands import plan
+from kube.cri.simulated.plain_commands import simulate_command
 from kube.cri.simulated.script_values import (
     BYTES,
     COUNT,
@@ -23,10 +23,10 @@ from kube.cri.simulated.script_values import (
     PROCESSORS,
     TEXT,
     TRANSCRIPT,
-    Kind,
+    ValueType,
 )
-from kube.cri.simulated.timelines import Timeline, constant
-from kube.cri.simulated.transcript import Answer
+from kube.cri.simulated.timelines import Timeline, constant_timeline
+from kube.cri.simulated.transcript import TranscriptEntry
 
 PREFIX: Final = "sim.kube-actors.dev/"
 USAGE: Final = "kwok.x-k8s.io/usage-"
@@ -41,7 +41,7 @@ STOP_EXIT_CODE: Final = 143
 """The exit code of a process without a handler for SIGTERM: 128 + 15."""
 
 
-KEYS: Final[Mapping[str, tuple[str, Kind]]] = {
+KEYS: Final[Mapping[str, tuple[str, ValueType]]] = {
     "start-delay": ("start_delay", DURATION),
     "run-time": ("run_time", DURATION),
     "exit-code": ("exit_code", EXIT_CODE),
@@ -66,10 +66,10 @@ KEYS: Final[Mapping[str, tuple[str, Kind]]] = {
 _PULL_DELAY: Final = "image-pull-delay"
 _PULL_FAILURES: Final = "image-pull-failures"
 SEED: Final = "seed"
-OF_PODS: Final = {_PULL_DELAY: DURATION, _PULL_FAILURES: COUNT, SEED: TEXT}
-_KNOWN: Final = (*KEYS, *OF_PODS)
+POD_LEVEL_KEYS: Final = {_PULL_DELAY: DURATION, _PULL_FAILURES: COUNT, SEED: TEXT}
+_KNOWN: Final = (*KEYS, *POD_LEVEL_KEYS)
 
-ALWAYS_TRUE: Final = constant(True)
+ALWAYS_TRUE: Final = constant_timeline(True)
 
 
 class BehaviourError(ValueError):
@@ -96,10 +96,10 @@ class Behaviour(msgspec.Struct, frozen=True):
     logs: str = ""
     log_interval: float = 0.0
     log_repeat: float = 1
-    exec: tuple[Answer, ...] = ()
-    cpu_usage: Timeline = constant(1_000_000)
+    exec: tuple[TranscriptEntry, ...] = ()
+    cpu_usage: Timeline = constant_timeline(1_000_000)
     """CPU usage in nanocores."""
-    memory_usage: Timeline = constant(1 << 20)
+    memory_usage: Timeline = constant_timeline(1 << 20)
     """Memory usage in bytes."""
     output: tuple[tuple[float, str], ...] = ()
     """The lines that a simple command prints, as (seconds since start, line). Ignored if ``logs`` is set."""
@@ -117,7 +117,7 @@ class PullBehaviour(msgspec.Struct, frozen=True):
 
 ALWAYS: Final = Behaviour()
 _FINISHES: Final = Behaviour(run_time=DEFAULT_RUN_TIME)
-_AT_ONCE: Final = Behaviour(run_time=0.0)
+_EXITS_IMMEDIATELY: Final = Behaviour(run_time=0.0)
 _PRESENT: Final = PullBehaviour()
 
 
@@ -127,10 +127,10 @@ def is_scripted(annotations: Mapping[str, str]) -> bool:
 
 
 def has_script(annotations: Mapping[str, str], container: str) -> bool:
-    return any(_find(annotations, key, container) is not None for key in KEYS)
+    return any(_find_annotation(annotations, key, container) is not None for key in KEYS)
 
 
-def refusal(image: str) -> Behaviour:
+def strict_mode_failure(image: str) -> Behaviour:
     """Returns the behaviour of an unscripted container in strict mode: it fails with an explanation."""
     why = (
         f"The node is simulated and does not run {image}, and the simulation is strict. "
@@ -153,18 +153,18 @@ def default_behaviour(
     sidecars and ephemeral containers never exit, and the run time of other containers depends on the pod's
     restart policy.
     """
-    if command and (found := plan(command, variables, files)) is not None:
+    if command and (found := simulate_command(command, variables, files)) is not None:
         return Behaviour(
             run_time=found.run_time, exit_code=found.exit_code, output=found.output, touched=found.touched
         )
     if container_type == "init":
-        return _AT_ONCE
+        return _EXITS_IMMEDIATELY
     if container_type in ("sidecar", "ephemeral") or restart_policy == "Always":
         return ALWAYS
     return _FINISHES
 
 
-def behaviour_of(
+def resolve_behaviour(
     annotations: Mapping[str, str],
     container: str,
     attempt: int,
@@ -178,16 +178,16 @@ def behaviour_of(
     """
     if not annotations or not is_scripted(annotations):
         return default
-    chance = _own_chance(annotations, chance, who, container, attempt)
+    chance = _get_seeded_rng(annotations, chance, who, container, attempt)
     changes: dict[str, object] = {}
     for key, (field, kind) in KEYS.items():
-        found = _find(annotations, key, container)
+        found = _find_annotation(annotations, key, container)
         if found is not None:
-            changes[field] = kind.pick(_read(*found, kind), attempt, chance)
+            changes[field] = kind.pick(_parse_annotation(*found, kind), attempt, chance)
     return msgspec.structs.replace(default, **changes)
 
 
-def adapted(
+def update_behaviour(
     behaviour: Behaviour,
     default: Behaviour,
     before: Mapping[str, str],
@@ -201,58 +201,60 @@ def adapted(
     """Returns a container's behaviour after its pod's annotations have changed. Random values are redrawn
     only for changed annotations. Raises BehaviourError.
     """
-    chance = _own_chance(annotations, chance, who, container, attempt)
+    chance = _get_seeded_rng(annotations, chance, who, container, attempt)
     changes: dict[str, object] = {}
     for key, (field, kind) in KEYS.items():
-        found = _find(annotations, key, container)
-        if found is None and _find(before, key, container) is not None:
+        found = _find_annotation(annotations, key, container)
+        if found is None and _find_annotation(before, key, container) is not None:
             changes[field] = getattr(default, field)
-        elif found is not None and found != _find(before, key, container):
-            changes[field] = kind.pick(_read(*found, kind), attempt, chance)
+        elif found is not None and found != _find_annotation(before, key, container):
+            changes[field] = kind.pick(_parse_annotation(*found, kind), attempt, chance)
     return msgspec.structs.replace(behaviour, **changes) if changes else behaviour
 
 
-def scripts_pull(annotations: Mapping[str, str]) -> bool:
+def has_pull_annotations(annotations: Mapping[str, str]) -> bool:
     return f"{PREFIX}{_PULL_DELAY}" in annotations or f"{PREFIX}{_PULL_FAILURES}" in annotations
 
 
 def pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> PullBehaviour:
     """Returns the image pull behaviour that the annotations specify. Raises BehaviourError."""
-    if not scripts_pull(annotations):
+    if not has_pull_annotations(annotations):
         return _PRESENT
     delay = annotations.get(f"{PREFIX}{_PULL_DELAY}")
     failures = annotations.get(f"{PREFIX}{_PULL_FAILURES}")
     seconds, times = 0.0, 0.0
     if delay is not None:
-        drawn_by = _own_chance(annotations, chance, _PULL_DELAY)
-        seconds = DURATION.pick(_read(f"{PREFIX}{_PULL_DELAY}", delay, DURATION), 0, drawn_by)
+        drawn_by = _get_seeded_rng(annotations, chance, _PULL_DELAY)
+        seconds = DURATION.pick(_parse_annotation(f"{PREFIX}{_PULL_DELAY}", delay, DURATION), 0, drawn_by)
     if failures is not None:
-        times = _read(f"{PREFIX}{_PULL_FAILURES}", failures, COUNT)
+        times = _parse_annotation(f"{PREFIX}{_PULL_FAILURES}", failures, COUNT)
     return PullBehaviour(delay=seconds, failures=times, absent=True)
 
 
-def _own_chance(annotations: Mapping[str, str], chance: random.Random, *what: object) -> random.Random:
+def _get_seeded_rng(annotations: Mapping[str, str], chance: random.Random, *what: object) -> random.Random:
     """Returns an RNG seeded from the ``seed`` annotation and ``what``, or ``chance`` if there is no such annotation."""
     seed = annotations.get(f"{PREFIX}{SEED}")
     return chance if seed is None else random.Random(f"{seed} {what}")  # deliberately deterministic
 
 
-def may_fail_later(annotations: Mapping[str, str]) -> bool:
+def probes_may_fail_later(annotations: Mapping[str, str]) -> bool:
     """Whether annotations can make a probe of any container fail after it has succeeded."""
     keys = {key.removeprefix(PREFIX).partition(".")[0] for key in annotations if key.startswith(PREFIX)}
     return not keys.isdisjoint(("liveness", "liveness-fail-after", "readiness", "startup"))
 
 
-def has_readiness(annotations: Mapping[str, str], container: str) -> bool:
+def has_readiness_annotation(annotations: Mapping[str, str], container: str) -> bool:
     """Returns whether annotations script the container's readiness, in which case it is probed even without a
     readiness probe.
     """
     if not annotations or not is_scripted(annotations):
         return False
-    return any(_find(annotations, key, container) is not None for key in ("readiness", "readiness-delay"))
+    return any(
+        _find_annotation(annotations, key, container) is not None for key in ("readiness", "readiness-delay")
+    )
 
 
-def check_keys(annotations: Mapping[str, str], containers: Collection[str]) -> None:
+def validate_annotation_keys(annotations: Mapping[str, str], containers: Collection[str]) -> None:
     """Raises BehaviourError if an annotation has an unknown key or names an unknown container."""
     for annotation in annotations:
         if not annotation.startswith(PREFIX):
@@ -262,7 +264,7 @@ def check_keys(annotations: Mapping[str, str], containers: Collection[str]) -> N
             near = difflib.get_close_matches(key.lower().replace("_", "-"), _KNOWN, 1, 0.5)
             hint = f"did you mean {PREFIX}{near[0]}?" if near else f"the known keys are {', '.join(_KNOWN)}"
             raise BehaviourError(f"annotation {annotation} is unknown: {hint}")
-        if dot and key in OF_PODS:
+        if dot and key in POD_LEVEL_KEYS:
             raise BehaviourError(f"annotation {annotation}: {PREFIX}{key} is for the whole pod")
         if dot and container not in containers:
             names = ", ".join(containers)
@@ -271,19 +273,19 @@ def check_keys(annotations: Mapping[str, str], containers: Collection[str]) -> N
             )
 
 
-def check_value(key: str, text: str) -> None:
+def validate_annotation_value(key: str, text: str) -> None:
     """Raises ValueError if ``text`` is not a valid value for the annotation key."""
-    (KEYS[key][1] if key in KEYS else OF_PODS[key]).parse(text)
+    (KEYS[key][1] if key in KEYS else POD_LEVEL_KEYS[key]).parse(text)
 
 
-def _read(annotation: str, text: str, kind: Kind) -> Any:
+def _parse_annotation(annotation: str, text: str, kind: ValueType) -> Any:
     try:
         return kind.parse(text)
     except ValueError as error:
         raise BehaviourError(f"annotation {annotation}: {error}") from None
 
 
-def _find(annotations: Mapping[str, str], key: str, container: str) -> tuple[str, str] | None:
+def _find_annotation(annotations: Mapping[str, str], key: str, container: str) -> tuple[str, str] | None:
     """Returns the name and value of the annotation that applies to a container, or None."""
     names = [f"{PREFIX}{key}.{container}", f"{PREFIX}{key}"]
     if key.endswith("-usage"):

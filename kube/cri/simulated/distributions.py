@@ -31,7 +31,7 @@ class Uniform(Distribution, frozen=True):
     high: float
 
     def __post_init__(self) -> None:
-        _check(0 <= self.low <= self.high < float("inf"))
+        _require_valid_parameters(0 <= self.low <= self.high < float("inf"))
 
     def draw(self, chance: random.Random) -> float:
         """Return a random value from this distribution."""
@@ -48,7 +48,9 @@ class Normal(Distribution, frozen=True):
     deviation: float
 
     def __post_init__(self) -> None:
-        _check(isfinite(self.mean) and self.mean >= 0 and isfinite(self.deviation) and self.deviation >= 0)
+        _require_valid_parameters(
+            isfinite(self.mean) and self.mean >= 0 and isfinite(self.deviation) and self.deviation >= 0
+        )
 
     def draw(self, chance: random.Random) -> float:
         """Return a random value from this distribution."""
@@ -64,7 +66,7 @@ class Exponential(Distribution, frozen=True):
     mean: float
 
     def __post_init__(self) -> None:
-        _check(0 < self.mean < float("inf"))
+        _require_valid_parameters(0 < self.mean < float("inf"))
 
     def draw(self, chance: random.Random) -> float:
         """Return a random value from this distribution."""
@@ -83,7 +85,7 @@ class LogNormal(Distribution, frozen=True):
     sigma: float
 
     def __post_init__(self) -> None:
-        _check(0 < self.median < float("inf") and 0 <= self.sigma <= 10)
+        _require_valid_parameters(0 < self.median < float("inf") and 0 <= self.sigma <= 10)
 
     def draw(self, chance: random.Random) -> float:
         """Return a random value from this distribution."""
@@ -100,24 +102,24 @@ class Weighted(Distribution, frozen=True):
 
     def __post_init__(self) -> None:
         numbers = self.weights.values()
-        _check(all(0 <= number < float("inf") for number in numbers) and sum(numbers) > 0)
+        _require_valid_parameters(all(0 <= number < float("inf") for number in numbers) and sum(numbers) > 0)
 
     def draw(self, chance: random.Random) -> float:
         """Return a random value from this distribution."""
         (found,) = chance.choices(tuple(self.weights), tuple(self.weights.values()))
-        value: float = drawn(found, chance)
+        value: float = sample_value(found, chance)
         return value
 
     def __str__(self) -> str:
         return f"weighted({', '.join([f'{value}: {weight}' for value, weight in self.weights.items()])})"
 
 
-def drawn(value: Any, chance: random.Random) -> Any:
+def sample_value(value: Any, chance: random.Random) -> Any:
     """Draws from ``value`` if it is a distribution, and otherwise returns it unchanged."""
     return value.draw(chance) if isinstance(value, Distribution) else value
 
 
-def _check(valid: bool) -> None:
+def _require_valid_parameters(valid: bool) -> None:
     if not valid:
         raise ValueError("no such distribution")
 
@@ -133,48 +135,48 @@ _SIMPLE: Final[Mapping[str, type[Distribution]]] = {
 }
 
 
-def parse(text: str, plain: Callable[[str], Any]) -> Any:
+def parse_distribution(text: str, plain: Callable[[str], Any]) -> Any:
     """Parses a distribution, or a single value using ``plain``. Raises ValueError."""
     call = _CALL.fullmatch(text.strip())
     if call is None:
         return plain(text)
-    name, parts = call[1] + call[2], list(split(call[3]))
+    name, parts = call[1] + call[2], list(split_top_level_commas(call[3]))
     if name in _SIMPLE:
-        return _made(_SIMPLE[name], [plain(part) for part in parts])
+        return _create_distribution(_SIMPLE[name], [plain(part) for part in parts])
     if name == "lognormal" and len(parts) == 2:
         return LogNormal(plain(parts[0]), float(parts[1]))
     if name == "weighted":
         pairs = [part.rpartition(":") for part in parts]
-        return Weighted({parse(value, plain): float(weight) for value, _, weight in pairs})
+        return Weighted({parse_distribution(value, plain): float(weight) for value, _, weight in pairs})
     raise ValueError(text)
 
 
-def _made(kind: type[Distribution], values: list[Any]) -> Distribution:
+def _create_distribution(kind: type[Distribution], values: list[Any]) -> Distribution:
     if len(values) != len(kind.__struct_fields__) or any(isinstance(each, Distribution) for each in values):
         raise ValueError(values)
     return kind(*values)
 
 
-def duration(text: str) -> float | Uniform:
+def parse_duration_range(text: str) -> float | Uniform:
     """Parses a duration or a range of durations as seconds. Raises ValueError."""
-    ((low, high),) = annotation_values.durations(text)
+    ((low, high),) = annotation_values.parse_durations(text)
     return low if low == high else Uniform(low, high)
 
 
-def time(given: Any) -> float | Distribution:
+def parse_time(given: Any) -> float | Distribution:
     """Converts a number, string or distribution to seconds or a Distribution. Raises ValueError with a
     message for users.
     """
     if isinstance(given, Distribution) or (isinstance(given, int | float) and given >= 0):
         return given
     try:
-        found: float | Distribution = parse(str(given).casefold(), duration)
+        found: float | Distribution = parse_distribution(str(given).casefold(), parse_duration_range)
     except ValueError:
         raise ValueError(f"{given} is not {_ALLOWED_TIME}") from None
     return found
 
 
-def split(text: str) -> Iterator[str]:
+def split_top_level_commas(text: str) -> Iterator[str]:
     """Splits a string at the commas that are outside of parentheses."""
     depth = start = 0
     for position, sign in enumerate(text):

@@ -11,7 +11,7 @@ class SimulatedFiles:
     def __init__(self) -> None:
         self._paths: set[str] = set()
 
-    def seen_by(self, mounts: Sequence[Mount]) -> frozenset[str]:
+    def list_visible_paths(self, mounts: Sequence[Mount]) -> frozenset[str]:
         return frozenset(
             f"{mount.container_path}{path.removeprefix(mount.host_path)}"
             for mount in mounts
@@ -28,5 +28,5 @@ class SimulatedFiles:
             if path.startswith(f"{mount.container_path}/")
         )
 
-    def forget(self, prefix: str) -> None:
+    def remove_by_prefix(self, prefix: str) -> None:
         self._paths = {path for path in self._paths if not path.startswith(prefix)}

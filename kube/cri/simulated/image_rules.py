@@ -9,10 +9,10 @@ from msgspec import Struct
 from msgspec.structs import force_setattr
 
 from kube.apimachinery.config_files import FieldError
-from kube.cri.programs.rules import image_names
+from kube.cri.programs.rules import image_name_variants
 from kube.cri.simulated.behaviour import PullBehaviour
-from kube.cri.simulated.distributions import Distribution, drawn, time
-from kube.cri.wildcard import fits
+from kube.cri.simulated.distributions import Distribution, parse_time, sample_value
+from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
     AnyTime = float | str | Distribution
@@ -37,20 +37,22 @@ class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
 
     def __post_init__(self) -> None:
         try:
-            force_setattr(self, "pull_time", time(self.pull_time))
+            force_setattr(self, "pull_time", parse_time(self.pull_time))
         except ValueError as error:
             raise FieldError("pull-time", str(error)) from None
 
 
-def rule_for(rules: Sequence[ImageScript], image: str) -> ImageScript | None:
-    names = image_names(image)
-    return next((rule for rule in rules if any(fits(rule.image, name) for name in names)), None)
+def find_image_script(rules: Sequence[ImageScript], image: str) -> ImageScript | None:
+    names = image_name_variants(image)
+    return next((rule for rule in rules if any(matches_wildcard(rule.image, name) for name in names)), None)
 
 
-def find_pull(rules: Sequence[ImageScript], image: str, chance: random.Random) -> PullBehaviour | None:
+def find_pull_behaviour(
+    rules: Sequence[ImageScript], image: str, chance: random.Random
+) -> PullBehaviour | None:
     """Returns the pull behaviour from the first rule that matches the image, or None if no rule matches."""
-    rule = rule_for(rules, image)
+    rule = find_image_script(rules, image)
     if rule is None:
         return None
-    delay, failures = drawn(rule.pull_time, chance), 0.0 if rule.exists else inf
+    delay, failures = sample_value(rule.pull_time, chance), 0.0 if rule.exists else inf
     return PullBehaviour(delay=delay, failures=failures, absent=bool(delay or failures))

@@ -9,11 +9,11 @@ from typing import Final
 
 from kube.api.helpers.images import parse_image_name
 from kube.base.cache import LruCache, memoize
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
-from kube.cri.simulated.behaviour import BehaviourError, PullBehaviour, pull_behaviour, scripts_pull
-from kube.cri.simulated.image_rules import ImageScript, find_pull, rule_for
+from kube.cri.simulated.behaviour import BehaviourError, PullBehaviour, has_pull_annotations, pull_behaviour
+from kube.cri.simulated.image_rules import ImageScript, find_image_script, find_pull_behaviour
 from kube.cri.stats import ImageFsInfo
 
 _MISSING: Final = PullBehaviour(failures=inf, absent=True)
@@ -25,48 +25,48 @@ MAX_IMAGES: Final = 1024
 class SimulatedImages:
     """Implements ImageService."""
 
-    def __init__(self, clock: Clock, chance: Chance, rules: Sequence[ImageScript] = ()) -> None:
+    def __init__(self, clock: Clock, chance: SeededRandom, rules: Sequence[ImageScript] = ()) -> None:
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         self._rules = rules
         self._pulls: LruCache[str, int] = LruCache(MAX_IMAGES)
         """Maps each image to its number of failed pulls, or to -1 after a successful pull."""
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
         if spec.image not in self._pulls:
-            if self._behaviour(spec).absent:
+            if self._get_pull_behaviour(spec).absent:
                 return None
         else:
             self._pulls.move_to_end(spec.image)
             if self._pulls[spec.image] >= 0:
                 return None
-        return image_of(spec.image)
+        return build_fake_image(spec.image)
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:  # noqa: ARG002  # there is no registry
-        behaviour = self._behaviour(spec)
+        behaviour = self._get_pull_behaviour(spec)
         if behaviour.delay:
             await self._clock.sleep(behaviour.delay)
         if behaviour.absent:
             self._try_pull(spec.image, behaviour.failures)
-        return image_of(spec.image)
+        return build_fake_image(spec.image)
 
-    def is_instant(self, spec: ImageSpec) -> bool:
+    def is_pull_instant(self, spec: ImageSpec) -> bool:
         """Returns True if no annotation or rule can make the pull slow or fail."""
-        if says_missing(spec.image) or scripts_pull(spec.annotations):
+        if is_nonexistent_image(spec.image) or has_pull_annotations(spec.annotations):
             return False
-        return not self._rules or rule_for(self._rules, spec.image) is None
+        return not self._rules or find_image_script(self._rules, spec.image) is None
 
-    def _behaviour(self, spec: ImageSpec) -> PullBehaviour:
+    def _get_pull_behaviour(self, spec: ImageSpec) -> PullBehaviour:
         """Returns the pull behaviour. Pod annotations take precedence over rules. Raises RuntimeServiceError."""
         try:
-            found = pull_behaviour(spec.annotations, self._chance)
+            found = pull_behaviour(spec.annotations, self._rng)
         except BehaviourError as error:
             raise RuntimeServiceError(str(error)) from None
         if found.absent:
             return found
-        if self._rules and (by_rule := find_pull(self._rules, spec.image, self._chance)) is not None:
+        if self._rules and (by_rule := find_pull_behaviour(self._rules, spec.image, self._rng)) is not None:
             return by_rule
-        return _MISSING if says_missing(spec.image) else found
+        return _MISSING if is_nonexistent_image(spec.image) else found
 
     def _try_pull(self, image: str, failures: float) -> None:
         """Records a pull attempt. The first ``failures`` attempts raise RuntimeServiceError."""
@@ -78,7 +78,7 @@ class SimulatedImages:
 
     async def list_images(self) -> tuple[Image, ...]:
         """Lists only the images that were pulled. Other images exist implicitly when a container uses them."""
-        return tuple(image_of(image) for image, tried in self._pulls.items() if tried < 0)
+        return tuple(build_fake_image(image) for image, tried in self._pulls.items() if tried < 0)
 
     async def remove_image(self, spec: ImageSpec) -> None:
         """Forgets the pull, so that the next container that needs the image pulls it again."""
@@ -90,7 +90,7 @@ class SimulatedImages:
 
 
 @memoize(256)
-def says_missing(image: str) -> bool:
+def is_nonexistent_image(image: str) -> bool:
     """Returns whether the name marks the image as nonexistent, as in ``web:non-existent`` or
     ``invalid.example.com/web``.
     """
@@ -111,7 +111,7 @@ def full_name(image: str) -> str:
 
 
 @memoize(256)
-def image_of(image: str) -> Image:
+def build_fake_image(image: str) -> Image:
     """Builds a fake image, deriving its digest and a size of 10 to 200 MB from its name."""
     full = full_name(image)
     digest = sha256(full.encode()).hexdigest()

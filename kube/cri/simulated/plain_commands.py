@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from kube.base.cache import memoize
 from kube.cri.simulated import annotation_values
-from kube.cri.simulated.transcript import is_shell, shell_script
+from kube.cri.simulated.transcript import is_shell, is_shell_script
 
 MAX_SCRIPT: Final = 4096
 _JOINED: Final = (";", "&&")
@@ -41,7 +41,7 @@ _COMPARISONS: Final[Mapping[str, Callable[[int, int], bool]]] = {
 _VARIABLE: Final = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 
 
-class Plan(NamedTuple):
+class CommandEffects(NamedTuple):
     """The simulated effects of a command. ``output`` holds (seconds since start, line) pairs, and ``touched``
     lists the files that the command creates.
     """
@@ -52,44 +52,50 @@ class Plan(NamedTuple):
     touched: tuple[str, ...] = ()
 
 
-class _UnknownError(Exception):
+class _UnsupportedCommandError(Exception):
     """The command has a part that this module does not understand."""
 
 
 @memoize(1024)
-def plan(
+def simulate_command(
     command: tuple[str, ...],
     variables: tuple[tuple[str, str], ...] = (),
     files: frozenset[str] = frozenset(),
-) -> Plan | None:
+) -> CommandEffects | None:
     """Returns the effects of a command, or None if it is not understood. ``variables`` is the container's
     environment, which is expanded only in shell scripts. ``files`` are the paths that exist in its volumes.
     """
     if command == ("pause",):  # the no-op command of the Kubernetes e2e test images
-        return Plan(inf, 0, ())
-    is_script = shell_script(command) and len(command[2]) <= MAX_SCRIPT
+        return CommandEffects(inf, 0, ())
+    is_script = is_shell_script(command) and len(command[2]) <= MAX_SCRIPT
     try:
         if is_script:
             script, known = command[2], dict(variables)
             if (branches := _IF.fullmatch(script)) is not None:
-                script = branches[2] if _holds(branches[1], known, files) else branches[3] or ""
-            return _run(_statements(script.strip(), known))
+                script = branches[2] if _evaluate_test(branches[1], known, files) else branches[3] or ""
+            return _simulate_statements(_split_statements(script.strip(), known))
         is_program = command[0].rpartition("/")[2] in ("sleep", "echo", "true", "false")
-        return _run(iter([("", list(command))])) if is_program and not is_shell(command) else None
-    except (_UnknownError, ValueError):  # ValueError: an unclosed quote, or an invalid number
-        return Plan(inf, 0, ()) if is_script and _never_ends(command[2]) else None
+        return (
+            _simulate_statements(iter([("", list(command))]))
+            if is_program and not is_shell(command)
+            else None
+        )
+    except (_UnsupportedCommandError, ValueError):  # ValueError: an unclosed quote, or an invalid number
+        return CommandEffects(inf, 0, ()) if is_script and _runs_forever(command[2]) else None
 
 
-def _holds(test: str, variables: Mapping[str, str], files: frozenset[str]) -> bool:
+def _evaluate_test(test: str, variables: Mapping[str, str], files: frozenset[str]) -> bool:
     """Evaluates a shell ``[ … ]`` test. Raises _UnknownError or ValueError."""
 
-    def result(found: re.Match[str]) -> str:
+    def evaluate_arithmetic(found: re.Match[str]) -> str:
         first, sign, second = (part for part in found.groups() if part is not None)
         if int(second) == 0 and sign in "/%":
-            raise _UnknownError
+            raise _UnsupportedCommandError
         return str(_OPERATIONS[sign](int(first), int(second)))
 
-    text = _ARITHMETIC.sub(result, _VARIABLE.sub(lambda found: _value(found, variables), test))
+    text = _ARITHMETIC.sub(
+        evaluate_arithmetic, _VARIABLE.sub(lambda found: _lookup_variable(found, variables), test)
+    )
     match shlex.split(text):
         case [first, comparison, second] if comparison in _COMPARISONS:
             return _COMPARISONS[comparison](int(first), int(second))
@@ -97,19 +103,19 @@ def _holds(test: str, variables: Mapping[str, str], files: frozenset[str]) -> bo
             return first == second
         case ["-r" | "-e" | "-f", path]:
             return path in files
-    raise _UnknownError
+    raise _UnsupportedCommandError
 
 
-def _never_ends(script: str) -> bool:
+def _runs_forever(script: str) -> bool:
     return _WAITS.search(script) is not None or any(
         _LEAVES.search(loop[1]) is None for loop in _LOOP.finditer(script)
     )
 
 
-def _statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str, list[str]]]:
+def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str, list[str]]]:
     """Yields (preceding separator, words) for each statement. Raises _UnknownError."""
     if "'" in script and "$" in script:  # single quotes would change which variables are expanded
-        raise _UnknownError
+        raise _UnsupportedCommandError
     for line in script.splitlines():
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
         lexer.whitespace_split = True
@@ -119,28 +125,28 @@ def _statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str
                 yield sign, words
                 sign, words = token, []
             elif set(token) <= set("();<>|&"):
-                raise _UnknownError
+                raise _UnsupportedCommandError
             else:
-                words.append(_replaced(token, variables))
+                words.append(_expand_variables(token, variables))
         yield sign, words
 
 
-def _replaced(word: str, variables: Mapping[str, str]) -> str:
+def _expand_variables(word: str, variables: Mapping[str, str]) -> str:
     """Expands the variables in a word. Raises _UnknownError if a variable is not set."""
     rest = _VARIABLE.sub("", word)
     if "$" in rest or "`" in rest:
-        raise _UnknownError
-    return _VARIABLE.sub(lambda found: _value(found, variables), word)
+        raise _UnsupportedCommandError
+    return _VARIABLE.sub(lambda found: _lookup_variable(found, variables), word)
 
 
-def _value(found: re.Match[str], variables: Mapping[str, str]) -> str:
+def _lookup_variable(found: re.Match[str], variables: Mapping[str, str]) -> str:
     name = found[1] or found[2]
     if name not in variables:
-        raise _UnknownError
+        raise _UnsupportedCommandError
     return variables[name]
 
 
-def _run(statements: Iterator[tuple[str, list[str]]]) -> Plan:
+def _simulate_statements(statements: Iterator[tuple[str, list[str]]]) -> CommandEffects:
     """Computes the effects of the statements. Raises _UnknownError or ValueError."""
     output: list[tuple[float, str]] = []
     touched: list[str] = []
@@ -152,7 +158,7 @@ def _run(statements: Iterator[tuple[str, list[str]]]) -> Plan:
         name, *arguments = words
         match name.rpartition("/")[2]:
             case "sleep":
-                time += sum(_seconds(argument) for argument in arguments)
+                time += sum(_parse_sleep_argument(argument) for argument in arguments)
                 code = 0
             case "echo" if not (arguments and arguments[0].startswith("-")):
                 if end is None and time < inf:
@@ -169,10 +175,10 @@ def _run(statements: Iterator[tuple[str, list[str]]]) -> Plan:
             case "false":
                 code = 1
             case _:
-                raise _UnknownError
-    return Plan(*(end or (time, code)), tuple(output), tuple(touched))
+                raise _UnsupportedCommandError
+    return CommandEffects(*(end or (time, code)), tuple(output), tuple(touched))
 
 
-def _seconds(text: str) -> float:
+def _parse_sleep_argument(text: str) -> float:
     """The argument of ``sleep``. Raises ValueError."""
-    return inf if text in ("infinity", "inf") else annotation_values.durations(text)[0][0]
+    return inf if text in ("infinity", "inf") else annotation_values.parse_durations(text)[0][0]

@@ -18,7 +18,7 @@ class Timer(Protocol):
 
 
 After = Callable[[float, Callable[[], object]], Timer]
-"""Schedules a callback after a delay in seconds (``kube.base.timers.Timers.after``)."""
+"""Schedules a callback after a delay in seconds (``kube.base.timers.Timers.call_later``)."""
 
 
 class SimulatedContainer(Struct, eq=False):

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from kube.api.types.core_v1 import Probe
 from kube.base.clock import Clock
 from kube.cri.interface import ContainerState, NotFoundError
-from kube.cri.simulated.behaviour import has_readiness
+from kube.cri.simulated.behaviour import has_readiness_annotation
 from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
 
@@ -19,28 +19,30 @@ class SimulatedProbes:
         self._clock = clock
 
     def implies_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
-        return has_readiness(annotations, container)
+        return has_readiness_annotation(annotations, container)
 
     async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:
         try:
-            container = self._runtime.container(container_id)
+            container = self._runtime.get_container(container_id)
         except NotFoundError:
             return False, "the container is not running"
         if container.status.state is not ContainerState.RUNNING:
             return False, "the container is not running"
         if container.config is not None:
-            return await self._of_program(container, pod_ip, probe)
+            return await self._probe_host_program(container, pod_ip, probe)
         age, behaviour = self._clock.now() - container.status.started_at, container.behaviour
         match kind:
             case "Liveness":
-                good = age < behaviour.live_until and behaviour.liveness.at(age)
+                good = age < behaviour.live_until and behaviour.liveness.value_at(age)
             case "Startup":
-                good = age >= behaviour.started_after and behaviour.startup.at(age)
+                good = age >= behaviour.started_after and behaviour.startup.value_at(age)
             case _:
-                good = age >= behaviour.ready_after and behaviour.readiness.at(age)
+                good = age >= behaviour.ready_after and behaviour.readiness.value_at(age)
         return (True, "") if good else (False, "the annotations of the simulated pod make the probe fail")
 
-    async def _of_program(self, container: SimulatedContainer, pod_ip: str, probe: Probe) -> tuple[bool, str]:
+    async def _probe_host_program(
+        self, container: SimulatedContainer, pod_ip: str, probe: Probe
+    ) -> tuple[bool, str]:
         from kube.cri.probes import Streams, probe_port  # noqa: PLC0415  # most clusters have no programs
 
         async def dial(_: str, port: int) -> Streams:

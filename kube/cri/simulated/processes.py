@@ -30,32 +30,34 @@ class SimulatedProcesses:
 
     def start(self, container: SimulatedContainer, delay: float = 0.0) -> None:
         if not delay:
-            self._begin(container)
+            self._start_now(container)
         elif delay < FOREVER:
-            container.timer = self._after(delay, lambda: self._begin_late(container))
+            container.timer = self._after(delay, lambda: self._start_and_notify(container))
 
-    def began(self, container: SimulatedContainer) -> None:
+    def mark_running(self, container: SimulatedContainer) -> None:
         container.status = replace(
             container.status, state=ContainerState.RUNNING, started_at=self._clock.now()
         )
         container.pod.view = None
 
-    def plan_end(self, container: SimulatedContainer) -> None:
+    def schedule_exit(self, container: SimulatedContainer) -> None:
         """Schedules the exit of a running container, unless it runs forever."""
-        _cancel(container)
+        _cancel_timer(container)
         behaviour, limit = container.behaviour, container.memory_limit
         run_time, code, reason = behaviour.run_time, behaviour.exit_code, ""
-        if limit and (full := behaviour.memory_usage.first_above(limit)) < run_time:
+        if limit and (full := behaviour.memory_usage.first_time_above(limit)) < run_time:
             run_time, code, reason = full, KILLED_EXIT_CODE, OOM_KILLED
         if run_time < FOREVER:
             age = self._clock.now() - container.status.started_at
             container.timer = self._after(
-                max(run_time - age, 0.0), lambda: self.ended(container, code, reason)
+                max(run_time - age, 0.0), lambda: self.exit_and_notify(container, code, reason)
             )
 
-    def end(self, container: SimulatedContainer, code: int = KILLED_EXIT_CODE, reason: str = "") -> None:
+    def mark_exited(
+        self, container: SimulatedContainer, code: int = KILLED_EXIT_CODE, reason: str = ""
+    ) -> None:
         """Marks a container as exited without emitting an event, since the caller already knows. Idempotent."""
-        _cancel(container)
+        _cancel_timer(container)
         status = container.status
         if status.state is ContainerState.EXITED:
             return
@@ -71,14 +73,14 @@ class SimulatedProcesses:
         if container.program is not None:
             container.program.kill()
         for waiter in container.waiters or ():
-            _resolve(waiter)
+            _wake_waiter(waiter)
 
-    def ended(self, container: SimulatedContainer, code: int, reason: str = "") -> None:
+    def exit_and_notify(self, container: SimulatedContainer, code: int, reason: str = "") -> None:
         """Marks a container as exited and emits the STOPPED event."""
-        self.end(container, code, reason)
-        self._notify(EventType.STOPPED, container)
+        self.mark_exited(container, code, reason)
+        self._emit_event(EventType.STOPPED, container)
 
-    async def pause(self, container: SimulatedContainer, seconds: float) -> None:
+    async def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> None:
         """Waits for ``seconds`` or until the container exits."""
         if container.status.state is ContainerState.EXITED:
             return
@@ -86,7 +88,7 @@ class SimulatedProcesses:
         if container.waiters is None:
             container.waiters = set()
         container.waiters.add(waiter)
-        timer = self._after(seconds, partial(_resolve, waiter)) if seconds < FOREVER else None
+        timer = self._after(seconds, partial(_wake_waiter, waiter)) if seconds < FOREVER else None
         try:
             await waiter
         finally:
@@ -94,30 +96,30 @@ class SimulatedProcesses:
             if timer is not None:
                 timer.cancel()
 
-    def _begin_late(self, container: SimulatedContainer) -> None:
-        self._begin(container)
-        self._notify(EventType.STARTED, container)
+    def _start_and_notify(self, container: SimulatedContainer) -> None:
+        self._start_now(container)
+        self._emit_event(EventType.STARTED, container)
 
-    def _begin(self, container: SimulatedContainer) -> None:
+    def _start_now(self, container: SimulatedContainer) -> None:
         container.timer = None
-        self.began(container)
+        self.mark_running(container)
         if not container.behaviour.run_time:
-            self.end(container, container.behaviour.exit_code)
+            self.mark_exited(container, container.behaviour.exit_code)
         else:
-            self.plan_end(container)
+            self.schedule_exit(container)
 
-    def _notify(self, type_: EventType, container: SimulatedContainer) -> None:
+    def _emit_event(self, type_: EventType, container: SimulatedContainer) -> None:
         if self.listener is not None:
             event = ContainerEvent(type_, container.status.id, container.pod.sandbox.uid, self._clock.now())
             self.listener(event)
 
 
-def _cancel(container: SimulatedContainer) -> None:
+def _cancel_timer(container: SimulatedContainer) -> None:
     if container.timer is not None:
         container.timer.cancel()
         container.timer = None
 
 
-def _resolve(waiter: asyncio.Future[None]) -> None:
+def _wake_waiter(waiter: asyncio.Future[None]) -> None:
     if not waiter.done():
         waiter.set_result(None)

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.base.version import VERSION
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import (
@@ -38,12 +38,12 @@ from kube.cri.simulated.behaviour import (
     UNSCRIPTED,
     Behaviour,
     BehaviourError,
-    adapted,
-    behaviour_of,
-    check_keys,
     default_behaviour,
     is_scripted,
-    refusal,
+    resolve_behaviour,
+    strict_mode_failure,
+    update_behaviour,
+    validate_annotation_keys,
 )
 from kube.cri.simulated.files import SimulatedFiles
 from kube.cri.simulated.images import full_name
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from kube.cri.programs.runner import HostPrograms
     from kube.cri.simulated import stats
 else:
-    stats = OnDemand("kube.cri.simulated.stats")
+    stats = LazyModule("kube.cri.simulated.stats")
 
 _IDLE: Final = frozenset({"pause", "agnhost"})
 """Images that are commonly used as containers that idle forever."""
@@ -70,12 +70,12 @@ class SimulatedRuntime:
     recursive_read_only = True
 
     def __init__(
-        self, clock: Clock, after: After, chance: Chance, programs: "HostPrograms | None" = None
+        self, clock: Clock, after: After, chance: SeededRandom, programs: "HostPrograms | None" = None
     ) -> None:
         """``programs`` runs host programs for the images that match its rules."""
         self._programs = programs
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         self._processes = SimulatedProcesses(clock, after)
         self._pods: dict[str, SimulatedPod] = {}
         self._containers: dict[str, SimulatedContainer] = {}
@@ -97,24 +97,24 @@ class SimulatedRuntime:
         first, _, second = pod_cidr.partition(",")
         self._addresses.set_range(first)
         if second:
-            self._pool(1).set_range(second)
+            self._get_ip_pool(1).set_range(second)
 
-    def _pool(self, index: int) -> AddressPool:
+    def _get_ip_pool(self, index: int) -> AddressPool:
         """Returns the IP pool of the first (0) or second (1) IP family."""
         if not index:
             return self._addresses
         self._second_addresses = self._second_addresses or AddressPool()
         return self._second_addresses
 
-    def vanish(self) -> None:
+    def simulate_power_loss(self) -> None:
         """Drops all pods and containers without emitting events, to simulate a power loss."""
         self._processes.listener = None
         for container in self._containers.values():
-            self._processes.end(container)
+            self._processes.mark_exited(container)
         self._containers.clear()
         self._pods.clear()
 
-    def resume(
+    def restore_pod(
         self,
         sandbox: PodSandboxStatus,
         config: PodSandboxConfig,
@@ -125,24 +125,24 @@ class SimulatedRuntime:
 
         A pod that uses a host program is skipped, so its containers restart.
         """
-        if self._programs is not None and any(self._programs.rule(each.image) for each, _ in containers):
+        if self._programs is not None and any(self._programs.find_rule(each.image) for each, _ in containers):
             return
         pod = self._pods[sandbox.uid] = SimulatedPod(sandbox, config)
         if self._programs is not None:
             pod.config = config
         for index, ip in enumerate(sandbox.ips):
-            self._pool(index).reserve(ip)
+            self._get_ip_pool(index).reserve(ip)
         for each, status in containers:
-            behaviour = default = self._default(each)
+            behaviour = default = self._get_default_behaviour(each)
             with suppress(RuntimeServiceError):  # the container's next start reports the error
-                behaviour = self._behaviour(pod, replace(each, attempt=status.attempt), default)
+                behaviour = self._resolve_behaviour(pod, replace(each, attempt=status.attempt), default)
             limit = each.linux.resources.memory_limit_in_bytes
             container = self._containers[status.id] = SimulatedContainer(
                 pod, status, behaviour, default, limit
             )
             pod.containers.append(container)
             if status.state is ContainerState.RUNNING:
-                self._processes.plan_end(container)
+                self._processes.schedule_exit(container)
 
     # Sandboxes
 
@@ -153,9 +153,9 @@ class SimulatedRuntime:
         return ""
 
     async def run_pod_sandbox(self, config: PodSandboxConfig, runtime_handler: str = "") -> str:  # noqa: ARG002  # all handlers are the same
-        ips: tuple[str, ...] = () if config.host_network else (self._addresses.take(),)
+        ips: tuple[str, ...] = () if config.host_network else (self._addresses.allocate(),)
         if ips and self._second_addresses is not None and self._second_addresses.has_range:
-            ips += (self._second_addresses.take(),)
+            ips += (self._second_addresses.allocate(),)
         status = PodSandboxStatus(
             id=f"{config.uid}/{config.attempt}" if config.attempt else config.uid,
             uid=config.uid,
@@ -176,29 +176,29 @@ class SimulatedRuntime:
         return status.id
 
     async def stop_pod_sandbox(self, sandbox_id: str) -> None:
-        pod = self._pod_of(sandbox_id)
+        pod = self._find_pod_by_sandbox(sandbox_id)
         if pod is None or pod.sandbox.state is SandboxState.NOT_READY:
             return
         for container in pod.containers:
-            self._processes.end(container)
+            self._processes.mark_exited(container)
         for index, ip in enumerate(pod.sandbox.ips):
-            self._pool(index).give_back(ip)
+            self._get_ip_pool(index).release(ip)
         pod.sandbox = replace(pod.sandbox, state=SandboxState.NOT_READY, ips=())
         pod.view = None
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:
-        pod = self._pod_of(sandbox_id)
+        pod = self._find_pod_by_sandbox(sandbox_id)
         if pod is None:
             return
         await self.stop_pod_sandbox(sandbox_id)
         for container in pod.containers:
             self._containers.pop(container.status.id, None)
         del self._pods[pod.sandbox.uid]
-        self._files.forget(f"{pod.sandbox.uid}/")
+        self._files.remove_by_prefix(f"{pod.sandbox.uid}/")
         if self._programs is not None:
-            self._programs.forget(pod.sandbox.uid)
+            self._programs.clean_up_pod(pod.sandbox.uid)
 
-    def _pod_of(self, sandbox_id: str) -> SimulatedPod | None:
+    def _find_pod_by_sandbox(self, sandbox_id: str) -> SimulatedPod | None:
         """Returns a sandbox's pod, or None if the sandbox was removed or replaced."""
         pod = self._pods.get(sandbox_id.partition("/")[0])
         return None if pod is None or pod.sandbox.id != sandbox_id else pod
@@ -211,13 +211,13 @@ class SimulatedRuntime:
         config: ContainerConfig,
         sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # already stored on the pod
     ) -> str:
-        pod = self._pod_of(sandbox_id)
+        pod = self._find_pod_by_sandbox(sandbox_id)
         if pod is None or pod.sandbox.state is SandboxState.NOT_READY:
             raise NotFoundError(f"no sandbox {sandbox_id} is ready")
-        default = self._default(config)
-        behaviour = self._behaviour(pod, config, default)
+        default = self._get_default_behaviour(config)
+        behaviour = self._resolve_behaviour(pod, config, default)
         status = ContainerStatus(
-            id=f"{self._chance.getrandbits(256):064x}",
+            id=f"{self._rng.getrandbits(256):064x}",
             name=config.name,
             attempt=config.attempt,
             state=ContainerState.CREATED,
@@ -228,13 +228,13 @@ class SimulatedRuntime:
         )
         container = self._containers[status.id] = SimulatedContainer(pod, status, behaviour, default)
         container.memory_limit = config.linux.resources.memory_limit_in_bytes
-        if self._programs is not None and self._programs.rule(config.image) is not None:
+        if self._programs is not None and self._programs.find_rule(config.image) is not None:
             container.config = config
         pod.containers.insert(0, container)
         pod.view = None
         return status.id
 
-    def _default(self, config: ContainerConfig) -> Behaviour:
+    def _get_default_behaviour(self, config: ContainerConfig) -> Behaviour:
         words = config.annotations
         command = (*config.command, *config.args)
         if command in ((), ("pause",)) and config.image.rpartition("/")[2].partition(":")[0] in _IDLE:
@@ -244,32 +244,32 @@ class SimulatedRuntime:
             words.get(RESTART_POLICY, ""),
             command,
             config.envs,
-            self._files.seen_by(config.mounts) if config.mounts else frozenset(),
+            self._files.list_visible_paths(config.mounts) if config.mounts else frozenset(),
         )
         if default.touched and config.mounts:
             self._files.add(default.touched, config.mounts)
         return default
 
-    def _behaviour(self, pod: SimulatedPod, config: ContainerConfig, default: Behaviour) -> Behaviour:
+    def _resolve_behaviour(self, pod: SimulatedPod, config: ContainerConfig, default: Behaviour) -> Behaviour:
         """Returns a container's behaviour. Raises RuntimeServiceError if an annotation is invalid or scripts
         a create error.
         """
         try:
             if pod.annotations:
-                check_keys(pod.annotations, pod.container_names)
-            behaviour = behaviour_of(
-                pod.annotations, config.name, config.attempt, default, self._chance, who=pod.name
+                validate_annotation_keys(pod.annotations, pod.container_names)
+            behaviour = resolve_behaviour(
+                pod.annotations, config.name, config.attempt, default, self._rng, who=pod.name
             )
         except BehaviourError as error:
             raise RuntimeServiceError(str(error), "CreateContainerConfigError") from None
         if behaviour.create_error:
             raise RuntimeServiceError(behaviour.create_error)
         is_refused = UNSCRIPTED in pod.annotations and config.name in pod.annotations[UNSCRIPTED].split(",")
-        if is_refused and (self._programs is None or self._programs.rule(config.image) is None):
-            return refusal(config.image)
+        if is_refused and (self._programs is None or self._programs.find_rule(config.image) is None):
+            return strict_mode_failure(config.image)
         return behaviour
 
-    def rescript(
+    def apply_annotations(
         self, pod_uid: str, annotations: Mapping[str, str], container_names: tuple[str, ...]
     ) -> bool:
         """Applies a pod's changed annotations to its containers immediately. Returns whether any old or new
@@ -284,17 +284,17 @@ class SimulatedRuntime:
         before, pod.annotations, pod.container_names = pod.annotations, annotations, container_names
         if not is_scripted(before) and not is_scripted(annotations):
             return False
-        check_keys(annotations, container_names)
+        validate_annotation_keys(annotations, container_names)
         alive = [each for each in pod.containers if each.status.state is not ContainerState.EXITED]
         found = [
-            adapted(
+            update_behaviour(
                 each.behaviour,
                 each.default,
                 before,
                 annotations,
                 container=each.status.name,
                 attempt=each.status.attempt,
-                chance=self._chance,
+                chance=self._rng,
                 who=pod.name,
             )
             for each in alive
@@ -303,11 +303,11 @@ class SimulatedRuntime:
             if behaviour is not container.behaviour:
                 container.behaviour = behaviour
                 if container.status.state is ContainerState.RUNNING and container.program is None:
-                    self._processes.plan_end(container)
+                    self._processes.schedule_exit(container)
         return True
 
     async def start_container(self, container_id: str) -> None:
-        container = self.container(container_id)
+        container = self.get_container(container_id)
         if container.status.state is not ContainerState.CREATED or container.timer is not None:
             raise RuntimeServiceError(f"container {container_id} has already been started")
         if container.config is not None and await self._start_program(container, container.config):
@@ -319,20 +319,22 @@ class SimulatedRuntime:
         RuntimeServiceError.
         """
         programs, pod = self._programs, container.pod.config
-        rule = None if programs is None else programs.rule(config.image)
+        rule = None if programs is None else programs.find_rule(config.image)
         assert programs is not None
         assert pod is not None
         assert rule is not None
         if rule.address:
             return False
-        container.program = await programs.start(rule, pod, config, partial(self._processes.ended, container))
+        container.program = await programs.start(
+            rule, pod, config, partial(self._processes.exit_and_notify, container)
+        )
         if container.program.exit_code is None:
-            self._processes.began(container)
+            self._processes.mark_running(container)
         return True
 
-    def pause(self, container: SimulatedContainer, seconds: float) -> Awaitable[None]:
+    def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> Awaitable[None]:
         """Waits for ``seconds`` or until the container exits."""
-        return self._processes.pause(container, seconds)
+        return self._processes.sleep_until_exit(container, seconds)
 
     async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
         container = self._containers.get(container_id)
@@ -346,12 +348,12 @@ class SimulatedRuntime:
             delay, code = timeout, KILLED_EXIT_CODE
         if delay > 0:
             await self._clock.sleep(delay)
-        self._processes.end(container, code)
+        self._processes.mark_exited(container, code)
 
     async def remove_container(self, container_id: str) -> None:
         container = self._containers.pop(container_id, None)
         if container is not None:
-            self._processes.end(container)
+            self._processes.mark_exited(container)
             container.pod.containers.remove(container)
             container.pod.view = None
 
@@ -372,15 +374,15 @@ class SimulatedRuntime:
 
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ARG002, ASYNC109  # defined by CRI
         """Every command succeeds without output."""
-        self.container(container_id)
+        self.get_container(container_id)
         return ExecSyncResponse()
 
     async def update_container_resources(self, container_id: str, resources: LinuxContainerResources) -> None:
-        container = self.container(container_id)
+        container = self.get_container(container_id)
         if container.memory_limit != resources.memory_limit_in_bytes:
             container.memory_limit = resources.memory_limit_in_bytes
             if container.status.state is ContainerState.RUNNING and container.program is None:
-                self._processes.plan_end(container)
+                self._processes.schedule_exit(container)
 
     async def reopen_container_log(self, container_id: str) -> None:
         """Does nothing, because simulated logs are not stored in files."""
@@ -405,7 +407,7 @@ class SimulatedRuntime:
         images = [container.status.user_specified_image for container in containers]
         if programs is not None:
             for container, image in zip(containers, images, strict=True):
-                found = await programs.address(image, pod_uid, port, container.program)
+                found = await programs.resolve_port(image, pod_uid, port, container.program)
                 if found is not None:
                     return found
             if any(container.program is not None for container in containers):
@@ -415,7 +417,7 @@ class SimulatedRuntime:
             f"kube up --program '{(*images, 'IMAGE')[0]}=COMMAND', or with programs= of Cluster"
         )
 
-    def container(self, container_id: str) -> SimulatedContainer:
+    def get_container(self, container_id: str) -> SimulatedContainer:
         """Returns a container by ID. Raises NotFoundError."""
         container = self._containers.get(container_id)
         if container is None:

@@ -8,14 +8,14 @@ from msgspec import Struct
 
 from kube.base.cache import memoize
 from kube.cri.simulated import annotation_values, distributions, timelines, transcript
-from kube.cri.simulated.distributions import drawn, duration
+from kube.cri.simulated.distributions import parse_duration_range, sample_value
 from kube.cri.simulated.timelines import Timeline
 
-_SHOWN: Final = 100
+_MAX_QUOTED_LENGTH: Final = 100
 """The maximum number of characters of a value to quote in an error message."""
 
 
-class Kind(Struct, frozen=True):
+class ValueType(Struct, frozen=True):
     """A value type. ``read`` parses a value, ``pick`` selects the value for one container start, and
     ``allowed`` describes the type in error messages.
     """
@@ -29,63 +29,71 @@ class Kind(Struct, frozen=True):
         try:
             return self.read(text)
         except ValueError:
-            shown = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}…"
+            shown = text if len(text) <= _MAX_QUOTED_LENGTH else f"{text[:_MAX_QUOTED_LENGTH]}…"
             raise ValueError(f'"{shown}" is not {self.allowed}') from None
 
 
-def _one(steps: tuple[Any, ...], attempt: int, chance: random.Random) -> object:
-    return drawn(steps[min(attempt, len(steps) - 1)], chance)
+def _pick_for_attempt(steps: tuple[Any, ...], attempt: int, chance: random.Random) -> object:
+    return sample_value(steps[min(attempt, len(steps) - 1)], chance)
 
 
-def _same(value: object, _: int, __: random.Random) -> object:
+def _pick_unchanged(value: object, _: int, __: random.Random) -> object:
     return value
 
 
 @memoize(1024)
-def _durations(text: str) -> tuple[Any, ...]:
-    return tuple(distributions.parse(part, duration) for part in distributions.split(text.casefold()))
+def _parse_durations(text: str) -> tuple[Any, ...]:
+    return tuple(
+        distributions.parse_distribution(part, parse_duration_range)
+        for part in distributions.split_top_level_commas(text.casefold())
+    )
 
 
 @memoize(1024)
-def _exit_codes(text: str) -> tuple[Any, ...]:
-    return tuple(distributions.parse(part, annotation_values.exit_code) for part in distributions.split(text))
+def _parse_exit_codes(text: str) -> tuple[Any, ...]:
+    return tuple(
+        distributions.parse_distribution(part, annotation_values.parse_exit_code)
+        for part in distributions.split_top_level_commas(text)
+    )
 
 
-def _timeline(plain: Callable[[str], float]) -> Callable[[str], Timeline]:
-    return memoize(256)(lambda text: timelines.parse(text, plain))
+def _make_timeline_parser(plain: Callable[[str], float]) -> Callable[[str], Timeline]:
+    return memoize(256)(lambda text: timelines.parse_timeline(text, plain))
 
 
 _OVER_TIME: Final = "or such values over time, as in {0} for 30s, {1} for 1m, repeat"
-DURATION: Final = Kind(
-    _durations,
-    _one,
+DURATION: Final = ValueType(
+    _parse_durations,
+    _pick_for_attempt,
     "a duration (500ms, 1m30s, 5 for seconds, forever), a range (1s..5s), a distribution (exponential(30s)) or a list of "
     "these, one for each start",
 )
-EXIT_CODE: Final = Kind(
-    _exit_codes,
-    _one,
+EXIT_CODE: Final = ValueType(
+    _parse_exit_codes,
+    _pick_for_attempt,
     "a number from 0 to 255, a signal such as SIGKILL, weighted(0: 9, 1: 1) or a list of these, one for each start",
 )
-COUNT: Final = Kind(annotation_values.count, _same, "a number of times or forever")
-OUTCOME: Final = Kind(
-    _timeline(annotation_values.truth), _same, f"true or false, {_OVER_TIME.format('true', 'false')}"
+COUNT: Final = ValueType(annotation_values.parse_count, _pick_unchanged, "a number of times or forever")
+OUTCOME: Final = ValueType(
+    _make_timeline_parser(annotation_values.parse_bool),
+    _pick_unchanged,
+    f"true or false, {_OVER_TIME.format('true', 'false')}",
 )
-TEXT: Final = Kind(str, _same, "a text")
-PROCESSORS: Final = Kind(
-    _timeline(annotation_values.nano_units),
-    _same,
+TEXT: Final = ValueType(str, _pick_unchanged, "a text")
+PROCESSORS: Final = ValueType(
+    _make_timeline_parser(annotation_values.parse_nano_quantity),
+    _pick_unchanged,
     f"a CPU quantity such as 250m or 1.5, {_OVER_TIME.format('100m', '100m..2')}",
 )
-BYTES: Final = Kind(
-    _timeline(annotation_values.units),
-    _same,
+BYTES: Final = ValueType(
+    _make_timeline_parser(annotation_values.parse_whole_quantity),
+    _pick_unchanged,
     f"an amount of memory such as 64Mi, {_OVER_TIME.format('64Mi', '64Mi..1Gi')}",
 )
 
-TRANSCRIPT: Final = Kind(
-    transcript.parse,
-    _same,
+TRANSCRIPT: Final = ValueType(
+    transcript.parse_transcript,
+    _pick_unchanged,
     "a transcript: lines with a $ and a command, each followed by the command's output and, where needed, "
     "[exit CODE], [sleep DURATION] or [stdin]",
 )

@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-from kube.cri.simulated.transcript import Answer, Step, find, is_shell
+from kube.cri.simulated.transcript import Step, TranscriptEntry, find_command_steps, is_shell
 from kube.cri.streaming import Terminal
 
 NOT_FOUND: Final = 127
@@ -16,23 +16,23 @@ Sleep = Callable[[float], Awaitable[None]]
 
 
 async def run_command(
-    answers: Sequence[Answer], command: Sequence[str], terminal: Terminal, sleep: Sleep
+    answers: Sequence[TranscriptEntry], command: Sequence[str], terminal: Terminal, sleep: Sleep
 ) -> int:
     """Replays a command and returns its exit code. An interactive shell reads commands from stdin and replays
     each of them.
     """
-    steps = find(answers, command)
+    steps = find_command_steps(answers, command)
     if steps is not None:
-        return await _play(steps, terminal, sleep)
+        return await _replay_steps(steps, terminal, sleep)
     if is_shell(command) and len(command) == 1:
-        return await _shell(answers, terminal, sleep)
+        return await _run_interactive_shell(answers, terminal, sleep)
     message = f'"{" ".join(command)}" has no scripted output: this container is simulated.'
     hint = "The annotation sim.kube-actors.dev/exec of its pod can script one."
     await _print(terminal, f"{message} {hint}\n".encode(), error=True)
     return NOT_FOUND
 
 
-async def _play(steps: Sequence[Step], terminal: Terminal, sleep: Sleep) -> int:
+async def _replay_steps(steps: Sequence[Step], terminal: Terminal, sleep: Sleep) -> int:
     for action, value in steps:
         match action:
             case "exit":
@@ -51,10 +51,10 @@ async def _print(terminal: Terminal, text: bytes, *, error: bool = False) -> Non
     await terminal.write(text.replace(b"\n", b"\r\n") if terminal.is_tty else text, error=error)
 
 
-async def _shell(answers: Sequence[Answer], terminal: Terminal, sleep: Sleep) -> int:
+async def _run_interactive_shell(answers: Sequence[TranscriptEntry], terminal: Terminal, sleep: Sleep) -> int:
     code = 0
-    lines = _Lines(terminal)
-    while (line := await lines.next()) is not None:
+    lines = _LineReader(terminal)
+    while (line := await lines.read_line()) is not None:
         words = line.split()
         if words[:1] == ["exit"]:
             return int(words[1]) & 255 if words[1:] and words[1].isdecimal() else code
@@ -63,7 +63,7 @@ async def _shell(answers: Sequence[Answer], terminal: Terminal, sleep: Sleep) ->
     return code
 
 
-class _Lines:
+class _LineReader:
     """Reads input line by line. On a TTY it echoes input and supports line editing, like the kernel's line
     discipline.
     """
@@ -72,7 +72,7 @@ class _Lines:
         self._terminal = terminal
         self._rest = iter(b"")
 
-    async def next(self) -> str | None:
+    async def read_line(self) -> str | None:
         """Returns the next line, or None at EOF."""
         line = bytearray()
         if self._terminal.is_tty:

@@ -15,7 +15,7 @@ MAX_LINES: Final = 10_000
 """Only this many recent lines are readable, to mimic the kubelet's log rotation."""
 
 
-class Script(NamedTuple):
+class LogScript(NamedTuple):
     """A log script. ``lines`` holds (seconds since start, line) pairs. The whole sequence is written
     ``times`` times, once per ``period``.
     """
@@ -25,13 +25,13 @@ class Script(NamedTuple):
     times: float = 1
 
 
-def evenly(text: str, interval: float, times: float) -> Script:
+def evenly_spaced_script(text: str, interval: float, times: float) -> LogScript:
     """Returns a script that writes one line of ``text`` every ``interval`` seconds."""
     texts = text.splitlines()
     if times == inf:
         interval = interval or 1.0
     lines = [(number * interval, line) for number, line in enumerate(texts)]
-    return Script(tuple(lines), len(lines) * interval, times)
+    return LogScript(tuple(lines), len(lines) * interval, times)
 
 
 class ScriptedLog:
@@ -41,7 +41,7 @@ class ScriptedLog:
 
     def __init__(
         self,
-        script: Script,
+        script: LogScript,
         *,
         status: Callable[[], ContainerStatus],
         now: Callable[[], float],
@@ -53,7 +53,7 @@ class ScriptedLog:
         self._now = now
         self._pause = pause
 
-    def lines(self) -> range:
+    def line_numbers(self) -> range:
         status, script = self._status(), self._script
         if not status.started_at or not script.lines:
             return range(0)
@@ -63,19 +63,19 @@ class ScriptedLog:
         end = int(min(whole * len(script.lines) + in_last, self._total))
         return range(max(0, end - MAX_LINES), end)
 
-    def line(self, number: int) -> LogLine:
+    def read_line(self, number: int) -> LogLine:
         text = self._script.lines[number % len(self._script.lines)][1]
-        return LogLine(self._time(number), f"{text}\n".encode())
+        return LogLine(self._line_timestamp(number), f"{text}\n".encode())
 
-    def _time(self, number: int) -> float:
+    def _line_timestamp(self, number: int) -> float:
         before, index = divmod(number, len(self._script.lines))
         return self._status().started_at + before * self._script.period + self._script.lines[index][0]
 
-    async def wait(self, number: int) -> bool:
-        while number >= self.lines().stop:
+    async def wait_for_line(self, number: int) -> bool:
+        while number >= self.line_numbers().stop:
             status = self._status()
             if status.finished_at:
                 return False
             is_next = number < self._total and status.started_at
-            await self._pause(max(self._time(number) - self._now(), 0.001) if is_next else inf)
+            await self._pause(max(self._line_timestamp(number) - self._now(), 0.001) if is_next else inf)
         return True

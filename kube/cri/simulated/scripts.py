@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import asdict, force_setattr
 
 from kube.apimachinery.config_files import FieldError
-from kube.cri.simulated.behaviour import PREFIX, check_value
+from kube.cri.simulated.behaviour import PREFIX, validate_annotation_value
 
 if TYPE_CHECKING:
     from kube.cri.simulated.distributions import Distribution, Weighted
@@ -60,9 +60,12 @@ class Script(
     def __post_init__(self) -> None:
         for name, value in asdict(self).items():
             if value is not None:
-                key, text = name.replace("_", "-"), _text(value, "\n" if name in ("logs", "exec") else ", ")
+                key, text = (
+                    name.replace("_", "-"),
+                    _to_annotation_value(value, "\n" if name in ("logs", "exec") else ", "),
+                )
                 try:
-                    check_value(key, text)
+                    validate_annotation_value(key, text)
                 except ValueError as error:
                     raise FieldError(key, str(error)) from None
                 force_setattr(self, name, text)
@@ -78,7 +81,7 @@ class Script(
         return {name.replace("_", "-"): text for name, text in asdict(self).items() if text is not None}
 
 
-def _text(value: Any, separator: str) -> str:
+def _to_annotation_value(value: Any, separator: str) -> str:
     if isinstance(value, list | tuple):
-        return separator.join([_text(each, separator) for each in value])
+        return separator.join([_to_annotation_value(each, separator) for each in value])
     return str(value).lower() if isinstance(value, bool) else str(value)

@@ -26,11 +26,11 @@ def _container_stats(status: ContainerStatus, behaviour: Behaviour | None, now: 
     if behaviour is None:
         return ContainerStats(status.id, status.name, status.attempt)
     age = max(now - status.started_at, 0.0)
-    memory = int(behaviour.memory_usage.at(age))
+    memory = int(behaviour.memory_usage.value_at(age))
     return ContainerStats(
         id=status.id,
         name=status.name,
         attempt=status.attempt,
-        cpu=CpuUsage(now, int(behaviour.cpu_usage.total(age)), int(behaviour.cpu_usage.at(age))),
+        cpu=CpuUsage(now, int(behaviour.cpu_usage.integral(age)), int(behaviour.cpu_usage.value_at(age))),
         memory=MemoryUsage(now, working_set_bytes=memory, usage_bytes=memory, rss_bytes=memory),
     )

@@ -6,15 +6,15 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kube.base.clock import Clock
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.streaming import ContainerLog, Terminal
 
 if TYPE_CHECKING:
     from kube.cri.simulated import scripted_commands, scripted_log
 else:
-    scripted_commands = OnDemand("kube.cri.simulated.scripted_commands")
-    scripted_log = OnDemand("kube.cri.simulated.scripted_log")
+    scripted_commands = LazyModule("kube.cri.simulated.scripted_commands")
+    scripted_log = LazyModule("kube.cri.simulated.scripted_log")
 
 
 class SimulatedStreams:
@@ -27,25 +27,27 @@ class SimulatedStreams:
         self.dial = asyncio.open_connection
 
     def container_log(self, container_id: str) -> ContainerLog:
-        container = self._runtime.container(container_id)
+        container = self._runtime.get_container(container_id)
         if container.program is not None:
             return container.program.log
         behaviour = container.behaviour
-        script = scripted_log.Script(behaviour.output)
+        script = scripted_log.LogScript(behaviour.output)
         if behaviour.logs:
-            script = scripted_log.evenly(behaviour.logs, behaviour.log_interval, behaviour.log_repeat)
+            script = scripted_log.evenly_spaced_script(
+                behaviour.logs, behaviour.log_interval, behaviour.log_repeat
+            )
         return scripted_log.ScriptedLog(
             script,
             status=lambda: container.status,
             now=self._clock.now,
-            pause=partial(self._runtime.pause, container),
+            pause=partial(self._runtime.sleep_until_exit, container),
         )
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
-        answers = self._runtime.container(container_id).behaviour.exec
+        answers = self._runtime.get_container(container_id).behaviour.exec
         return await scripted_commands.run_command(answers, command, terminal, self._clock.sleep)
 
-    def forget(self, pod_uid: str) -> None:
+    def close_pod_ports(self, pod_uid: str) -> None:
         """Does nothing, because the host programs own the ports of simulated pods."""
 
     async def connect(self, pod_uid: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
@@ -54,8 +56,8 @@ class SimulatedStreams:
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         """Streams new log lines to the client and ignores its input."""
         log = self.container_log(container_id)
-        number = log.lines().stop
-        while await log.wait(number):
-            number = max(number, log.lines().start)
-            await terminal.write(log.line(number).text)
+        number = log.line_numbers().stop
+        while await log.wait_for_line(number):
+            number = max(number, log.line_numbers().start)
+            await terminal.write(log.read_line(number).text)
             number += 1

@@ -33,29 +33,29 @@ class Timeline(Struct, frozen=True):
     phases: tuple[Phase, ...]
     repeats: bool = False
 
-    def at(self, age: float) -> float:
+    def value_at(self, age: float) -> float:
         """Returns the value after ``age`` seconds."""
         if self.repeats:
             age %= self._period
         for phase in self.phases:
             if age < phase.seconds:
-                return _value(phase, age)
+                return _phase_value_at(phase, age)
             age -= phase.seconds
-        return _value(self.phases[-1], self.phases[-1].seconds)
+        return _phase_value_at(self.phases[-1], self.phases[-1].seconds)
 
-    def total(self, age: float) -> float:
+    def integral(self, age: float) -> float:
         """Returns the integral over the first ``age`` seconds."""
         found = 0.0
         if self.repeats:
             rounds, age = divmod(age, self._period)
-            found = rounds * sum(_area(phase, phase.seconds) for phase in self.phases)
+            found = rounds * sum(_phase_integral(phase, phase.seconds) for phase in self.phases)
         for phase in self.phases:
             spent = min(age, phase.seconds)
-            found += _area(phase, spent)
+            found += _phase_integral(phase, spent)
             age -= spent
-        return found + age * _value(self.phases[-1], self.phases[-1].seconds) if age > 0 else found
+        return found + age * _phase_value_at(self.phases[-1], self.phases[-1].seconds) if age > 0 else found
 
-    def first_above(self, limit: float) -> float:
+    def first_time_above(self, limit: float) -> float:
         """Returns the age at which the value first exceeds the limit, or infinity if it never does."""
         begin = 0.0
         for phase in self.phases:
@@ -71,39 +71,39 @@ class Timeline(Struct, frozen=True):
         return sum(phase.seconds for phase in self.phases)
 
 
-def _value(phase: Phase, age: float) -> float:
+def _phase_value_at(phase: Phase, age: float) -> float:
     if phase.to is None:
         value: float = phase.value
         return value
     return float(phase.value + (phase.to - phase.value) * age / phase.seconds)
 
 
-def _area(phase: Phase, age: float) -> float:
-    return (phase.value + _value(phase, age)) / 2 * age if age else 0.0
+def _phase_integral(phase: Phase, age: float) -> float:
+    return (phase.value + _phase_value_at(phase, age)) / 2 * age if age else 0.0
 
 
-def constant(value: float) -> Timeline:
+def constant_timeline(value: float) -> Timeline:
     return Timeline((Phase(value),))
 
 
-def parse(text: str, plain: Callable[[str], float]) -> Timeline:
+def parse_timeline(text: str, plain: Callable[[str], float]) -> Timeline:
     """Parses a timeline, using ``plain`` to parse each value. Raises ValueError."""
     parts = [part.strip() for part in text.split(",")]
     repeats = len(parts) > 1 and parts[-1].casefold() == REPEAT
-    phases = [_phase(part, plain) for part in (parts[:-1] if repeats else parts)]
+    phases = [_parse_phase(part, plain) for part in (parts[:-1] if repeats else parts)]
     endless = [phase.seconds == inf for phase in phases]
     if any(endless[:-1]) or (repeats and endless[-1]) or any(phase.seconds <= 0 for phase in phases):
         raise ValueError(text)
     return Timeline(tuple(phases), repeats)
 
 
-def _phase(text: str, plain: Callable[[str], float]) -> Phase:
+def _parse_phase(text: str, plain: Callable[[str], float]) -> Phase:
     found = _PHASE.fullmatch(text)
     if found is None:
         raise ValueError(text)
     seconds = inf
     if found[3] is not None:
-        ((seconds, longest),) = annotation_values.durations(found[3])
+        ((seconds, longest),) = annotation_values.parse_durations(found[3])
         if seconds != longest:
             raise ValueError(text)
     if found[2] is not None and seconds == inf:

@@ -17,7 +17,7 @@ from typing import Final, Literal, NamedTuple
 
 from kube.base.cache import memoize
 from kube.cri.simulated import annotation_values
-from kube.cri.wildcard import fits
+from kube.cri.wildcard import matches_wildcard
 
 Action = Literal["stdout", "stderr", "sleep", "stdin", "exit"]
 
@@ -34,61 +34,61 @@ class Step(NamedTuple):
     value: str | float = ""
 
 
-class Answer(NamedTuple):
+class TranscriptEntry(NamedTuple):
     command: str
     """The words of the command, separated by spaces."""
     steps: tuple[Step, ...]
 
 
 @memoize(32)
-def parse(text: str) -> tuple[Answer, ...]:
+def parse_transcript(text: str) -> tuple[TranscriptEntry, ...]:
     """Raises ValueError if the transcript is invalid."""
     answers: list[tuple[str, list[Step]]] = []
     for line in text.splitlines():
         if line.startswith("$"):
             answers.append((" ".join(shlex.split(line[1:])), []))
         elif answers:
-            answers[-1][1].append(_step(line))
+            answers[-1][1].append(_parse_step(line))
         elif line.strip():
             raise ValueError(line)
-    return tuple(Answer(command, tuple(steps)) for command, steps in answers)
+    return tuple(TranscriptEntry(command, tuple(steps)) for command, steps in answers)
 
 
-def _step(line: str) -> Step:
+def _parse_step(line: str) -> Step:
     directive = _DIRECTIVE.fullmatch(line)
     if directive is None:
         return Step("stderr", f"{line[3:]}\n") if line.startswith("2> ") else Step("stdout", f"{line}\n")
     match directive.groups():
         case "exit", str(code):
-            return Step("exit", annotation_values.exit_code(code))
+            return Step("exit", annotation_values.parse_exit_code(code))
         case "sleep", str(duration):
-            return Step("sleep", annotation_values.durations(duration)[0][0])
+            return Step("sleep", annotation_values.parse_durations(duration)[0][0])
         case "stdin", None:
             return Step("stdin")
     raise ValueError(line)
 
 
-def find(answers: Sequence[Answer], command: Sequence[str]) -> tuple[Step, ...] | None:
+def find_command_steps(answers: Sequence[TranscriptEntry], command: Sequence[str]) -> tuple[Step, ...] | None:
     """Returns the steps of the first matching entry, or None. ``sh -c COMMAND`` also matches an entry for
     COMMAND alone.
     """
     texts = [" ".join(command)]
-    if shell_script(command):
-        texts.append(" ".join(_words(command[2])))
+    if is_shell_script(command):
+        texts.append(" ".join(_split_words(command[2])))
     for answer in answers:
-        if any(fits(answer.command, text) for text in texts):
+        if any(matches_wildcard(answer.command, text) for text in texts):
             return answer.steps
     return None
 
 
-def _words(line: str) -> list[str]:
+def _split_words(line: str) -> list[str]:
     try:
         return shlex.split(line)
     except ValueError:  # unclosed quote
         return line.split()
 
 
-def shell_script(command: Sequence[str]) -> bool:
+def is_shell_script(command: Sequence[str]) -> bool:
     """Whether the command is ``sh -c SCRIPT``."""
     return len(command) == 3 and is_shell(command) and command[1] in ("-c", "-ec", "-lc")
 

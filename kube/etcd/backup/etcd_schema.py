@@ -20,17 +20,17 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from kube.base.wire.protowire import WireError, signed
+from kube.base.wire.protowire import WireError, to_signed
 from kube.etcd.backup.bolt.reader import Bucket, Database
 from kube.etcd.backup.bolt.writer import STEP
 from kube.etcd.backup.bolt.writer import Bucket as BucketToWrite
 from kube.etcd.backup.key_values import (
     decode_fields,
     decode_key_value,
+    encode_int_field,
     encode_key_value,
-    int_field,
-    int_of,
-    key_value_bytes,
+    encoded_key_value_size,
+    get_int_field,
 )
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.apply import StateSnapshot
@@ -58,7 +58,7 @@ class SchemaError(Exception):
     """The file is a bbolt database, but its contents are not valid etcd data."""
 
 
-class Users(msgspec.Struct, frozen=True):
+class AuthSummary(msgspec.Struct, frozen=True):
     """The number of users and roles in a backup, and whether authentication was ``enabled``."""
 
     enabled: bool
@@ -70,13 +70,13 @@ class EtcdState(msgspec.Struct, frozen=True):
     """The contents of an etcd database. ``state`` has no members."""
 
     state: StateSnapshot
-    users: Users
+    users: AuthSummary
 
 
 # ---- Encoding etcd's buckets
 
 
-class _Small:
+class _InMemoryBucket:
     """A bucket with its entries in memory."""
 
     def __init__(self, name: bytes, entries: Sequence[tuple[bytes, bytes]] = ()) -> None:
@@ -90,7 +90,7 @@ class _Small:
         return iter(self._entries)
 
 
-class _Keys:
+class _KeyBucket:
     """The ``key`` bucket, which holds every version in revision order. Changes within one revision keep their order."""
 
     name = KEY
@@ -102,9 +102,9 @@ class _Keys:
     def sizes(self) -> Iterator[tuple[int, int]]:
         for kv in chain(self._bases, self._changes):
             if kv.version:
-                yield _REVISION.size, key_value_bytes(kv)
+                yield _REVISION.size, encoded_key_value_size(kv)
             else:
-                yield _REVISION.size + len(_TOMBSTONE), key_value_bytes(_tombstone(kv.key))
+                yield _REVISION.size + len(_TOMBSTONE), encoded_key_value_size(_make_tombstone(kv.key))
 
     def items(self) -> Iterator[tuple[bytes, bytes]]:
         last = sub = 0
@@ -116,14 +116,14 @@ class _Keys:
             if kv.version:
                 yield key, encode_key_value(kv)
             else:
-                yield key + _TOMBSTONE, encode_key_value(_tombstone(kv.key))
+                yield key + _TOMBSTONE, encode_key_value(_make_tombstone(kv.key))
 
 
-def _tombstone(key: bytes, revision: int = 0) -> KeyValue:
+def _make_tombstone(key: bytes, revision: int = 0) -> KeyValue:
     return KeyValue(key, b"", 0, revision, 0, 0)
 
 
-class _Leases:
+class _LeaseBucket:
     name = b"lease"
 
     def __init__(self, leases: Sequence[LeaseSnapshot]) -> None:
@@ -135,30 +135,39 @@ class _Leases:
     def items(self) -> Iterator[tuple[bytes, bytes]]:
         """Yields (lease ID, encoded ``leasepb.Lease``) pairs."""
         for lease in self._leases:
-            yield _NUMBER.pack(lease.id % (1 << 64)), int_field(1, lease.id) + int_field(2, lease.ttl)
+            yield (
+                _NUMBER.pack(lease.id % (1 << 64)),
+                encode_int_field(1, lease.id) + encode_int_field(2, lease.ttl),
+            )
 
 
-def buckets_of(snapshot: Snapshot, state: StateSnapshot) -> Generator[None, None, tuple[BucketToWrite, ...]]:
+def build_buckets(
+    snapshot: Snapshot, state: StateSnapshot
+) -> Generator[None, None, tuple[BucketToWrite, ...]]:
     """Returns etcd's buckets for a snapshot and its ``state``, sorted by name. Yields periodically while sorting."""
-    bases = yield from sort_in_steps(state.kv.bases, attrgetter("mod_revision", "key"))
-    leases = yield from sort_in_steps(state.leases, lambda lease: lease.id % (1 << 64))
+    bases = yield from sort_incrementally(state.kv.bases, attrgetter("mod_revision", "key"))
+    leases = yield from sort_incrementally(state.leases, lambda lease: lease.id % (1 << 64))
     return (
-        _Small(
-            b"alarm", [(int_field(1, each.member) + int_field(2, each.type), b"") for each in state.alarms]
+        _InMemoryBucket(
+            b"alarm",
+            [
+                (encode_int_field(1, each.member) + encode_int_field(2, each.type), b"")
+                for each in state.alarms
+            ],
         ),
-        _Small(b"auth", [(b"authRevision", _NUMBER.pack(1))]),
-        _Small(b"authRoles"),
-        _Small(b"authUsers"),
-        _Small(b"cluster", [(b"clusterVersion", CLUSTER_VERSION)]),
-        _Keys(bases, state.kv.changes),
-        _Leases(leases),
-        _Small(b"members", [(b"%x" % each.id, _member(each)) for each in state.members]),
-        _Small(b"members_removed", [(b"%x" % each, b"removed") for each in state.removed_members]),
-        _Small(_META, _meta(snapshot, state.kv)),
+        _InMemoryBucket(b"auth", [(b"authRevision", _NUMBER.pack(1))]),
+        _InMemoryBucket(b"authRoles"),
+        _InMemoryBucket(b"authUsers"),
+        _InMemoryBucket(b"cluster", [(b"clusterVersion", CLUSTER_VERSION)]),
+        _KeyBucket(bases, state.kv.changes),
+        _LeaseBucket(leases),
+        _InMemoryBucket(b"members", [(b"%x" % each.id, _encode_member(each)) for each in state.members]),
+        _InMemoryBucket(b"members_removed", [(b"%x" % each, b"removed") for each in state.removed_members]),
+        _InMemoryBucket(_META, _meta_bucket_entries(snapshot, state.kv)),
     )
 
 
-def sort_in_steps(items: Sequence[_T], key: Callable[[_T], Any]) -> Generator[None, None, list[_T]]:
+def sort_incrementally(items: Sequence[_T], key: Callable[[_T], Any]) -> Generator[None, None, list[_T]]:
     """Returns the sorted items. Yields every few milliseconds so that the caller can do other work."""
     runs: list[list[_T]] = []
     for at in range(0, len(items), _RUN):
@@ -174,9 +183,9 @@ def sort_in_steps(items: Sequence[_T], key: Callable[[_T], Any]) -> Generator[No
     return found
 
 
-def _meta(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
+def _meta_bucket_entries(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
     found = [
-        (b"confState", _conf_state(snapshot.conf)),
+        (b"confState", _encode_conf_state(snapshot.conf)),
         (b"consistent_index", _NUMBER.pack(snapshot.index)),
         (b"term", _NUMBER.pack(snapshot.term)),
     ]
@@ -186,13 +195,13 @@ def _meta(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
     return found
 
 
-def _conf_state(conf: ConfState) -> bytes:
+def _encode_conf_state(conf: ConfState) -> bytes:
     """Encodes ``raftpb.ConfState`` as JSON, the way Go does."""
     learners = {"learners": conf.learners} if conf.learners else {}
     return msgspec.json.encode({"voters": conf.voters, **learners, "auto_leave": False})
 
 
-def _member(member: MemberInfo) -> bytes:
+def _encode_member(member: MemberInfo) -> bytes:
     """Encodes ``membership.Member`` as JSON, the way Go does."""
     found: dict[str, object] = {"id": member.id, "peerURLs": member.peer_urls}
     if member.is_learner:
@@ -213,22 +222,22 @@ def read_state(database: Database) -> EtcdState:
     for needed in (KEY, _META):
         if needed not in buckets:
             raise SchemaError(f"the file has no bucket {needed.decode()!r}, so etcd did not write it")
-    leases = tuple(map(_lease, _entries(buckets, b"lease")))
-    kv = _key_space(buckets[KEY], _compacted(buckets[_META]))
+    leases = tuple(map(_parse_lease, _iter_bucket_entries(buckets, b"lease")))
+    kv = _read_key_space(buckets[KEY], _read_compact_revision(buckets[_META]))
     state = StateSnapshot(
-        _off_lost_leases(kv, {lease.id: None for lease in leases}),
+        _detach_missing_leases(kv, {lease.id: None for lease in leases}),
         leases,
-        tuple(sorted(map(_alarm, _entries(buckets, b"alarm")))),
+        tuple(sorted(map(_parse_alarm, _iter_bucket_entries(buckets, b"alarm")))),
     )
-    users = Users(
-        dict(_entries(buckets, b"auth")).get(b"authEnabled") == b"\x01",
-        sum(1 for _ in _entries(buckets, b"authUsers")),
-        sum(1 for _ in _entries(buckets, b"authRoles")),
+    users = AuthSummary(
+        dict(_iter_bucket_entries(buckets, b"auth")).get(b"authEnabled") == b"\x01",
+        sum(1 for _ in _iter_bucket_entries(buckets, b"authUsers")),
+        sum(1 for _ in _iter_bucket_entries(buckets, b"authRoles")),
     )
     return EtcdState(state, users)
 
 
-def _entries(buckets: dict[bytes, Bucket], name: bytes) -> Iterator[tuple[bytes, bytes]]:
+def _iter_bucket_entries(buckets: dict[bytes, Bucket], name: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yields a bucket's entries, or nothing if the file comes from an etcd version without that bucket."""
     bucket = buckets.get(name)
     if bucket is not None:
@@ -236,19 +245,19 @@ def _entries(buckets: dict[bytes, Bucket], name: bytes) -> Iterator[tuple[bytes,
             yield key, bytes(value)
 
 
-def _compacted(meta: Bucket) -> int:
+def _read_compact_revision(meta: Bucket) -> int:
     """Returns the compacted revision. A compaction that was scheduled but not finished counts as done."""
     found = NEVER_COMPACTED
     for name, value in meta.items():
         if name in {_FINISHED, _SCHEDULED}:
-            revision, tombstone = revision_of(bytes(value), name.decode())
+            revision, tombstone = parse_revision_key(bytes(value), name.decode())
             if tombstone:
                 raise SchemaError(f"{name.decode()} is the revision of a deletion")
             found = max(found, revision)
     return found
 
 
-def revision_of(key: bytes, place: str = "a key") -> tuple[int, bool]:
+def parse_revision_key(key: bytes, place: str = "a key") -> tuple[int, bool]:
     """Parses a key of the ``key`` bucket. Returns the main revision and whether it is a tombstone. Raises
     SchemaError.
     """
@@ -261,14 +270,14 @@ def revision_of(key: bytes, place: str = "a key") -> tuple[int, bool]:
     return main, len(key) > size
 
 
-def _key_space(bucket: Bucket, floor: int) -> KVSnapshot:
+def _read_key_space(bucket: Bucket, floor: int) -> KVSnapshot:
     """Reads the key space at the latest revision, with its history since the compacted revision ``floor``."""
     bases: dict[bytes, KeyValue] = {}
     changes: list[KeyValue] = []
     revision = 1
     for place, value in bucket.items():
-        revision, deleted = revision_of(place)
-        kv = _key_value(place, bytes(value), revision, deleted=deleted)
+        revision, deleted = parse_revision_key(place)
+        kv = _parse_key_value(place, bytes(value), revision, deleted=deleted)
         if revision >= floor:
             changes.append(kv)
         if revision <= floor:
@@ -279,20 +288,20 @@ def _key_space(bucket: Bucket, floor: int) -> KVSnapshot:
     return KVSnapshot(max(revision, floor), floor, floor, tuple(bases.values()), tuple(changes))
 
 
-def _off_lost_leases(kv: KVSnapshot, leases: Mapping[int, None]) -> KVSnapshot:
+def _detach_missing_leases(kv: KVSnapshot, leases: Mapping[int, None]) -> KVSnapshot:
     """Detaches keys from leases that do not exist, as etcd does at startup ("failed to attach a lease")."""
     last = {each.key: each for each in chain(kv.bases, kv.changes)}
     lost = {each: None for each in last.values() if each.lease and each.lease not in leases}
     if not lost:
         return kv
 
-    def kept(versions: Collection[KeyValue]) -> tuple[KeyValue, ...]:
+    def clear_leases(versions: Collection[KeyValue]) -> tuple[KeyValue, ...]:
         return tuple(msgspec.structs.replace(each, lease=0) if each in lost else each for each in versions)
 
-    return msgspec.structs.replace(kv, bases=kept(kv.bases), changes=kept(kv.changes))
+    return msgspec.structs.replace(kv, bases=clear_leases(kv.bases), changes=clear_leases(kv.changes))
 
 
-def _key_value(place: bytes, value: bytes, revision: int, *, deleted: bool) -> KeyValue:
+def _parse_key_value(place: bytes, value: bytes, revision: int, *, deleted: bool) -> KeyValue:
     try:
         kv = decode_key_value(value)
     except WireError as error:
@@ -300,7 +309,7 @@ def _key_value(place: bytes, value: bytes, revision: int, *, deleted: bool) -> K
     if not kv.key:
         raise SchemaError(f"revision {place.hex()} has no key")
     if deleted:
-        return _tombstone(kv.key, revision)
+        return _make_tombstone(kv.key, revision)
     if kv.mod_revision != revision or not 0 < kv.create_revision <= revision or kv.version < 1:
         raise SchemaError(
             f"revision {place.hex()} contains version {kv.version} of revision {kv.mod_revision}, created "
@@ -309,11 +318,11 @@ def _key_value(place: bytes, value: bytes, revision: int, *, deleted: bool) -> K
     return kv
 
 
-def _lease(entry: tuple[bytes, bytes]) -> LeaseSnapshot:
+def _parse_lease(entry: tuple[bytes, bytes]) -> LeaseSnapshot:
     key, value = entry
     try:
         fields = decode_fields(value)
-        found = LeaseSnapshot(signed(int_of(fields, 1)), signed(int_of(fields, 2)))
+        found = LeaseSnapshot(to_signed(get_int_field(fields, 1)), to_signed(get_int_field(fields, 2)))
     except WireError as error:
         raise SchemaError(f"the lease {key.hex()} can't be read: {error}") from None
     if not found.id or key != _NUMBER.pack(found.id % (1 << 64)) or found.ttl < 1:
@@ -321,10 +330,10 @@ def _lease(entry: tuple[bytes, bytes]) -> LeaseSnapshot:
     return found
 
 
-def _alarm(entry: tuple[bytes, bytes]) -> Alarm:
+def _parse_alarm(entry: tuple[bytes, bytes]) -> Alarm:
     key, _ = entry
     try:
         fields = decode_fields(key)
-        return Alarm(int_of(fields, 1), AlarmType(int_of(fields, 2)))
+        return Alarm(get_int_field(fields, 1), AlarmType(get_int_field(fields, 2)))
     except ValueError as error:
         raise SchemaError(f"the alarm {key.hex()} can't be read: {error}") from None

@@ -13,16 +13,23 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.etcd.backup.bolt.reader import DamagedError, Database, newest_meta
+from kube.etcd.backup.bolt.reader import CorruptFileError, Database, newest_meta
 from kube.etcd.backup.bolt.writer import BulkWriter
-from kube.etcd.backup.etcd_schema import KEY, EtcdState, SchemaError, buckets_of, read_state, revision_of
+from kube.etcd.backup.etcd_schema import (
+    KEY,
+    EtcdState,
+    SchemaError,
+    build_buckets,
+    parse_revision_key,
+    read_state,
+)
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
 """The size of a bbolt file is a multiple of this. etcd's tools detect an appended digest from the remainder."""
-PIECE_BYTES: Final = 64 << 10
+CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
 _STEP: Final = 200
@@ -63,8 +70,8 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
 
     Each iteration takes at most a few milliseconds, and yields b"" if no chunk is ready yet.
     """
-    state = _state(snapshot)
-    preparing = buckets_of(snapshot, state)
+    state = _state_or_empty(snapshot)
+    preparing = build_buckets(snapshot, state)
     while True:
         try:
             next(preparing)
@@ -77,17 +84,17 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
     digest = hashlib.sha256()
     waiting: list[bytes] = []
     size = made = 0
-    for elements, node in writer.nodes():
+    for elements, node in writer.encode_nodes():
         digest.update(node)
         waiting.append(node)
         size += len(node)
         made += elements
-        if size >= PIECE_BYTES:
+        if size >= CHUNK_BYTES:
             data = b"".join(waiting)
-            size %= PIECE_BYTES
+            size %= CHUNK_BYTES
             whole = len(data) - size
-            for at in range(0, whole, PIECE_BYTES):
-                yield data[at : at + PIECE_BYTES]
+            for at in range(0, whole, CHUNK_BYTES):
+                yield data[at : at + CHUNK_BYTES]
             waiting, made = [data[whole:]], 0
         elif made >= _STEP:
             yield b""
@@ -95,24 +102,24 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
     yield b"".join(waiting) + digest.digest()
 
 
-def backup_bytes(piece: bytes) -> int:
+def read_backup_size(piece: bytes) -> int:
     """Returns the total size of a backup stream, given its first chunk. Raises DamagedError."""
     meta = newest_meta(memoryview(piece))
     return meta.pages * meta.page_bytes + DIGEST_BYTES
 
 
-def _state(snapshot: Snapshot) -> StateSnapshot:
+def _state_or_empty(snapshot: Snapshot) -> StateSnapshot:
     if isinstance(snapshot.data, StateSnapshot):
         return snapshot.data
     return StateMachine(lambda: 0.0).snapshot()
 
 
-def state_of(storage: Storage) -> Snapshot:
+def replay_storage(storage: Storage) -> Snapshot:
     """Rebuilds a stopped member's state from its snapshot and its entire log. The last entries are included
     because they may have been committed without the member knowing. Does blocking I/O.
     """
     snapshot = storage.snapshot()
-    machine = StateMachine.restore(_state(snapshot), lambda: 0.0)
+    machine = StateMachine.restore(_state_or_empty(snapshot), lambda: 0.0)
     last = storage.last_index()
     for entry in storage.entries(snapshot.index + 1, last + 1):
         if isinstance(entry.data, ConfChange):
@@ -131,13 +138,13 @@ def read_backup(path: Path, *, skip_hash_check: bool = False) -> Backup:
 
     Raises BackupError or OSError.
     """
-    size, digest, given = _digest(path)
+    size, digest, given = _hash_backup_file(path)
     if not skip_hash_check:
         _check_digest(path, size, digest, given)
     try:
-        return Backup(read_state(_database(path, size)), digest)
-    except DamagedError as error:
-        raise _damaged(path, error) from None
+        return Backup(read_state(_open_database(path, size)), digest)
+    except CorruptFileError as error:
+        raise _to_backup_error(path, error) from None
     except SchemaError as error:
         raise BackupError(f"{path} cannot be used as a backup: {error}") from None
 
@@ -146,18 +153,18 @@ def backup_status(path: Path) -> BackupStatus:
     """Returns a backup's status. A file without a digest is accepted, because bbolt's structure shows whether
     it is complete. Raises BackupError or OSError.
     """
-    size, digest, given = _digest(path)
+    size, digest, given = _hash_backup_file(path)
     if given or size % BLOCK_BYTES or not size:
         _check_digest(path, size, digest, given)
     try:
-        return _status(_database(path, size), has_digest=bool(given))
-    except DamagedError as error:
-        raise _damaged(path, error) from None
+        return _compute_status(_open_database(path, size), has_digest=bool(given))
+    except CorruptFileError as error:
+        raise _to_backup_error(path, error) from None
     except SchemaError as error:
         raise BackupError(f"{path} cannot be used as a backup: {error}") from None
 
 
-def _status(database: Database, *, has_digest: bool) -> BackupStatus:
+def _compute_status(database: Database, *, has_digest: bool) -> BackupStatus:
     import google_crc32c  # noqa: PLC0415  # only this command needs it
 
     crc = keys = revision = 0
@@ -168,11 +175,11 @@ def _status(database: Database, *, has_digest: bool) -> BackupStatus:
             crc = google_crc32c.extend(google_crc32c.extend(crc, bytes(key)), bytes(value))
             keys += 1
         if name == KEY and key:
-            revision, _ = revision_of(key)
+            revision, _ = parse_revision_key(key)
     return BackupStatus(crc, revision, keys, database.size, has_digest)
 
 
-_PACKED: Final = (
+_ARCHIVE_SIGNATURES: Final = (
     (0, b"\x1f\x8b", "gunzip"),
     (0, b"PK\x03\x04", "unzip"),
     (0, b"\x28\xb5\x2f\xfd", "unzstd"),
@@ -183,7 +190,7 @@ _PACKED: Final = (
 """Archive formats as (offset, magic bytes, command to unpack). A real backup starts with zeros."""
 
 
-def _digest(path: Path) -> tuple[int, bytes, bytes]:
+def _hash_backup_file(path: Path) -> tuple[int, bytes, bytes]:
     """Returns the database's size, its computed SHA-256, and the digest stored in the file (empty if absent).
 
     Raises BackupError if the file is compressed or is an archive.
@@ -191,7 +198,7 @@ def _digest(path: Path) -> tuple[int, bytes, bytes]:
     digest = hashlib.sha256()
     with path.open("rb") as file:
         head = file.read(BLOCK_BYTES)
-        for at, sign, tool in _PACKED:
+        for at, sign, tool in _ARCHIVE_SIGNATURES:
             if head[at : at + len(sign)] == sign:
                 raise BackupError(f"{path} is compressed: unpack it with {tool} first")
         file.seek(0)
@@ -217,15 +224,15 @@ def _check_digest(path: Path, size: int, digest: bytes, given: bytes) -> None:
         raise BackupError(f"{path} is damaged: its SHA-256 is wrong")
 
 
-def _database(path: Path, size: int) -> Database:
+def _open_database(path: Path, size: int) -> Database:
     """Memory-maps the first ``size`` bytes of the file as a database. Raises DamagedError."""
     if not size:
-        raise DamagedError(0, "the file is empty")
+        raise CorruptFileError(0, "the file is empty")
     with path.open("rb") as file:
         return Database(memoryview(mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ)))
 
 
-def _damaged(path: Path, error: DamagedError) -> BackupError:
+def _to_backup_error(path: Path, error: CorruptFileError) -> BackupError:
     if not error.offset:
         return BackupError(f"{path} is neither a backup of this store nor of etcd: {error.detail}")
     return BackupError(f"{path} is damaged {error}")

@@ -2,32 +2,32 @@
 
 from kube.base.cache import memoize
 from kube.base.wire import protowire
-from kube.base.wire.protowire import WireError, signed
+from kube.base.wire.protowire import WireError, to_signed
 from kube.store.kv import KeyValue
 
 Fields = dict[int, protowire.Value]
 """Maps each field number to its last value. Integers are unsigned."""
 
-varint = memoize(1 << 10)(protowire.varint)
+varint = memoize(1 << 10)(protowire.encode_varint)
 """Memoized, because the same lengths, versions and revisions occur repeatedly."""
 
 
-def varint_bytes(number: int) -> int:
+def varint_size(number: int) -> int:
     """The length of ``varint(number)``."""
     return ((number % (1 << 64) | 1).bit_length() + 6) // 7
 
 
-def int_field(field: int, number: int) -> bytes:
+def encode_int_field(field: int, number: int) -> bytes:
     """Encodes an integer field. Zero is omitted, as in proto3."""
     return varint(field << 3) + varint(number) if number else b""
 
 
 def decode_fields(data: bytes) -> Fields:
     """Raises WireError if the data is malformed."""
-    return dict(protowire.fields(data))
+    return dict(protowire.iter_fields(data))
 
 
-def int_of(fields: Fields, field: int) -> int:
+def get_int_field(fields: Fields, field: int) -> int:
     """Raises WireError when the field is not a number."""
     found = fields.get(field, 0)
     if isinstance(found, bytes):
@@ -35,7 +35,7 @@ def int_of(fields: Fields, field: int) -> int:
     return found
 
 
-def bytes_of(fields: Fields, field: int) -> bytes:
+def get_bytes_field(fields: Fields, field: int) -> bytes:
     """Raises WireError when the field is a number."""
     found = fields.get(field, b"")
     if isinstance(found, int):
@@ -59,14 +59,14 @@ def encode_key_value(kv: KeyValue) -> bytes:
     return b"".join(parts)
 
 
-def key_value_bytes(kv: KeyValue) -> int:
+def encoded_key_value_size(kv: KeyValue) -> int:
     key, value = len(kv.key), len(kv.value)
-    size = 1 + varint_bytes(key) + key
+    size = 1 + varint_size(key) + key
     if value:
-        size += 1 + varint_bytes(value) + value
+        size += 1 + varint_size(value) + value
     for number in (kv.create_revision, kv.mod_revision, kv.version, kv.lease):
         if number:
-            size += 1 + varint_bytes(number)
+            size += 1 + varint_size(number)
     return size
 
 
@@ -74,10 +74,10 @@ def decode_key_value(data: bytes) -> KeyValue:
     """Raises WireError if the data is malformed."""
     fields = decode_fields(data)
     return KeyValue(
-        bytes_of(fields, 1),
-        bytes_of(fields, 5),
-        signed(int_of(fields, 2)),
-        signed(int_of(fields, 3)),
-        signed(int_of(fields, 4)),
-        signed(int_of(fields, 6)),
+        get_bytes_field(fields, 1),
+        get_bytes_field(fields, 5),
+        to_signed(get_int_field(fields, 2)),
+        to_signed(get_int_field(fields, 3)),
+        to_signed(get_int_field(fields, 4)),
+        to_signed(get_int_field(fields, 6)),
     )

@@ -13,7 +13,7 @@ from kube.store.mvcc.kvstore import KVStore
 from kube.store.raft.messages import ConfState, Snapshot
 
 LAST_REVISION: Final = (1 << 63) - 1
-PRUNED_AT_ONCE: Final = 1_000_000
+PRUNE_BATCH_SIZE: Final = 1_000_000
 
 
 def restored_cluster_id(digest: bytes, fresh: int) -> int:
@@ -27,7 +27,7 @@ def restored_cluster_id(digest: bytes, fresh: int) -> int:
     return int.from_bytes(found[:8], "big") or 1
 
 
-def bumped(backup: Backup, amount: int) -> Backup:
+def bump_revision(backup: Backup, amount: int) -> Backup:
     """Returns the backup with its revision raised by ``amount`` and all earlier history compacted. Clients
     that saw revisions newer than the backup then never see the revision go backwards, and their watches fail
     with an error.
@@ -41,14 +41,14 @@ def bumped(backup: Backup, amount: int) -> Backup:
         )
     kv.revision += amount
     kv.compact(kv.revision)
-    while kv.prune(PRUNED_AT_ONCE):
+    while kv.prune(PRUNE_BATCH_SIZE):
         pass
     state = replace(backup.contents.state, kv=kv.snapshot())
     digest = hashlib.sha256(backup.digest + amount.to_bytes(8, "big")).digest()
     return Backup(replace(backup.contents, state=state), digest)
 
 
-def restored(state: StateSnapshot, conf: ConfState, **members: object) -> Snapshot:
+def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: object) -> Snapshot:
     """Returns the first snapshot for the members of a restored store, with the backup's state and the Raft
     configuration ``conf``.
 

@@ -20,19 +20,19 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.etcd.client.config import Etcd3Config
-from kube.etcd.client.endpoints import Endpoint, Endpoints
+from kube.etcd.client.endpoints import Endpoint, EndpointPool
 from kube.etcd.client.errors import (
-    NOTHING,
+    EMPTY_REQUEST_CONTEXT,
     AccessDeniedError,
-    AnotherStoreError,
-    Asked,
     ConnectionLostError,
+    RequestContext,
     StaleTokenError,
+    StoreReplacedError,
     UnexpectedError,
     UnreachableError,
-    from_rpc,
+    error_from_rpc,
 )
-from kube.etcd.client.login import Login
+from kube.etcd.client.login import AuthTokenCache
 from kube.etcd.protobuf import messages
 from kube.store.errors import LearnerError, NoLeaderError, StoppedError, StoreError, TooManyRequestsError
 
@@ -62,103 +62,118 @@ class EtcdClient:
     """
 
     def __init__(
-        self, config: Etcd3Config, clock: Clock, on_replaced: Callable[[AnotherStoreError], None]
+        self, config: Etcd3Config, clock: Clock, on_replaced: Callable[[StoreReplacedError], None]
     ) -> None:
         """Must be called on a running event loop. Connects on the first request. Raises EtcdURLError.
 
         ``on_replaced`` is called once if the client detects that etcd was replaced.
         """
         self.config = config
-        self.endpoints = Endpoints(config, clock)
+        self.endpoints = EndpointPool(config, clock)
         self.clock = clock
         self.cluster_id = self.member_id = self.raft_term = 0
         self.revision = 0
         self.compact_revision = 0
         self._probe = messages.RangeRequest(key=config.prefix or b"\0", count_only=True)
-        self._login = Login()
+        self._login = AuthTokenCache()
         self._reads = 0
         self._shared: asyncio.Future[int | StoreError] | None = None
         self._tasks = TaskOwner("etcd3 client")
-        self.replaced: AnotherStoreError | None = None
+        self.replaced: StoreReplacedError | None = None
         self._on_replaced = on_replaced
         self._connected: bool | None = None
         """Whether the last attempt reached an endpoint, or None before the first attempt."""
 
-    async def call(self, path: str, request: Any, asked: Asked = NOTHING, *, is_write: bool = False) -> Any:
+    async def call(
+        self,
+        path: str,
+        request: Any,
+        asked: RequestContext = EMPTY_REQUEST_CONTEXT,
+        *,
+        is_write: bool = False,
+    ) -> Any:
         """Calls a unary method with retries and returns its response. Raises StoreError."""
         clock = self.clock
         deadline = clock.monotonic() + self.config.request_timeout
         attempt = 0
         while True:
-            endpoint = self.endpoints.next()
+            endpoint = self.endpoints.next_endpoint()
             left = deadline - clock.monotonic()
-            share = left if is_write or len(self.endpoints) == 1 else min(left, self.share())
+            share = left if is_write or len(self.endpoints) == 1 else min(left, self.per_endpoint_timeout())
             try:
-                response = await self.ask(endpoint, path, request, asked, seconds=max(share, 0.001))
+                response = await self.call_endpoint(endpoint, path, request, asked, seconds=max(share, 0.001))
             except StoreError as error:
                 pause = _RETRY.delay(attempt // len(self.endpoints))
-                if not self.may_repeat(error, is_write=is_write) or clock.monotonic() + pause >= deadline:
-                    raise self.judged(error) from None
+                if not self.is_retryable(error, is_write=is_write) or clock.monotonic() + pause >= deadline:
+                    raise self.finalize_error(error) from None
             else:
-                self._found()
+                self._mark_reachable()
                 return response
             attempt += 1
             if attempt % len(self.endpoints) == 0:
                 await clock.sleep(pause)
 
-    async def ask(
-        self, endpoint: Endpoint, path: str, request: Any, asked: Asked = NOTHING, *, seconds: float = 0.0
+    async def call_endpoint(
+        self,
+        endpoint: Endpoint,
+        path: str,
+        request: Any,
+        asked: RequestContext = EMPTY_REQUEST_CONTEXT,
+        *,
+        seconds: float = 0.0,
     ) -> Any:
         """Makes a single attempt on one member. Raises StoreError."""
         if self.replaced is not None:
             raise self.replaced
         floor = self.revision if path in _LINEARIZABLE and not getattr(request, "serializable", False) else 0
-        metadata = await self.metadata(endpoint)
+        metadata = await self.get_call_metadata(endpoint)
         try:
-            response = await endpoint.method(path)(
+            response = await endpoint.get_stub(path)(
                 request,
                 timeout=seconds or self.config.request_timeout,
                 metadata=metadata,
             )
         except grpc.aio.AioRpcError as error:
-            raise self._judge(
+            raise self._handle_rpc_error(
                 error.code(), error.details(), asked, endpoint, dict(metadata).get("token", "")
             ) from None
         if endpoint.failures:
-            self.endpoints.worked(endpoint)
-        self._note(response.header, floor, endpoint)
+            self.endpoints.record_success(endpoint)
+        self._record_header(response.header, floor, endpoint)
         return response
 
-    async def metadata(self, endpoint: Endpoint) -> tuple[tuple[str, str], ...]:
+    async def get_call_metadata(self, endpoint: Endpoint) -> tuple[tuple[str, str], ...]:
         """Returns the call metadata, which makes a leaderless member fail immediately instead of waiting.
         Logs in if needed. Raises StoreError.
         """
         if not self.config.user:
             return (_LEADER_WANTED,)
-        token = await self._login.token(partial(self._authenticate, endpoint))
+        token = await self._login.get_token(partial(self._authenticate, endpoint))
         return (_LEADER_WANTED, ("token", token)) if token else (_LEADER_WANTED,)
 
     async def _authenticate(self, endpoint: Endpoint) -> str:
         request = messages.AuthenticateRequest(name=self.config.user, password=self.config.password)
         try:
-            response = await endpoint.method(_AUTHENTICATE)(request, timeout=self.config.request_timeout)
+            response = await endpoint.get_stub(_AUTHENTICATE)(request, timeout=self.config.request_timeout)
         except grpc.aio.AioRpcError as error:
-            raise self._judge(error.code(), error.details(), NOTHING, endpoint) from None
+            raise self._handle_rpc_error(
+                error.code(), error.details(), EMPTY_REQUEST_CONTEXT, endpoint
+            ) from None
         token: str = response.token
         return token
 
-    async def ended(self, call: Any, endpoint: Endpoint) -> StoreError:
+    async def get_stream_error(self, call: Any, endpoint: Endpoint) -> StoreError:
         code, details = await call.code(), await call.details()
         if code is grpc.StatusCode.OK:
-            self.endpoints.failed(endpoint)
+            self.endpoints.record_failure(endpoint)
             return ConnectionLostError(endpoint.address, "the member closed the stream")
-        return self._judge(code, details, NOTHING, endpoint)
+        return self._handle_rpc_error(code, details, EMPTY_REQUEST_CONTEXT, endpoint)
 
-    def _judge(
+    def _handle_rpc_error(
         self,
         code: grpc.StatusCode,
         details: str | None,
-        asked: Asked,
+        asked: RequestContext,
         endpoint: Endpoint,
         token: str | None = None,
     ) -> StoreError:
@@ -166,22 +181,22 @@ class EtcdClient:
         the auth token that the request carried, if known.
         """
         known = replace(asked, current_revision=self.revision, compact_revision=self.compact_revision)
-        failure = from_rpc(code.name, details or "", known, endpoint.address)
+        failure = error_from_rpc(code.name, details or "", known, endpoint.address)
         if isinstance(failure, ENDPOINT_FAILED) or code is grpc.StatusCode.DEADLINE_EXCEEDED:
-            self.endpoints.failed(endpoint)
+            self.endpoints.record_failure(endpoint)
         if isinstance(failure, StaleTokenError):
-            self._login.refused(token)
+            self._login.invalidate(token)
         return failure
 
-    def logs_in_again(self) -> bool:
+    def reset_login(self) -> bool:
         """Discards the auth token. Returns whether the client has credentials to log in again."""
-        self._login.refused()
+        self._login.invalidate()
         return bool(self.config.user)
 
-    def may_repeat(self, error: StoreError, *, is_write: bool = False) -> bool:
+    def is_retryable(self, error: StoreError, *, is_write: bool = False) -> bool:
         if isinstance(error, AccessDeniedError):
             return isinstance(error, StaleTokenError) and bool(self.config.user)
-        if isinstance(error, AnotherStoreError):
+        if isinstance(error, StoreReplacedError):
             return False
         if is_write:
             return isinstance(error, _NOT_APPLIED)
@@ -189,7 +204,7 @@ class EtcdClient:
             return False
         return error.maybe_applied or isinstance(error, (*_NOT_APPLIED, TooManyRequestsError))
 
-    def judged(self, error: StoreError) -> StoreError:
+    def finalize_error(self, error: StoreError) -> StoreError:
         """Returns the error to raise after all retries. An UnreachableError is widened to name all endpoints."""
         if isinstance(error, UnreachableError):
             if self._connected:
@@ -198,45 +213,45 @@ class EtcdClient:
             return UnreachableError(self.endpoints.addresses, error.detail)
         return error
 
-    def _found(self) -> None:
+    def _mark_reachable(self) -> None:
         if self._connected is False:
             log.warning("etcd can be reached again", endpoints=self.endpoints.addresses)
         self._connected = True
 
-    def share(self) -> float:
+    def per_endpoint_timeout(self) -> float:
         """Returns the seconds to wait for one member before a read tries the next. A single endpoint gets the
         whole timeout.
         """
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
-    def _note(self, header: Any, floor: int, endpoint: Endpoint) -> None:
+    def _record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
         """Validates and records a response header. Raises AnotherStoreError if the revision is below
         ``floor`` or the cluster ID has changed.
         """
         if not header.cluster_id:
             return  # some responses, such as MoveLeader's, have an empty header
         if self.cluster_id and header.cluster_id != self.cluster_id:
-            self._is_replaced(
+            self._raise_store_replaced(
                 endpoint, f"its cluster id is {header.cluster_id:x}, it was {self.cluster_id:x}"
             )
         if header.revision < floor:
-            self._is_replaced(endpoint, f"its revision is {header.revision}, it was {floor}")
+            self._raise_store_replaced(endpoint, f"its revision is {header.revision}, it was {floor}")
         self.cluster_id, self.member_id = header.cluster_id, header.member_id
         self.raft_term = header.raft_term
-        self.saw(header.revision)
+        self.record_revision(header.revision)
 
-    def _is_replaced(self, endpoint: Endpoint, detail: str) -> NoReturn:
-        error = AnotherStoreError(endpoint.address, detail)
+    def _raise_store_replaced(self, endpoint: Endpoint, detail: str) -> NoReturn:
+        error = StoreReplacedError(endpoint.address, detail)
         if self.replaced is None:
             self.replaced = error
             log.error("etcd was replaced or restored", endpoint=endpoint.address, detail=detail)
             self._on_replaced(error)
         raise error
 
-    def saw(self, revision: int) -> None:
+    def record_revision(self, revision: int) -> None:
         self.revision = max(self.revision, revision)
 
-    def compacted(self, revision: int) -> None:
+    def record_compaction(self, revision: int) -> None:
         self.compact_revision = max(self.compact_revision, revision)
 
     async def current_revision(self) -> int:
@@ -260,11 +275,11 @@ class EtcdClient:
             self._reads -= 1
             if self._shared is not None and not self._tasks.closed:
                 shared, self._shared = self._shared, None
-                self._tasks.start(self._answer(shared), name="revision")
+                self._tasks.start(self._resolve_shared_read(shared), name="revision")
         revision: int = response.header.revision
         return revision
 
-    async def _answer(self, shared: "asyncio.Future[int | StoreError]") -> None:
+    async def _resolve_shared_read(self, shared: "asyncio.Future[int | StoreError]") -> None:
         answer: int | StoreError = StoppedError()
         try:
             answer = await self._read_revision()

@@ -59,7 +59,7 @@ def parse_url(url: str, *, ca_file: str = "", cert_file: str = "", key_file: str
     login, _, hosts = authority.rpartition("@")
     user, _, password = login.partition(":")
     return Etcd3Config(
-        endpoints=tuple(_endpoint(host, url) for host in hosts.split(",")),
+        endpoints=tuple(_parse_endpoint(host, url) for host in hosts.split(",")),
         prefix=(slash + path).rstrip("/").encode(),
         user=unquote(user),
         password=unquote(password),
@@ -67,7 +67,7 @@ def parse_url(url: str, *, ca_file: str = "", cert_file: str = "", key_file: str
     )
 
 
-def _endpoint(host: str, url: str) -> str:
+def _parse_endpoint(host: str, url: str) -> str:
     name, port = host, str(DEFAULT_PORT)
     if not host.endswith("]") and ":" in host:
         name, _, port = host.rpartition(":")

@@ -55,7 +55,7 @@ class Converter:
 
     # ---- keys
 
-    def key(self, key: bytes) -> bytes:
+    def prefix_key(self, key: bytes) -> bytes:
         """Adds the prefix to a key. Raises EmptyKeyError for an empty key, which etcd could not detect once
         it is prefixed.
         """
@@ -65,20 +65,20 @@ class Converter:
             raise EmptyKeyError
         return self.prefix + key
 
-    def end(self, range_end: bytes) -> bytes:
+    def prefix_range_end(self, range_end: bytes) -> bytes:
         if not range_end or not self._cut:
             return range_end
         return self._all_end if range_end == ALL_KEYS_END else self.prefix + range_end
 
-    def keys(self, keys: Any) -> tuple[bytes, ...]:
+    def strip_prefix(self, keys: Any) -> tuple[bytes, ...]:
         return tuple(key[self._cut :] for key in keys if key.startswith(self.prefix))
 
     # ---- requests
 
-    def range(self, request: Range, *, serializable: bool = False) -> Message:
+    def to_range_request(self, request: Range, *, serializable: bool = False) -> Message:
         return messages.RangeRequest(
-            key=self.key(request.key),
-            range_end=self.end(request.range_end),
+            key=self.prefix_key(request.key),
+            range_end=self.prefix_range_end(request.range_end),
             revision=request.revision,
             limit=request.limit,
             sort_order=int(request.sort_order),
@@ -92,9 +92,9 @@ class Converter:
             max_create_revision=request.max_create_revision,
         )
 
-    def put(self, request: Put) -> Message:
+    def to_put_request(self, request: Put) -> Message:
         return messages.PutRequest(
-            key=self.key(request.key),
+            key=self.prefix_key(request.key),
             value=request.value,
             lease=request.lease,
             prev_kv=request.prev_kv,
@@ -102,40 +102,42 @@ class Converter:
             ignore_lease=request.ignore_lease,
         )
 
-    def delete_range(self, request: DeleteRange) -> Message:
+    def to_delete_range_request(self, request: DeleteRange) -> Message:
         return messages.DeleteRangeRequest(
-            key=self.key(request.key), range_end=self.end(request.range_end), prev_kv=request.prev_kv
+            key=self.prefix_key(request.key),
+            range_end=self.prefix_range_end(request.range_end),
+            prev_kv=request.prev_kv,
         )
 
-    def txn(self, txn: Txn) -> Message:
+    def to_txn_request(self, txn: Txn) -> Message:
         return messages.TxnRequest(
-            compare=[self._compare(each) for each in txn.compares],
-            success=[self._op(each) for each in txn.success],
-            failure=[self._op(each) for each in txn.failure],
+            compare=[self._to_compare_message(each) for each in txn.compares],
+            success=[self._to_request_op(each) for each in txn.success],
+            failure=[self._to_request_op(each) for each in txn.failure],
         )
 
-    def _compare(self, compare: Compare) -> Message:
+    def _to_compare_message(self, compare: Compare) -> Message:
         operand: dict[str, Any] = {_OPERANDS[compare.target]: compare.operand}
         return messages.Compare(
-            key=self.key(compare.key),
-            range_end=self.end(compare.range_end),
+            key=self.prefix_key(compare.key),
+            range_end=self.prefix_range_end(compare.range_end),
             target=int(compare.target),
             result=int(compare.result),
             **operand,
         )
 
-    def _op(self, op: Op) -> Message:
+    def _to_request_op(self, op: Op) -> Message:
         if isinstance(op, Put):
-            return messages.RequestOp(request_put=self.put(op))
+            return messages.RequestOp(request_put=self.to_put_request(op))
         if isinstance(op, Range):
-            return messages.RequestOp(request_range=self.range(op))
+            return messages.RequestOp(request_range=self.to_range_request(op))
         if isinstance(op, DeleteRange):
-            return messages.RequestOp(request_delete_range=self.delete_range(op))
-        return messages.RequestOp(request_txn=self.txn(op))
+            return messages.RequestOp(request_delete_range=self.to_delete_range_request(op))
+        return messages.RequestOp(request_txn=self.to_txn_request(op))
 
     # ---- results
 
-    def key_value(self, kv: Message) -> KeyValue:
+    def to_key_value(self, kv: Message) -> KeyValue:
         return KeyValue(
             kv.key[self._cut :] if self._cut else kv.key,
             kv.value,
@@ -145,39 +147,39 @@ class Converter:
             kv.lease,
         )
 
-    def range_result(self, response: Message, revision: int = 0) -> RangeResult:
+    def to_range_result(self, response: Message, revision: int = 0) -> RangeResult:
         """Converts a range response. ``revision`` is the enclosing txn's revision, used if the response has
         no header.
         """
-        kvs = tuple(self.key_value(kv) for kv in response.kvs)
+        kvs = tuple(self.to_key_value(kv) for kv in response.kvs)
         return RangeResult(kvs, response.count, response.more, response.header.revision or revision)
 
-    def put_result(self, response: Message, revision: int = 0) -> PutResult:
-        prev = self.key_value(response.prev_kv) if response.HasField("prev_kv") else None
+    def to_put_result(self, response: Message, revision: int = 0) -> PutResult:
+        prev = self.to_key_value(response.prev_kv) if response.HasField("prev_kv") else None
         return PutResult(response.header.revision or revision, prev)
 
-    def delete_range_result(self, response: Message, revision: int = 0) -> DeleteRangeResult:
-        prevs = tuple(self.key_value(kv) for kv in response.prev_kvs)
+    def to_delete_range_result(self, response: Message, revision: int = 0) -> DeleteRangeResult:
+        prevs = tuple(self.to_key_value(kv) for kv in response.prev_kvs)
         return DeleteRangeResult(response.deleted, response.header.revision or revision, prevs)
 
-    def txn_result(self, response: Message, revision: int = 0) -> TxnResult:
+    def to_txn_result(self, response: Message, revision: int = 0) -> TxnResult:
         revision = response.header.revision or revision
         return TxnResult(
             response.succeeded,
             revision,
-            tuple(self._op_result(each, revision) for each in response.responses),
+            tuple(self._to_op_result(each, revision) for each in response.responses),
         )
 
-    def _op_result(self, response: Message, revision: int) -> OpResult:
+    def _to_op_result(self, response: Message, revision: int) -> OpResult:
         kind = response.WhichOneof("response")
         results: Mapping[str, Callable[[Message, int], OpResult]] = {
-            "response_range": self.range_result,
-            "response_put": self.put_result,
-            "response_delete_range": self.delete_range_result,
-            "response_txn": self.txn_result,
+            "response_range": self.to_range_result,
+            "response_put": self.to_put_result,
+            "response_delete_range": self.to_delete_range_result,
+            "response_txn": self.to_txn_result,
         }
         return results[kind](getattr(response, kind), revision)
 
-    def event(self, event: Message) -> Event:
-        prev = self.key_value(event.prev_kv) if event.HasField("prev_kv") else None
-        return Event(EventType(event.type), self.key_value(event.kv), prev)
+    def to_event(self, event: Message) -> Event:
+        prev = self.to_key_value(event.prev_kv) if event.HasField("prev_kv") else None
+        return Event(EventType(event.type), self.to_key_value(event.kv), prev)

@@ -12,10 +12,10 @@ import grpc.aio
 
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
-from kube.base.tasks import ended
+from kube.base.tasks import wait_for_task
 from kube.base.wire import pem
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
-from kube.etcd.protobuf.descriptors import Method, methods
+from kube.etcd.protobuf.descriptors import Method, methods_by_path
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
 """The back-off after an endpoint fails. During it, the endpoint is used only if all endpoints are backing off."""
@@ -50,21 +50,21 @@ class Endpoint:
         self.retry_at = 0.0
         self._calls: dict[str, Callable[..., Any]] = {}
 
-    def method(self, path: str) -> Callable[..., Any]:
+    def get_stub(self, path: str) -> Callable[..., Any]:
         """Returns the gRPC stub for ``/package.Service/Method``."""
         call = self._calls.get(path)
         if call is None:
-            method = methods()[path]
-            call = self._calls[path] = self._maker(method)(
+            method = methods_by_path()[path]
+            call = self._calls[path] = self._get_stub_factory(method)(
                 path,
                 request_serializer=method.request.SerializeToString,
                 response_deserializer=method.response.FromString,
             )
             if path == _KEEP_ALIVE:
-                call = self._calls[path] = partial(_ask_once, call)
+                call = self._calls[path] = partial(_call_stream_once, call)
         return call
 
-    def _maker(self, method: Method) -> Callable[..., Callable[..., Any]]:
+    def _get_stub_factory(self, method: Method) -> Callable[..., Callable[..., Any]]:
         makers: Mapping[tuple[bool, bool], Callable[..., Callable[..., Any]]] = {
             (False, False): self.channel.unary_unary,
             (False, True): self.channel.unary_stream,
@@ -73,7 +73,7 @@ class Endpoint:
         return makers[method.streams_requests, method.streams_responses]
 
 
-async def _ask_once(stream: Callable[..., Any], request: Any, **options: Any) -> Any:
+async def _call_stream_once(stream: Callable[..., Any], request: Any, **options: Any) -> Any:
     """Sends one request on a new stream and returns the first response. etcd has no unary call to renew a lease."""
     async for response in stream(iter((request,)), **options):
         return response
@@ -85,13 +85,13 @@ async def _ask_once(stream: Callable[..., Any], request: Any, **options: Any) ->
     )
 
 
-class Endpoints:
+class EndpointPool:
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
         """Must be called on a running event loop. Raises EtcdURLError if a certificate can't be read."""
         self.addresses = config.endpoints
         self._clock = clock
-        credentials = _credentials(config) if config.is_secure else None
-        self._all = [Endpoint(address, _channel(address, credentials)) for address in config.endpoints]
+        credentials = _load_tls_credentials(config) if config.is_secure else None
+        self._all = [Endpoint(address, _create_channel(address, credentials)) for address in config.endpoints]
         self._turn = 0
 
     def __len__(self) -> int:
@@ -100,7 +100,7 @@ class Endpoints:
     def __iter__(self) -> Iterator[Endpoint]:
         return iter(tuple(self._all))
 
-    def next(self) -> Endpoint:
+    def next_endpoint(self) -> Endpoint:
         """Returns the next endpoint that is not backing off, or else the endpoint whose back-off ends first."""
         now = self._clock.monotonic()
         count = len(self._all)
@@ -111,11 +111,11 @@ class Endpoints:
                 return endpoint
         return min(self._all, key=lambda each: each.retry_at)
 
-    def failed(self, endpoint: Endpoint) -> None:
+    def record_failure(self, endpoint: Endpoint) -> None:
         endpoint.retry_at = self._clock.monotonic() + _BACKOFF.delay(endpoint.failures)
         endpoint.failures += 1
 
-    def worked(self, endpoint: Endpoint) -> None:
+    def record_success(self, endpoint: Endpoint) -> None:
         endpoint.failures = 0
         endpoint.retry_at = 0.0
 
@@ -123,10 +123,10 @@ class Endpoints:
         """Closes all channels, which cancels their calls."""
         for endpoint in self._all:
             await endpoint.channel.close()
-        await _settled()
+        await _wait_for_grpc_tasks()
 
 
-async def _settled() -> None:
+async def _wait_for_grpc_tasks() -> None:
     """Waits for grpc's internal status tasks, which finish shortly after their calls.
 
     The tasks can't be matched to a channel, so unrelated calls may prolong the wait up to its timeout.
@@ -139,24 +139,24 @@ async def _settled() -> None:
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(_SETTLE_SECONDS):
             for task in waiting:
-                await ended(task)
+                await wait_for_task(task)
 
 
-def _channel(address: str, credentials: grpc.ChannelCredentials | None) -> grpc.aio.Channel:
+def _create_channel(address: str, credentials: grpc.ChannelCredentials | None) -> grpc.aio.Channel:
     if credentials is None:
         return grpc.aio.insecure_channel(address, _OPTIONS)
     return grpc.aio.secure_channel(address, credentials, _OPTIONS)
 
 
-def _credentials(config: Etcd3Config) -> grpc.ChannelCredentials:
+def _load_tls_credentials(config: Etcd3Config) -> grpc.ChannelCredentials:
     return grpc.ssl_channel_credentials(
-        _read(config.ca_file, "certificate authority", pem.certificates),
-        _read(config.key_file, "client key", pem.private_key),
-        _read(config.cert_file, "client certificate", pem.certificates),
+        _read_pem_file(config.ca_file, "certificate authority", pem.normalize_certificates),
+        _read_pem_file(config.key_file, "client key", pem.normalize_private_key),
+        _read_pem_file(config.cert_file, "client certificate", pem.normalize_certificates),
     )
 
 
-def _read(path: str, what: str, found_in: Callable[[bytes], bytes]) -> bytes | None:
+def _read_pem_file(path: str, what: str, found_in: Callable[[bytes], bytes]) -> bytes | None:
     if not path:
         return None
     try:

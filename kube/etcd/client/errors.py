@@ -63,7 +63,7 @@ class LoginNotNeededError(AccessDeniedError):
     """etcd has authentication disabled."""
 
 
-class AnotherStoreError(_EndpointError):
+class StoreReplacedError(_EndpointError):
     """The etcd at this address was replaced by a different cluster or restored to an older state."""
 
     code = Code.DATA_LOSS
@@ -97,7 +97,7 @@ class UnexpectedError(StoreError):
         return f"etcd answered {self.status}: {self.detail}"
 
 
-class Asked(Struct, frozen=True):
+class RequestContext(Struct, frozen=True):
     """The request details needed to construct an error. ``current_revision`` and ``compact_revision`` are the
     newest values known to the client.
     """
@@ -112,7 +112,7 @@ class Asked(Struct, frozen=True):
     compact_revision: int = 0
 
 
-NOTHING: Final = Asked()
+EMPTY_REQUEST_CONTEXT: Final = RequestContext()
 
 _LOCAL: Final = (
     errors.StoreError,
@@ -140,7 +140,7 @@ _NOT_CONNECTED: Final = ("failed to connect to all addresses", "DNS resolution f
 _TOO_LARGE: Final = "message larger than max"
 
 
-def from_words(detail: str, asked: Asked = NOTHING) -> StoreError | None:
+def error_from_message(detail: str, asked: RequestContext = EMPTY_REQUEST_CONTEXT) -> StoreError | None:
     """Returns the error for one of etcd's error messages, or None if the message is unknown."""
     kind = _BY_MESSAGE.get(detail)
     if kind is not None:
@@ -155,11 +155,11 @@ def from_words(detail: str, asked: Asked = NOTHING) -> StoreError | None:
     return denied(detail) if denied is not None else None
 
 
-def from_rpc(code: str, detail: str, asked: Asked, endpoint: str) -> StoreError:
+def error_from_rpc(code: str, detail: str, asked: RequestContext, endpoint: str) -> StoreError:
     """Converts a gRPC failure to a StoreError. ``code`` is the status code's name, and ``endpoint`` is the
     member's address.
     """
-    known = from_words(detail, asked)
+    known = error_from_message(detail, asked)
     if type(known) is errors.NoSpaceError:
         return QuotaReachedError()
     if known is not None:

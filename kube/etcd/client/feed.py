@@ -41,7 +41,7 @@ class FeedSubscription(Subscription):
         super().__init__(
             key, range_end, start_revision, filters=filters, progress_notify=progress_notify, sink=sink
         )
-        self.unwanted = tuple(each.unwanted for each in filters)
+        self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
         """The revision at which the watch wants a progress notification, or 0."""
@@ -53,27 +53,27 @@ class FeedSubscription(Subscription):
         if not self.over:
             self._ask_progress(self)
 
-    def give(self, events: Sequence[Event], revision: int) -> None:
+    def deliver_events(self, events: Sequence[Event], revision: int) -> None:
         """Delivers the events that pass the watch's filters and are new to it. If the receiver raises, the
         error is logged and the watch ends.
         """
         first, unwanted = self.next_revision, self.unwanted
         new = tuple(each for each in events if each.kv.mod_revision >= first and each.type not in unwanted)
         if new:
-            self.tell(WatchBatch(new, revision))
+            self.deliver_safely(WatchBatch(new, revision))
         elif revision >= first:
             self.next_revision = revision + 1
 
-    def tell(self, batch: WatchBatch) -> None:
+    def deliver_safely(self, batch: WatchBatch) -> None:
         try:
             self.deliver(batch)
         except Exception:
             log.exception("the receiver of a watch failed, so the watch was ended", key=self.key)
 
-    def finish(self, error: StoreError) -> None:
+    def end_with_error(self, error: StoreError) -> None:
         """Ends the watch with ``error``, which is sent to its sink as the last batch or raised from ``next``."""
         try:
-            self.end(error)
+            self.close(error)
         except Exception:
             log.exception("the receiver of a watch failed when the watch ended", key=self.key)
 
@@ -103,38 +103,38 @@ class Feed:
 
     def add(self, subscription: FeedSubscription) -> bool:
         """Adds a watch. Returns False if it must catch up first, in which case the caller reads the older
-        events and passes them to ``history``.
+        events and passes them to ``deliver_history``.
         """
         self._all[subscription] = None
         subscription.feed = self
         if subscription.next_revision <= min(self._recent_after, self.position):
             return False
         if subscription.next_revision <= self.position:
-            subscription.give(_of(subscription, self._recent), self.position)
-        self._join(subscription)
+            subscription.deliver_events(_filter_by_key_range(subscription, self._recent), self.position)
+        self._mark_caught_up(subscription)
         return True
 
-    def history(self, subscription: FeedSubscription, events: Sequence[Event], revision: int) -> bool:
+    def deliver_history(self, subscription: FeedSubscription, events: Sequence[Event], revision: int) -> bool:
         """Delivers historical events up to ``revision`` to a watch. Returns True once the watch has caught up
         or ended.
         """
         if subscription.over:
             return True
-        subscription.give(_of(subscription, events), revision)
+        subscription.deliver_events(_filter_by_key_range(subscription, events), revision)
         if revision >= self.position:
             if 0 < subscription.wanted <= revision:  # the history may be ahead of the feed
                 self._stop_waiting(subscription)
-                subscription.tell(WatchBatch((), revision))
-            self._join(subscription)
+                subscription.deliver_safely(WatchBatch((), revision))
+            self._mark_caught_up(subscription)
         return subscription.joined or subscription.over
 
-    def _join(self, subscription: FeedSubscription) -> None:
+    def _mark_caught_up(self, subscription: FeedSubscription) -> None:
         if subscription.over or subscription not in self._all:
             return
         subscription.joined = True
         self._index.add(subscription.key, subscription.range_end, subscription)
         if subscription.wanted:
-            self.progress(subscription, subscription.wanted)
+            self.request_progress(subscription, subscription.wanted)
 
     def remove(self, subscription: FeedSubscription) -> None:
         """Does nothing if the watch was already removed."""
@@ -148,22 +148,22 @@ class Feed:
 
     def receive(self, events: Sequence[Event], revision: int) -> None:
         """Delivers the next changes, in order, up to and including ``revision``."""
-        self._remember(events)
+        self._buffer_recent_events(events)
         self.position = revision
         touched: dict[FeedSubscription, list[Event]] = {}
-        matching = self._index.matching
+        matching = self._index.find_matching
         for event in events:
             for subscription in matching(event.kv.key):
                 touched.setdefault(subscription, []).append(event)
         for subscription, mine in touched.items():
-            subscription.give(mine, revision)
+            subscription.deliver_events(mine, revision)
             if subscription.over:
                 self.remove(subscription)
-        for subscription in self.waiting():
+        for subscription in self.awaiting_progress():
             if subscription.joined:
-                self.progress(subscription, subscription.wanted)
+                self.request_progress(subscription, subscription.wanted)
 
-    def _remember(self, events: Sequence[Event]) -> None:
+    def _buffer_recent_events(self, events: Sequence[Event]) -> None:
         recent = self._recent
         for event in events:
             recent.append(event)
@@ -173,13 +173,13 @@ class Feed:
             self._recent_bytes -= len(oldest.kv.value)
             self._recent_after = oldest.kv.mod_revision
 
-    def progress(self, subscription: FeedSubscription, target: int) -> None:
+    def request_progress(self, subscription: FeedSubscription, target: int) -> None:
         """Sends a progress notification as soon as the watch has reached ``target``."""
         if subscription.joined and self.position >= target:
             self._stop_waiting(subscription)
             # Like etcd, skip watches that start in the future.
             if subscription.next_revision <= self.position + 1:
-                subscription.tell(WatchBatch((), self.position))
+                subscription.deliver_safely(WatchBatch((), self.position))
         elif subscription in self._all:
             subscription.wanted = max(target, 1)
             self._waiting[subscription] = None
@@ -188,11 +188,11 @@ class Feed:
         subscription.wanted = 0
         self._waiting.pop(subscription, None)
 
-    def waiting(self) -> list[FeedSubscription]:
+    def awaiting_progress(self) -> list[FeedSubscription]:
         """Returns the watches that are waiting for a progress notification."""
         return list(self._waiting)
 
-    def sweep(self) -> None:
+    def remove_ended_watches(self) -> None:
         for subscription in [each for each in self._all if each.over]:
             self.remove(subscription)
 
@@ -202,12 +202,12 @@ class Feed:
             self.remove(subscription)
             if isinstance(error, CompactedError):
                 behind = max(subscription.next_revision, self.position + 1 if subscription.joined else 0)
-                subscription.finish(CompactedError(behind, error.compact_revision))
+                subscription.end_with_error(CompactedError(behind, error.compact_revision))
             else:
-                subscription.finish(error)
+                subscription.end_with_error(error)
 
 
-def _of(subscription: FeedSubscription, events: Iterable[Event]) -> list[Event]:
+def _filter_by_key_range(subscription: FeedSubscription, events: Iterable[Event]) -> list[Event]:
     key, end = subscription.key, subscription.range_end
     if not end:
         return [event for event in events if event.kv.key == key]

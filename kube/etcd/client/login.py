@@ -6,14 +6,14 @@ from collections.abc import Awaitable, Callable
 from kube.etcd.client.errors import LoginNotNeededError
 
 
-class Login:
+class AuthTokenCache:
     def __init__(self) -> None:
         self._token: str | None = None
         """The token is an empty string if etcd has authentication disabled."""
         self._lock = asyncio.Lock()
         """Password checks in etcd are slow, so concurrent callers share one request."""
 
-    async def token(self, authenticate: Callable[[], Awaitable[str]]) -> str:
+    async def get_token(self, authenticate: Callable[[], Awaitable[str]]) -> str:
         """Returns the token, calling ``authenticate`` if none is cached. The token is empty if authentication
         is disabled. Raises StoreError.
         """
@@ -25,7 +25,7 @@ class Login:
                     self._token = ""
             return self._token
 
-    def refused(self, token: str | None = None) -> None:
+    def invalidate(self, token: str | None = None) -> None:
         """Discards the cached token, unless it is already newer than the rejected ``token``."""
         if token is None or token == self._token:
             self._token = None

@@ -11,8 +11,8 @@ from kube.base.clock import Clock
 from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, EtcdClient
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.convert import Converter
-from kube.etcd.client.errors import AccessDeniedError, Asked
-from kube.etcd.client.watches import Watches
+from kube.etcd.client.errors import AccessDeniedError, RequestContext
+from kube.etcd.client.watches import WatchManager
 from kube.etcd.protobuf import messages
 from kube.store.errors import EmptyKeyError, FutureRevisionError, LeaseNotFoundError
 from kube.store.kv import (
@@ -36,7 +36,7 @@ from kube.store.kv import (
     optimistic_put_txn,
 )
 from kube.store.ranges import RangeReader
-from kube.store.requests import check_txn, has_writes, size_of
+from kube.store.requests import check_txn, has_writes, request_size
 
 _LAST_REVISION = (1 << 63) - 1
 
@@ -53,10 +53,10 @@ class Etcd3Store(RangeReader):
         """Must be called on a running event loop. Connects on the first request. Raises EtcdURLError if a
         certificate can't be read.
         """
-        self._client = EtcdClient(config, clock, lambda error: self._watches.replaced(error))  # noqa: PLW0108  # _watches is set below
+        self._client = EtcdClient(config, clock, lambda error: self._watches.on_store_replaced(error))  # noqa: PLW0108  # _watches is set below
         self.config = config
         self._convert = Converter(config.prefix)
-        self._watches: Watches = Watches(self._client, self._convert, clock)
+        self._watches: WatchManager = WatchManager(self._client, self._convert, clock)
 
     async def ready(self) -> None:
         """Raises StoreError if no endpoint responds within the request timeout."""
@@ -81,30 +81,32 @@ class Etcd3Store(RangeReader):
         note: object | None = None,  # noqa: ARG002  # events come from etcd, which stores only bytes
     ) -> PutResult:
         put = Put(key, value, lease, prev_kv, ignore_value, ignore_lease)
-        request = self._convert.put(put)
-        asked = Asked(key=key, lease=lease, size=size_of(put))
-        return self._convert.put_result(await self._client.call(KV + "Put", request, asked, is_write=True))
+        request = self._convert.to_put_request(put)
+        asked = RequestContext(key=key, lease=lease, size=request_size(put))
+        return self._convert.to_put_result(await self._client.call(KV + "Put", request, asked, is_write=True))
 
     async def delete_range(
         self, key: bytes, range_end: bytes = b"", *, prev_kv: bool = False
     ) -> DeleteRangeResult:
-        request = self._convert.delete_range(DeleteRange(key, range_end, prev_kv))
-        response = await self._client.call(KV + "DeleteRange", request, Asked(key=key), is_write=True)
-        return self._convert.delete_range_result(response)
+        request = self._convert.to_delete_range_request(DeleteRange(key, range_end, prev_kv))
+        response = await self._client.call(
+            KV + "DeleteRange", request, RequestContext(key=key), is_write=True
+        )
+        return self._convert.to_delete_range_result(response)
 
     async def txn(self, txn: Txn) -> TxnResult:
         if self.config.prefix:
             check_txn(txn, sys.maxsize)  # check here, or the prefix would change the order of errors
-        request = self._convert.txn(txn)
-        puts = [op for op in _ops(txn) if isinstance(op, Put)]
-        asked = Asked(
-            key=_first_twice(puts),
+        request = self._convert.to_txn_request(txn)
+        puts = [op for op in _flatten_ops(txn) if isinstance(op, Put)]
+        asked = RequestContext(
+            key=_first_duplicate_key(puts),
             lease=next((put.lease for put in puts if put.lease), 0),
-            revision=max((op.revision for op in _ops(txn) if isinstance(op, Range)), default=0),
-            size=size_of(txn),
+            revision=max((op.revision for op in _flatten_ops(txn) if isinstance(op, Range)), default=0),
+            size=request_size(txn),
         )
         response = await self._client.call(KV + "Txn", request, asked, is_write=has_writes(txn))
-        return self._convert.txn_result(response)
+        return self._convert.to_txn_result(response)
 
     async def optimistic_put(
         self,
@@ -115,25 +117,25 @@ class Etcd3Store(RangeReader):
         *,
         note: object | None = None,  # noqa: ARG002  # etcd stores only bytes
     ) -> OptimisticResult:
-        return _optimistic(await self.txn(optimistic_put_txn(key, value, mod_revision, lease)))
+        return _to_optimistic_result(await self.txn(optimistic_put_txn(key, value, mod_revision, lease)))
 
     async def optimistic_delete(self, key: bytes, mod_revision: int) -> OptimisticResult:
-        return _optimistic(await self.txn(optimistic_delete_txn(key, mod_revision)))
+        return _to_optimistic_result(await self.txn(optimistic_delete_txn(key, mod_revision)))
 
     async def compact(self, revision: int) -> None:
         request = messages.CompactionRequest(revision=revision)
-        asked = Asked(revision=revision)
+        asked = RequestContext(revision=revision)
         await self._client.call(KV + "Compact", request, asked, is_write=True)
-        self._client.compacted(revision)
+        self._client.record_compaction(revision)
 
     # ---- reads
 
     async def read(self, request: Range, *, serializable: bool = False) -> RangeResult:
         if request.revision > _LAST_REVISION:  # API clients may send any revision, but etcd uses int64
             raise FutureRevisionError(request.revision, self._client.revision)
-        message = self._convert.range(request, serializable=serializable)
-        asked = Asked(key=request.key, revision=request.revision)
-        return self._convert.range_result(await self._client.call(KV + "Range", message, asked))
+        message = self._convert.to_range_request(request, serializable=serializable)
+        asked = RequestContext(key=request.key, revision=request.revision)
+        return self._convert.to_range_result(await self._client.call(KV + "Range", message, asked))
 
     async def current_revision(self) -> int:
         return await self._client.current_revision()
@@ -173,27 +175,27 @@ class Etcd3Store(RangeReader):
 
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
         request = messages.LeaseGrantRequest(TTL=ttl, ID=lease)
-        asked = Asked(lease=lease, ttl=ttl)
+        asked = RequestContext(lease=lease, ttl=ttl)
         response = await self._client.call(LEASE + "Grant", request, asked, is_write=True)
         return LeaseGrant(response.ID, response.TTL)
 
     async def revoke(self, lease: int) -> None:
         request = messages.LeaseRevokeRequest(ID=lease)
-        await self._client.call(LEASE + "Revoke", request, Asked(lease=lease), is_write=True)
+        await self._client.call(LEASE + "Revoke", request, RequestContext(lease=lease), is_write=True)
 
     async def keep_alive(self, lease: int) -> LeaseGrant:
         request = messages.LeaseKeepAliveRequest(ID=lease)
-        response = await self._client.call(LEASE + "KeepAlive", request, Asked(lease=lease))
+        response = await self._client.call(LEASE + "KeepAlive", request, RequestContext(lease=lease))
         if response.TTL <= 0:
             raise LeaseNotFoundError(lease)
         return LeaseGrant(lease, response.TTL)
 
     async def time_to_live(self, lease: int, *, keys: bool = False) -> LeaseStatus:
         request = messages.LeaseTimeToLiveRequest(ID=lease, keys=keys)
-        response = await self._client.call(LEASE + "TimeToLive", request, Asked(lease=lease))
+        response = await self._client.call(LEASE + "TimeToLive", request, RequestContext(lease=lease))
         if response.TTL < 0:
             raise LeaseNotFoundError(lease)
-        held = tuple(sorted(self._convert.keys(response.keys)))
+        held = tuple(sorted(self._convert.strip_prefix(response.keys)))
         return LeaseStatus(lease, response.TTL, response.grantedTTL, held)
 
     async def leases(self) -> tuple[int, ...]:
@@ -207,16 +209,16 @@ class Etcd3Store(RangeReader):
         StoreError partway through.
         """
         client = self._client
-        endpoint = client.endpoints.next()
-        await client.ask(endpoint, MAINTENANCE + "Status", messages.StatusRequest())
-        call = endpoint.method(MAINTENANCE + "Snapshot")(
-            messages.SnapshotRequest(), metadata=await client.metadata(endpoint)
+        endpoint = client.endpoints.next_endpoint()
+        await client.call_endpoint(endpoint, MAINTENANCE + "Status", messages.StatusRequest())
+        call = endpoint.get_stub(MAINTENANCE + "Snapshot")(
+            messages.SnapshotRequest(), metadata=await client.get_call_metadata(endpoint)
         )
         try:
             while (response := await call.read()) is not grpc.aio.EOF:
                 yield response.blob
         except grpc.aio.AioRpcError:
-            raise await client.ended(call, endpoint) from None
+            raise await client.get_stream_error(call, endpoint) from None
         finally:
             call.cancel()
 
@@ -266,7 +268,7 @@ class Etcd3Store(RangeReader):
         )
 
 
-def _optimistic(result: TxnResult) -> OptimisticResult:
+def _to_optimistic_result(result: TxnResult) -> OptimisticResult:
     if result.succeeded:
         return OptimisticResult(True, result.revision)
     found = result.responses[0]
@@ -274,15 +276,15 @@ def _optimistic(result: TxnResult) -> OptimisticResult:
     return OptimisticResult(False, result.revision, found.kvs[0] if found.kvs else None)
 
 
-def _ops(txn: Txn) -> Iterator[Op]:
+def _flatten_ops(txn: Txn) -> Iterator[Op]:
     for op in (*txn.success, *txn.failure):
         if isinstance(op, Txn):
-            yield from _ops(op)
+            yield from _flatten_ops(op)
         else:
             yield op
 
 
-def _first_twice(puts: Sequence[Put]) -> bytes:
+def _first_duplicate_key(puts: Sequence[Put]) -> bytes:
     """Returns the first key that is put more than once, or else the first key."""
     seen: dict[bytes, None] = {}
     for put in puts:

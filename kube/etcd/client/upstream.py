@@ -23,7 +23,7 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
 from kube.etcd.client.client import WATCH, EtcdClient
 from kube.etcd.client.endpoints import Endpoint
-from kube.etcd.client.errors import AccessDeniedError, Asked, UnexpectedError, from_words
+from kube.etcd.client.errors import AccessDeniedError, RequestContext, UnexpectedError, error_from_message
 from kube.etcd.protobuf import messages
 from kube.store.errors import CompactedError, NoLeaderError, RequestTimeoutError, StoreError
 
@@ -32,7 +32,7 @@ _RETRY: Final = Backoff(initial=0.05, cap=1.0)
 log = get_logger(__name__)
 
 
-class Following(Struct):
+class WatchCursor(Struct):
     """The position of a watch. ``error`` is the reason why its last stream ended, if any.
 
     ``is_live`` requests only new changes, but none before ``next_revision``. It is reset once the watch is
@@ -44,8 +44,8 @@ class Following(Struct):
     error: StoreError | None = None
 
 
-async def follow(
-    client: EtcdClient, key: bytes, range_end: bytes, following: Following, *, prev_kv: bool
+async def watch_with_reconnect(
+    client: EtcdClient, key: bytes, range_end: bytes, following: WatchCursor, *, prev_kv: bool
 ) -> AsyncGenerator[list[Any], None]:
     """Yields lists of etcd event messages, starting at ``following.next_revision``. Each list ends with a
     complete revision.
@@ -57,9 +57,9 @@ async def follow(
     retry = BackoffState(_RETRY)
     denied = False
     while True:
-        endpoint = client.endpoints.next()
+        endpoint = client.endpoints.next_endpoint()
         try:
-            async for events in _stream(client, endpoint, key, range_end, following, prev_kv=prev_kv):
+            async for events in _watch_endpoint(client, endpoint, key, range_end, following, prev_kv=prev_kv):
                 retry.reset()
                 denied = False
                 yield events
@@ -69,7 +69,7 @@ async def follow(
             if isinstance(error, AccessDeniedError):
                 # Some etcd versions return "permission denied" for a watch whose token has expired (etcd
                 # issue 12385).
-                if denied or not client.logs_in_again():
+                if denied or not client.reset_login():
                     raise
                 denied = True
             following.error = error
@@ -77,12 +77,12 @@ async def follow(
         await client.clock.sleep(retry.next())
 
 
-async def _stream(
+async def _watch_endpoint(
     client: EtcdClient,
     endpoint: Endpoint,
     key: bytes,
     range_end: bytes,
-    following: Following,
+    following: WatchCursor,
     *,
     prev_kv: bool,
 ) -> AsyncGenerator[list[Any], None]:
@@ -94,52 +94,54 @@ async def _stream(
         prev_kv=prev_kv,
         fragment=True,
     )
-    call = endpoint.method(WATCH)(metadata=await client.metadata(endpoint))
+    call = endpoint.get_stub(WATCH)(metadata=await client.get_call_metadata(endpoint))
     try:
-        async with asyncio.timeout(client.share()):
+        async with asyncio.timeout(client.per_endpoint_timeout()):
             await call.write(messages.WatchRequest(create_request=create))
             response = await call.read()
         pieces: list[Any] = []
         while response is not grpc.aio.EOF:
             if response.canceled:
-                raise _canceled(response, following.next_revision)
+                raise _cancellation_error(response, following.next_revision)
             if response.created:
-                client.endpoints.worked(endpoint)
+                client.endpoints.record_success(endpoint)
                 if following.is_live:
                     following.is_live = False
                     following.next_revision = max(following.next_revision, response.header.revision + 1)
                     yield []
             pieces.extend(response.events)
             if pieces and not response.fragment:
-                events, pieces = _from(following.next_revision, pieces), []
+                events, pieces = _drop_events_before(following.next_revision, pieces), []
                 if events:
                     following.next_revision = events[-1].kv.mod_revision + 1
-                    client.saw(following.next_revision - 1)
+                    client.record_revision(following.next_revision - 1)
                     yield events
             response = await call.read()
-        raise await client.ended(call, endpoint)
+        raise await client.get_stream_error(call, endpoint)
     # The latter comes from writing to a closed stream.
     except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
-        raise await client.ended(call, endpoint) from None
+        raise await client.get_stream_error(call, endpoint) from None
     except TimeoutError:
-        client.endpoints.failed(endpoint)
+        client.endpoints.record_failure(endpoint)
         raise RequestTimeoutError from None
     except NoLeaderError:
-        client.endpoints.failed(endpoint)
+        client.endpoints.record_failure(endpoint)
         raise
     finally:
         call.cancel()
 
 
-def _from(revision: int, events: list[Any]) -> list[Any]:
+def _drop_events_before(revision: int, events: list[Any]) -> list[Any]:
     """Drops events before ``revision``, which a member sends if it is lagging or reported a stale revision."""
     if events[0].kv.mod_revision >= revision:
         return events
     return [event for event in events if event.kv.mod_revision >= revision]
 
 
-def _canceled(response: Any, next_revision: int) -> StoreError:
+def _cancellation_error(response: Any, next_revision: int) -> StoreError:
     if response.compact_revision:
         return CompactedError(next_revision, response.compact_revision)
     reason = response.cancel_reason
-    return from_words(reason, Asked(revision=next_revision)) or UnexpectedError("CANCELLED", reason)
+    return error_from_message(reason, RequestContext(revision=next_revision)) or UnexpectedError(
+        "CANCELLED", reason
+    )

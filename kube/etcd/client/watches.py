@@ -15,11 +15,11 @@ from kube.etcd.client.client import KV, EtcdClient
 from kube.etcd.client.convert import Converter, Message
 from kube.etcd.client.errors import UnexpectedError
 from kube.etcd.client.feed import Feed, FeedSubscription
-from kube.etcd.client.upstream import Following, follow
+from kube.etcd.client.upstream import WatchCursor, watch_with_reconnect
 from kube.etcd.protobuf import messages
 from kube.store.errors import CompactedError, RequestTimeoutError, StoppedError, StoreError
 from kube.store.kv import Event, WatchFilter, WatchSink, WatchStream
-from kube.store.subscriptions import Subscription, stream_of
+from kube.store.subscriptions import Subscription, create_stream
 
 SWEEP = 0.5
 """The interval in seconds between checks for idle watches."""
@@ -37,16 +37,16 @@ is probably just late.
 log = get_logger(__name__)
 
 
-def _position(subscription: FeedSubscription) -> tuple[int, int]:
+def _progress_marker(subscription: FeedSubscription) -> tuple[int, int]:
     return subscription.next_revision, 0 if subscription.feed is None else subscription.feed.position
 
 
-class Watches:
+class WatchManager:
     def __init__(self, client: EtcdClient, convert: Converter, clock: Clock) -> None:
         self._client = client
         self._convert = convert
         self._clock = clock
-        self._tasks = TaskOwner("etcd3", on_error=self._failed)
+        self._tasks = TaskOwner("etcd3", on_error=self._on_task_error)
         self._feeds: dict[bool, Feed] = {}
         self._opening: dict[bool, asyncio.Future[StoreError | None]] = {}
         """Futures for the feeds that are still opening. Each resolves to an error or None, and never raises."""
@@ -82,23 +82,23 @@ class Watches:
             filters=filters,
             progress_notify=progress_notify,
             sink=sink,
-            ask_progress=self._ask_progress,
+            ask_progress=self._request_progress,
         )
-        stream = stream_of(subscription, sink, self._remove)
-        await self._begin(subscription, prev_kv=prev_kv)
+        stream = create_stream(subscription, sink, self._remove_subscription)
+        await self._start_subscription(subscription, prev_kv=prev_kv)
         return stream
 
-    async def _begin(self, subscription: FeedSubscription, *, prev_kv: bool) -> None:
+    async def _start_subscription(self, subscription: FeedSubscription, *, prev_kv: bool) -> None:
         now = 0
         if prev_kv not in self._feeds or not subscription.next_revision:
             now = await self._client.current_revision()
-        feed = await self._feed(now, prev_kv=prev_kv)
+        feed = await self._get_or_open_feed(now, prev_kv=prev_kv)
         subscription.next_revision = subscription.next_revision or max(now, feed.began) + 1
         if not feed.add(subscription):
             reading = self._catch_up(feed, subscription, prev_kv=prev_kv)
             subscription.catching_up = self._tasks.start(reading, name="history")
 
-    async def _feed(self, now: int, *, prev_kv: bool) -> Feed:
+    async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> Feed:
         """Returns the open feed, or opens one that starts at ``now`` or later. If the caller is cancelled,
         the new feed stays open until the next sweep.
         """
@@ -111,22 +111,22 @@ class Watches:
                 raise self._client.replaced
             if not self._sweeping:
                 self._sweeping = True
-                self._tasks.start(self._sweep(), name="sweep")
+                self._tasks.start(self._run_sweep_loop(), name="sweep")
             if (opening := self._opening.get(prev_kv)) is None:
                 opening = self._opening[prev_kv] = asyncio.get_running_loop().create_future()
-                self._readers[prev_kv] = self._tasks.start(self._run(now, prev_kv=prev_kv), name="feed")
+                self._readers[prev_kv] = self._tasks.start(self._run_feed(now, prev_kv=prev_kv), name="feed")
             if (error := await asyncio.shield(opening)) is not None:
                 raise error
 
-    def _opened(self, error: StoreError | None, *, prev_kv: bool) -> None:
+    def _finish_opening(self, error: StoreError | None, *, prev_kv: bool) -> None:
         """Wakes the callers that are waiting for the feed to open, passing them ``error`` if it failed."""
         if error is not None:
             self._readers.pop(prev_kv, None)
         self._opening.pop(prev_kv).set_result(error)
 
-    def _remove(self, subscription: Subscription) -> None:
+    def _remove_subscription(self, subscription: Subscription) -> None:
         """Removes a watch that its caller has cancelled."""
-        subscription.end(None)
+        subscription.close(None)
         if isinstance(subscription, FeedSubscription):
             if subscription.feed is not None:
                 subscription.feed.remove(subscription)
@@ -135,65 +135,69 @@ class Watches:
 
     # ---- reading
 
-    async def _run(self, now: int, *, prev_kv: bool) -> None:
+    async def _run_feed(self, now: int, *, prev_kv: bool) -> None:
         """Opens a feed within the request timeout, and reads it until an unrecoverable error."""
         key, range_end = self._convert.scope
-        following = Following(now + 1, is_live=True)
-        async with aclosing(follow(self._client, key, range_end, following, prev_kv=prev_kv)) as batches:
+        following = WatchCursor(now + 1, is_live=True)
+        async with aclosing(
+            watch_with_reconnect(self._client, key, range_end, following, prev_kv=prev_kv)
+        ) as batches:
             try:
                 async with asyncio.timeout(self._client.config.request_timeout):
                     await anext(batches)
             except TimeoutError:
-                error = self._client.judged(following.error or RequestTimeoutError())
-                self._opened(error, prev_kv=prev_kv)
+                error = self._client.finalize_error(following.error or RequestTimeoutError())
+                self._finish_opening(error, prev_kv=prev_kv)
                 return
             except StoreError as error:
-                self._opened(error, prev_kv=prev_kv)
+                self._finish_opening(error, prev_kv=prev_kv)
                 return
             feed = self._feeds[prev_kv] = Feed(following.next_revision - 1)
-            self._opened(None, prev_kv=prev_kv)
+            self._finish_opening(None, prev_kv=prev_kv)
             try:
                 async for batch in batches:
-                    feed.receive(self._events(batch), batch[-1].kv.mod_revision)
+                    feed.receive(self._convert_events(batch), batch[-1].kv.mod_revision)
             except StoreError as error:
                 log.warning("the watch stream of etcd ended", error=str(error))
-                self._end(feed, error)
+                self._close_feed(feed, error)
 
     async def _catch_up(self, feed: Feed, subscription: FeedSubscription, *, prev_kv: bool) -> None:
         """Replays history to a watch until it has caught up with the feed."""
         key, range_end = self._convert.scope
-        following = Following(subscription.next_revision)
-        upstream = follow(self._client, key, range_end, following, prev_kv=prev_kv)
+        following = WatchCursor(subscription.next_revision)
+        upstream = watch_with_reconnect(self._client, key, range_end, following, prev_kv=prev_kv)
         try:
             async with aclosing(upstream) as batches:
                 async for batch in batches:
-                    if feed.history(subscription, self._events(batch), batch[-1].kv.mod_revision):
+                    if feed.deliver_history(
+                        subscription, self._convert_events(batch), batch[-1].kv.mod_revision
+                    ):
                         return
         except CompactedError as error:
             feed.remove(subscription)
-            subscription.finish(CompactedError(subscription.next_revision, error.compact_revision))
+            subscription.end_with_error(CompactedError(subscription.next_revision, error.compact_revision))
         except StoreError as error:
             feed.remove(subscription)
-            subscription.finish(error)
+            subscription.end_with_error(error)
 
-    def _events(self, batch: list[Message]) -> list[Event]:
+    def _convert_events(self, batch: list[Message]) -> list[Event]:
         convert, pulse = self._convert, self._convert.pulse
-        return [convert.event(event) for event in batch if not convert.prefix or event.kv.key != pulse]
+        return [convert.to_event(event) for event in batch if not convert.prefix or event.kv.key != pulse]
 
-    def _end(self, feed: Feed, error: StoreError) -> None:
+    def _close_feed(self, feed: Feed, error: StoreError) -> None:
         """Ends every watch of the feed with ``error``. The next watch opens a new feed."""
         for flag, each in tuple(self._feeds.items()):
             if each is feed:
                 del self._feeds[flag], self._readers[flag]
         feed.close(error)
 
-    def _end_all(self, error: StoreError) -> None:
+    def _close_all_feeds(self, error: StoreError) -> None:
         for feed in tuple(self._feeds.values()):
-            self._end(feed, error)
+            self._close_feed(feed, error)
         for prev_kv in tuple(self._opening):
-            self._opened(error, prev_kv=prev_kv)
+            self._finish_opening(error, prev_kv=prev_kv)
 
-    def replaced(self, error: StoreError) -> None:
+    def on_store_replaced(self, error: StoreError) -> None:
         """Ends all watches because etcd was replaced, so the revisions that they wait for will never arrive."""
         for reader in self._readers.values():
             reader.cancel()
@@ -201,21 +205,21 @@ class Watches:
             for subscription in feed.subscriptions():
                 if subscription.catching_up is not None:
                     subscription.catching_up.cancel()
-        self._end_all(error)
+        self._close_all_feeds(error)
 
-    def _failed(self, task: "asyncio.Task[Any]", exception: BaseException) -> None:
+    def _on_task_error(self, task: "asyncio.Task[Any]", exception: BaseException) -> None:
         """Ends all watches after an unexpected exception, so that they don't hang."""
         log.error("watches of etcd failed", task=task.get_name(), exc_info=exception)
         for reader in self._readers.values():
             reader.cancel()
-        self._end_all(UnexpectedError("INTERNAL", str(exception)))
+        self._close_all_feeds(UnexpectedError("INTERNAL", str(exception)))
 
     # ---- progress
 
-    def _ask_progress(self, subscription: FeedSubscription) -> None:
+    def _request_progress(self, subscription: FeedSubscription) -> None:
         if subscription.feed is None or self._closed:
             return
-        subscription.feed.progress(subscription, self._client.revision)
+        subscription.feed.request_progress(subscription, self._client.revision)
         if subscription.wanted and not self._nudging:
             self._nudging = True
             self._tasks.start(self._force_progress(), name="progress")
@@ -228,19 +232,19 @@ class Watches:
         """
         everywhere = not self._convert.prefix
         try:
-            while waiting := [sub for feed in self._feeds.values() for sub in feed.waiting()]:
-                before = [(sub, _position(sub)) for sub in waiting]
+            while waiting := [sub for feed in self._feeds.values() for sub in feed.awaiting_progress()]:
+                before = [(sub, _progress_marker(sub)) for sub in waiting]
                 await self._clock.sleep(LONG_TIMEOUT if everywhere else TIMEOUT)
                 if any(
-                    sub.wanted and at == _position(sub)
+                    sub.wanted and at == _progress_marker(sub)
                     for sub, at in before
                     if not (everywhere and sub.joined)
                 ):
-                    await self._pulse()
+                    await self._write_progress_key()
         finally:
             self._nudging = False
 
-    async def _pulse(self) -> None:
+    async def _write_progress_key(self) -> None:
         try:
             put = messages.PutRequest(key=self._convert.pulse)
             await self._client.call(KV + "Put", put, is_write=True)
@@ -250,21 +254,21 @@ class Watches:
         except StoreError as error:
             log.info("the progress of quiet watches could not be updated", error=str(error))
 
-    async def _sweep(self) -> None:
+    async def _run_sweep_loop(self) -> None:
         """Periodically sends bookmarks to idle watches that want them, and closes feeds that have no watches."""
         while True:
             await self._clock.sleep(SWEEP)
             for flag, feed in tuple(self._feeds.items()):
-                feed.sweep()
+                feed.remove_ended_watches()
                 if not feed:
                     del self._feeds[flag]
                     self._readers.pop(flag).cancel()
                 for subscription in feed.subscriptions():
                     subscription.quiet_sweeps += 1
                     if subscription.progress_notify and subscription.quiet_sweeps >= PROGRESS_SWEEPS:
-                        feed.progress(subscription, feed.position)
+                        feed.request_progress(subscription, feed.position)
 
     async def aclose(self) -> None:
         self._closed = True
         await self._tasks.aclose()
-        self._end_all(StoppedError())
+        self._close_all_feeds(StoppedError())

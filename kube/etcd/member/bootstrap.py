@@ -17,21 +17,21 @@ import msgspec
 from kube.base.clock import Clock
 from kube.etcd.member.standalone import initial_snapshot
 from kube.etcd.peer.frames import FrameKind
-from kube.etcd.peer.handshake import Channel, Hello, Members, Reason
-from kube.etcd.peer.link import CONNECT_TIMEOUT, Dialled, RefusedError
+from kube.etcd.peer.handshake import Channel, Hello, MembersResponse, RejectionReason
+from kube.etcd.peer.link import CONNECT_TIMEOUT, HandshakeRejectedError, OutboundConnection
 from kube.etcd.urls import AddressError
 from kube.store.administration import MemberInfo
 from kube.store.membership import MemberTable, cluster_id, initial_members, member_id
 from kube.store.raft.messages import Snapshot
 
-ASK_AGAIN = 0.2
+RETRY_INTERVAL = 0.2
 """Seconds to wait before retrying a member that did not respond."""
 
-_WHY: Mapping[Reason, str] = {
-    Reason.CLUSTER: "{url} belongs to another cluster: {detail}",
-    Reason.UNKNOWN: "{url} was started with another --initial-cluster: {detail}",
+_WHY: Mapping[RejectionReason, str] = {
+    RejectionReason.CLUSTER: "{url} belongs to another cluster: {detail}",
+    RejectionReason.UNKNOWN: "{url} was started with another --initial-cluster: {detail}",
 }
-_decode_members = msgspec.msgpack.Decoder(Members).decode
+_decode_members = msgspec.msgpack.Decoder(MembersResponse).decode
 
 
 class NewMember(msgspec.Struct, frozen=True):
@@ -56,7 +56,7 @@ class InitialCluster(msgspec.Struct, frozen=True, kw_only=True):
     token: str
     advertised: tuple[str, ...]
 
-    def check(self) -> None:
+    def validate(self) -> None:
         """Raises AddressError unless this member is listed with its advertised URLs."""
         own = self.members.get(self.name)
         if own is None:
@@ -73,25 +73,25 @@ class InitialCluster(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(url for name, urls in self.members.items() if name != self.name for url in urls)
 
 
-def begin_new(cluster: InitialCluster) -> NewMember:
+def bootstrap_new_cluster(cluster: InitialCluster) -> NewMember:
     """Prepare a member of a new store. Raises AddressError."""
-    cluster.check()
+    cluster.validate()
     members = initial_members(cluster.members, cluster.token)
     snapshot = initial_snapshot(MemberTable(members))
     own = member_id(cluster.members[cluster.name], cluster.token)
     return NewMember(cluster_id(each.id for each in members), own, snapshot)
 
 
-class Asker:
+class MemberTableClient:
     """Queries other members for the member table before the peer network is running."""
 
     def __init__(self, tls: ssl.SSLContext | None, clock: Clock) -> None:
         self._tls = tls
         self._clock = clock
 
-    async def ask(self, url: str, hello: Hello) -> Members:
+    async def fetch_members(self, url: str, hello: Hello) -> MembersResponse:
         """Requests the member table from one peer. Raises OSError or RefusedError."""
-        dialled = Dialled(hello, FrameKind.MEMBERS)
+        dialled = OutboundConnection(hello, FrameKind.MEMBERS)
         connection = await dialled.connect(url, self._tls, self._clock.monotonic)
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
@@ -99,79 +99,81 @@ class Asker:
         except msgspec.DecodeError as error:
             raise ConnectionError(f"malformed list of members: {error}") from None
         finally:
-            connection.fail("answered")
-            await connection.ended()
+            connection.abort("answered")
+            await connection.wait_closed()
 
-    async def first(self, urls: Iterable[str], wanted: Callable[[Members], bool]) -> Members | None:
+    async def find_matching_table(
+        self, urls: Iterable[str], wanted: Callable[[MembersResponse], bool]
+    ) -> MembersResponse | None:
         """Returns the first response that satisfies ``wanted``, or else the last response. Returns None if no
         member responds.
 
         Several members are tried, because a lagging member may have an outdated table.
         """
-        found: Members | None = None
+        found: MembersResponse | None = None
         for url in urls:
             try:
-                found = await self.ask(url, Hello(0, 0, 0, Channel.MEMBERS))
-            except (OSError, RefusedError):
+                found = await self.fetch_members(url, Hello(0, 0, 0, Channel.MEMBERS))
+            except (OSError, HandshakeRejectedError):
                 continue
             if wanted(found):
                 return found
         return found
 
 
-async def check_new(new: NewMember, cluster: InitialCluster, asker: Asker) -> None:
+async def check_not_bootstrapped(new: NewMember, cluster: InitialCluster, asker: MemberTableClient) -> None:
     """Raises BootstrapError if a peer knows that the member was started before.
 
     The request has no cluster ID, so that peers in a restored store, which has a new ID, respond too.
     """
 
-    def knows(answer: Members) -> bool:
+    def was_started_before(answer: MembersResponse) -> bool:
         started = any(each.id == new.member and each.name for each in answer.members)
         return started or new.member in answer.removed
 
-    found = await asker.first(cluster.other_urls, knows)
-    if found is not None and knows(found):
-        raise BootstrapError(_again(cluster.name, new.member))
+    found = await asker.find_matching_table(cluster.other_urls, was_started_before)
+    if found is not None and was_started_before(found):
+        raise BootstrapError(_already_started_message(cluster.name, new.member))
 
 
-async def begin_existing(cluster: InitialCluster, asker: Asker) -> NewMember:
+async def join_existing_cluster(cluster: InitialCluster, asker: MemberTableClient) -> NewMember:
     """Prepares a member that was added to a running store. Raises AddressError or BootstrapError."""
-    cluster.check()
+    cluster.validate()
     if not cluster.other_urls:
         raise AddressError("--initial-cluster has no other member that this one could join")
 
-    def ours(answer: Members) -> list[MemberInfo]:
+    def find_own_entries(answer: MembersResponse) -> list[MemberInfo]:
         return [each for each in answer.members if each.peer_urls == cluster.advertised]
 
-    found = await asker.first(cluster.other_urls, lambda answer: bool(ours(answer)))
+    found = await asker.find_matching_table(cluster.other_urls, lambda answer: bool(find_own_entries(answer)))
     if found is None:
         raise BootstrapError(
             f"none of {', '.join(cluster.other_urls)} answers, and only the running members know the "
             "current list of members"
         )
-    own = ours(found)
+    own = find_own_entries(found)
     if not own:
         raise BootstrapError(
             f"no member with the peer URLs {','.join(cluster.advertised)} belongs to the cluster: "
             f"add it first (etcdctl member add {cluster.name} --peer-urls={','.join(cluster.advertised)})"
         )
     if own[0].name:
-        raise BootstrapError(_again(cluster.name, own[0].id))
+        raise BootstrapError(_already_started_message(cluster.name, own[0].id))
     return NewMember(found.cluster, own[0].id, Snapshot())
 
 
-def _again(name: str, member: int) -> str:
+def _already_started_message(name: str, member: int) -> str:
     return (
         f"member {name} ({member:x}) was started before, and its data is not here: "
         f"remove it (etcdctl member remove {member:x}) and add it as a new one"
     )
 
 
-async def agree(
+async def announce_incarnation(
     new: NewMember,
     name: str,
     others: Iterable[MemberInfo],
-    asker: Asker,
+    asker: MemberTableClient,
     *,
     clock: Clock,
     rng: random.Random,
@@ -185,7 +187,7 @@ async def agree(
     incarnation = rng.getrandbits(63) or 1
     hello = Hello(new.cluster_id, new.member, 0, Channel.MEMBERS, incarnation=incarnation)
     for other in others:
-        answer = await _answer(asker, other.peer_urls[0], hello, clock, waiting)
+        answer = await _fetch_members_with_retry(asker, other.peer_urls[0], hello, clock, waiting)
         if answer.known != incarnation:
             raise BootstrapError(
                 f"member {name} ({new.member:x}) was started before, and the data that it kept in memory is "
@@ -193,19 +195,19 @@ async def agree(
             )
 
 
-async def _answer(
-    asker: Asker, url: str, hello: Hello, clock: Clock, waiting: Callable[[str], None]
-) -> Members:
+async def _fetch_members_with_retry(
+    asker: MemberTableClient, url: str, hello: Hello, clock: Clock, waiting: Callable[[str], None]
+) -> MembersResponse:
     """Retries until the peer responds. Raises BootstrapError if the peer rejects this member."""
     said = False
     while True:
         try:
-            return await asker.ask(url, hello)
-        except RefusedError as error:
+            return await asker.fetch_members(url, hello)
+        except HandshakeRejectedError as error:
             why = _WHY.get(error.refusal.reason, "{url} rejects this member: {detail}")
             raise BootstrapError(why.format(url=url, detail=error.refusal.detail)) from None
         except OSError:
             if not said:
                 waiting(url)
                 said = True
-        await clock.sleep(ASK_AGAIN)
+        await clock.sleep(RETRY_INTERVAL)

@@ -9,9 +9,9 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from kube.etcd.peer.messages import Forward, Forwarded, error_data, error_of
+from kube.etcd.peer.messages import Forward, Forwarded, deserialize_error, serialize_error
 from kube.store.errors import RequestTimeoutError, TooManyRequestsError
-from kube.store.proposals import Proposal, Proposals
+from kube.store.proposals import PendingProposals, Proposal
 from kube.store.raft.confchange import ConfChangeError
 from kube.store.raft.messages import ConfChange
 from kube.store.raft.raft import ProposalDroppedError
@@ -27,7 +27,7 @@ class _Batch(msgspec.Struct, frozen=True):
     proposals: list[Proposal]
 
 
-class Forwarding:
+class ProposalForwarder:
     """The follower's side of forwarding. ``retry`` is called with proposals that the leader certainly did not
     append.
     """
@@ -36,7 +36,7 @@ class Forwarding:
         self,
         member: int,
         say: Callable[[Forward], bool],
-        proposals: Proposals,
+        proposals: PendingProposals,
         retry: Callable[[Sequence[Proposal]], None],
         first_number: int,
     ) -> None:
@@ -44,7 +44,7 @@ class Forwarding:
         that late responses meant for this member's previous process match no batch.
         """
         self._member = member
-        self._say = say
+        self._send_message = say
         self._proposals = proposals
         self._retry = retry
         self._batches: dict[int, _Batch] = {}
@@ -61,27 +61,27 @@ class Forwarding:
         for proposal in proposals:
             alone = type(proposal.request) is ConfChange
             if batch and (alone or size + proposal.size > MAX_FORWARD_BYTES):
-                self._send(batch, leader, term)
+                self._send_batch(batch, leader, term)
                 batch, size = [], 0
             batch.append(proposal)
             size += proposal.size
             if alone:
-                self._send(batch, leader, term)
+                self._send_batch(batch, leader, term)
                 batch, size = [], 0
         if batch:
-            self._send(batch, leader, term)
+            self._send_batch(batch, leader, term)
 
-    def _send(self, proposals: list[Proposal], leader: int, term: int) -> None:
+    def _send_batch(self, proposals: list[Proposal], leader: int, term: int) -> None:
         self._number += 1
         items = tuple((proposal.request, proposal.size) for proposal in proposals)
-        if not self._say(Forward(leader, self._member, self._number, term, items)):
+        if not self._send_message(Forward(leader, self._member, self._number, term, items)):
             self._retry(proposals)
             return
         for proposal in proposals:
             proposal.term = term  # from now on, the proposal may be applied
         self._batches[self._number] = _Batch(leader, term, proposals)
 
-    def answered(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
+    def handle_response(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
         """Handles the leader's response to a batch. ``applied_index`` and ``applied_term`` describe this
         member's last applied entry.
         """
@@ -91,37 +91,37 @@ class Forwarding:
         del self._batches[answer.number]
         waiting = [proposal for proposal in batch.proposals if not proposal.future.done()]
         if answer.error is not None:
-            error = error_of(answer.error)
+            error = deserialize_error(answer.error)
             for proposal in waiting:
-                proposal.answer(error)
+                proposal.set_result(error)
         elif not answer.first:
-            self._known_lost(waiting)
+            self._retry_lost_proposals(waiting)
         else:
-            self._taken(batch, answer.first, applied_index, applied_term)
+            self._record_appended(batch, answer.first, applied_index, applied_term)
 
-    def _taken(self, batch: _Batch, first: int, applied_index: int, applied_term: int) -> None:
-        self._proposals.taken(batch.proposals, batch.term, first)
+    def _record_appended(self, batch: _Batch, first: int, applied_index: int, applied_term: int) -> None:
+        self._proposals.record_appended(batch.proposals, batch.term, first)
         # Entries always arrive after the response, but a snapshot uses a separate connection and may already
         # have covered them.
-        self._proposals.skipped(applied_index)
+        self._proposals.fail_through_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]
             for proposal in lost:
                 self._proposals.forget(proposal)
-            self._known_lost(lost)
+            self._retry_lost_proposals(lost)
 
-    def _known_lost(self, proposals: list[Proposal]) -> None:
+    def _retry_lost_proposals(self, proposals: list[Proposal]) -> None:
         for proposal in proposals:
             proposal.term = 0
         self._retry(proposals)
 
-    def disconnected(self, peer: int) -> None:
+    def on_peer_disconnected(self, peer: int) -> None:
         """Fails the pending batches sent to ``peer``, since they or their responses may have been lost."""
         for number in [number for number, batch in self._batches.items() if batch.leader == peer]:
             for proposal in self._batches.pop(number).proposals:
-                proposal.answer(RequestTimeoutError())
+                proposal.set_result(RequestTimeoutError())
 
-    def sweep(self) -> None:
+    def drop_abandoned_batches(self) -> None:
         """Forget batches whose callers have stopped waiting."""
         over = [
             number
@@ -132,7 +132,7 @@ class Forwarding:
             del self._batches[number]
 
 
-def take_forward(node: RawNode, forward: Forward) -> Forwarded:
+def propose_forwarded(node: RawNode, forward: Forward) -> Forwarded:
     """Handles a forwarded batch on the leader. Proposes it only if this member is the leader in the batch's term."""
     raft = node.raft
     first, error = 0, None
@@ -142,7 +142,7 @@ def take_forward(node: RawNode, forward: Forward) -> Forwarded:
         except ProposalDroppedError:
             first = 0
         except ConfChangeError:
-            error = error_data(TooManyRequestsError())
+            error = serialize_error(TooManyRequestsError())
     return Forwarded(forward.from_, forward.to, forward.number, first, error)
 
 

@@ -13,7 +13,7 @@ from kube.store.errors import StoreError
 from kube.store.member import Member
 
 
-class _Reader(msgspec.Struct, eq=False):
+class _PendingRead(msgspec.Struct, eq=False):
     """A pending read. ``last_sweep`` is the sweep count at which it times out."""
 
     future: "asyncio.Future[Member]"
@@ -29,9 +29,9 @@ class LinearizableReads:
         """
         self._ask = ask
         self._context = first_context
-        self._asked: list[_Reader] = []
+        self._asked: list[_PendingRead] = []
         """The reads that are waiting for the request in flight."""
-        self._waiting: list[_Reader] = []
+        self._waiting: list[_PendingRead] = []
         self._asked_sweep = 0
         self._sweep = 0
         self._scheduled = False
@@ -39,47 +39,47 @@ class LinearizableReads:
     def __len__(self) -> int:
         return len(self._asked) + len(self._waiting)
 
-    async def confirmed(self, sweeps: int) -> Member:
+    async def wait_for_read_index(self, sweeps: int) -> Member:
         """Returns the member once it has applied every write acknowledged before this call. (The member
         object may later be replaced by one rebuilt from the log.)
 
-        Waits for at most ``sweeps`` sweeps. Raises the errors passed to ``fail`` and ``sweep``.
+        Waits for at most ``sweeps`` sweeps. Raises the errors passed to ``fail_all`` and ``check_timeouts``.
         """
         loop = asyncio.get_running_loop()
-        reader = _Reader(loop.create_future(), self._sweep + sweeps)
+        reader = _PendingRead(loop.create_future(), self._sweep + sweeps)
         self._waiting.append(reader)
         if not self._asked and not self._scheduled:
             self._scheduled = True
-            loop.call_soon(self._next)  # let reads in this loop iteration share the request
+            loop.call_soon(self._start_next_batch)  # let reads in this loop iteration share the request
         return await reader.future
 
-    def _next(self) -> None:
+    def _start_next_batch(self) -> None:
         self._scheduled = False
         if self._asked or not self._waiting:
             return
         self._asked, self._waiting = self._waiting, []
-        self._question()
+        self._request_read_index()
 
-    def _question(self) -> None:
+    def _request_read_index(self) -> None:
         self._context += 1
         self._asked_sweep = self._sweep
         self._ask(self._context)
 
-    def answered(self, context: int, member: Member) -> None:
+    def on_read_index_ready(self, context: int, member: Member) -> None:
         if context != self._context:
             return  # a response to an earlier request
         asked, self._asked = self._asked, []
         for reader in asked:
             if not reader.future.done():
                 reader.future.set_result(member)
-        self._next()
+        self._start_next_batch()
 
-    def again(self) -> None:
+    def resend_request(self) -> None:
         """Resends the pending request after a leader change, since the old leader may never respond."""
         if self._asked:
-            self._question()
+            self._request_read_index()
 
-    def sweep(self, error: Callable[[], StoreError]) -> None:
+    def check_timeouts(self, error: Callable[[], StoreError]) -> None:
         """Resends a request that seems lost, and fails reads that have timed out."""
         self._sweep += 1
         for reader in (*self._asked, *self._waiting):
@@ -89,11 +89,11 @@ class LinearizableReads:
         self._waiting = [reader for reader in self._waiting if not reader.future.done()]
         if self._asked:
             if self._asked_sweep + 1 < self._sweep:
-                self._question()
+                self._request_read_index()
         else:
-            self._next()
+            self._start_next_batch()
 
-    def fail(self, error: Callable[[], StoreError]) -> None:
+    def fail_all(self, error: Callable[[], StoreError]) -> None:
         readers, self._asked, self._waiting = (*self._asked, *self._waiting), [], []
         for reader in readers:
             if not reader.future.done():

@@ -10,7 +10,7 @@ from kube.store.raft.storage import StableStorage
 from kube.store.requests import MemberAttributes
 
 
-def stored_table(storage: StableStorage) -> MemberTable:
+def load_member_table(storage: StableStorage) -> MemberTable:
     """Returns the member table as of the last committed entry in storage. It may be outdated."""
     snapshot = storage.snapshot()
     table = MemberTable(getattr(snapshot.data, "members", ()), getattr(snapshot.data, "removed_members", ()))
@@ -18,13 +18,13 @@ def stored_table(storage: StableStorage) -> MemberTable:
     for entry in storage.entries(max(snapshot.index + 1, storage.first_index()), last + 1):
         if isinstance(entry.data, ConfChange):
             with suppress(StoreError):  # the change was also rejected when it was first applied
-                table = table.changed(entry.data)
+                table = table.with_change(entry.data)
         elif isinstance(entry.data, MemberAttributes):
-            table = table.published(entry.data.id, entry.data.name, entry.data.client_urls)
+            table = table.with_published_attributes(entry.data.id, entry.data.name, entry.data.client_urls)
     return table
 
 
-def check_place(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
+def check_member_identity(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
     """Raises BootstrapError if ``member`` is started at the address and under the name of another member.
 
     ``urls`` are its advertised peer URLs. If the other member has never published a name, any name matches.

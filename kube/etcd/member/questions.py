@@ -3,11 +3,11 @@
 import asyncio
 from collections.abc import Callable
 
-from kube.etcd.peer.messages import Answer, Ask, Question, error_of
+from kube.etcd.peer.messages import Answer, Ask, Question, deserialize_error
 from kube.store.errors import RequestTimeoutError, StoreError
 
 
-class Questions:
+class PeerRequestClient:
     """Sends requests to other members and matches their responses."""
 
     def __init__(self, member: int, say: Callable[[Question], bool], first_number: int) -> None:
@@ -15,11 +15,11 @@ class Questions:
         that late responses meant for this member's previous process match no request.
         """
         self._member = member
-        self._say = say
+        self._send_message = say
         self._number = first_number
         self._waiting: dict[int, tuple[int, asyncio.Future[float | int | None]]] = {}
 
-    async def ask(self, leader: int, ask: Ask, seconds: float) -> float | int | None:
+    async def request(self, leader: int, ask: Ask, seconds: float) -> float | int | None:
         """Sends a request and returns the result. Raises the peer's error, or RequestTimeoutError if there is
         no response.
         """
@@ -28,7 +28,7 @@ class Questions:
         future: asyncio.Future[float | int | None] = asyncio.get_running_loop().create_future()
         self._waiting[number] = (leader, future)
         try:
-            if not self._say(Question(leader, self._member, number, ask)):
+            if not self._send_message(Question(leader, self._member, number, ask)):
                 raise RequestTimeoutError
             async with asyncio.timeout(seconds):
                 return await future
@@ -37,22 +37,22 @@ class Questions:
         finally:
             del self._waiting[number]
 
-    def answered(self, answer: Answer) -> None:
+    def handle_response(self, answer: Answer) -> None:
         leader, future = self._waiting.get(answer.number, (0, None))
         if future is None or future.done() or leader != answer.from_:
             return
         if answer.error is None:
             future.set_result(answer.value)
         else:
-            future.set_exception(error_of(answer.error))
+            future.set_exception(deserialize_error(answer.error))
 
-    def disconnected(self, peer: int) -> None:
-        self._fail(RequestTimeoutError, peer)
+    def on_peer_disconnected(self, peer: int) -> None:
+        self._fail_pending(RequestTimeoutError, peer)
 
-    def fail(self, error: type[StoreError]) -> None:
-        self._fail(error, 0)
+    def fail_all(self, error: type[StoreError]) -> None:
+        self._fail_pending(error, 0)
 
-    def _fail(self, error: type[StoreError], peer: int) -> None:
+    def _fail_pending(self, error: type[StoreError], peer: int) -> None:
         for leader, future in self._waiting.values():
             if peer in {0, leader} and not future.done():
                 future.set_exception(error())

@@ -8,9 +8,9 @@ import random
 
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.etcd.member.standalone import CHANGE_BYTES, Standalone
+from kube.etcd.member.standalone import CHANGE_BYTES, StandaloneFrontend
 from kube.etcd.peer.network import PeerNetwork
-from kube.etcd.urls import checked_member_urls
+from kube.etcd.urls import validate_member_urls
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import NotEnoughStartedError, UnhealthyClusterError
@@ -25,14 +25,14 @@ HEALTH_INTERVAL = 5.0
 class StandaloneStore(LocalStore):
     """A ``LocalStore`` for one member of a multi-process store."""
 
-    front: Standalone
+    front: StandaloneFrontend
 
     def __init__(
         self,
         config: StoreConfig,
         clock: Clock,
         rng: random.Random,
-        front: Standalone,
+        front: StandaloneFrontend,
         network: PeerNetwork,
         *,
         strict: bool = True,
@@ -52,56 +52,56 @@ class StandaloneStore(LocalStore):
         """Raises BadMemberURLsError, MemberExistsError, PeerURLExistsError, NotEnoughStartedError,
         UnhealthyClusterError, TooManyLearnersError.
         """
-        urls = checked_member_urls(peer_urls)
+        urls = validate_member_urls(peer_urls)
         info = MemberInfo(
             member_id(urls, "", int(self._clock.now() * 1e6)), peer_urls=urls, is_learner=learner
         )
         kind = ConfChangeType.ADD_LEARNER_NODE if learner else ConfChangeType.ADD_NODE
-        change = _change(kind, info.id, info)
-        table = await self._checked(change)
+        change = _build_conf_change(kind, info.id, info)
+        table = await self._validate_change(change)
         if self._strict:
-            if not learner and not table.may_add_voter():
+            if not learner and not table.can_add_voter():
                 raise NotEnoughStartedError
-            if self._connected() < len(table.voters):
+            if self._count_healthy_voters() < len(table.voters):
                 raise UnhealthyClusterError
-        await self._make(change)
+        await self._propose_change(change)
         return info
 
     async def remove_member(self, member: int) -> None:
         """Raises MemberNotFoundError, NotEnoughStartedError, UnhealthyClusterError."""
-        change = _change(ConfChangeType.REMOVE_NODE, member)
-        table = await self._checked(change)
+        change = _build_conf_change(ConfChangeType.REMOVE_NODE, member)
+        table = await self._validate_change(change)
         if self._strict and not table.get(member).is_learner:
-            if not table.may_remove_voter(member):
+            if not table.can_remove_voter(member):
                 raise NotEnoughStartedError
             up = member == self.front.id or self._network.active_since(member) is not None
-            if up and self._connected() - 1 < 1 + (len(table.voters) - 1) // 2:
+            if up and self._count_healthy_voters() - 1 < 1 + (len(table.voters) - 1) // 2:
                 raise UnhealthyClusterError
-        await self._make(change)
+        await self._propose_change(change)
 
     async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:
         """Raises BadMemberURLsError, MemberNotFoundError, PeerURLExistsError."""
-        info = MemberInfo(member, peer_urls=checked_member_urls(peer_urls))
-        change = _change(ConfChangeType.UPDATE_NODE, member, info)
-        await self._checked(change)
-        await self._make(change)
+        info = MemberInfo(member, peer_urls=validate_member_urls(peer_urls))
+        change = _build_conf_change(ConfChangeType.UPDATE_NODE, member, info)
+        await self._validate_change(change)
+        await self._propose_change(change)
 
     async def promote_member(self, member: int) -> None:
         """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedError."""
-        await self.front.promote(member)
+        await self.front.promote_learner(member)
 
-    async def _checked(self, change: ConfChange) -> MemberTable:
+    async def _validate_change(self, change: ConfChange) -> MemberTable:
         """Validates a change against the current member table and returns that table. Raises the errors of
-        ``MemberTable.check``.
+        ``MemberTable.validate_change``.
         """
-        table = (await self.front.reader()).machine.members
-        table.check(change)
+        table = (await self.front.wait_for_read_member()).machine.members
+        table.validate_change(change)
         return table
 
-    async def _make(self, change: ConfChange) -> None:
+    async def _propose_change(self, change: ConfChange) -> None:
         await self.front.propose(change, CHANGE_BYTES)
 
-    def _connected(self) -> int:
+    def _count_healthy_voters(self) -> int:
         """Returns the number of voters, including this member, that have been connected for the health interval."""
         since = self._clock.monotonic() - self._health_interval
         active = [self._network.active_since(each.id) for each in self.front.table.voters]
@@ -109,5 +109,5 @@ class StandaloneStore(LocalStore):
         return own + sum(each is not None and each <= since for each in active)
 
 
-def _change(kind: ConfChangeType, member: int, info: MemberInfo | None = None) -> ConfChange:
+def _build_conf_change(kind: ConfChangeType, member: int, info: MemberInfo | None = None) -> ConfChange:
     return ConfChange((ConfChangeSingle(kind, member),), context=None if info is None else (info,))

@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 
 from kube.base.clock import Clock
-from kube.etcd.member.forwarding import Forwarding, take_forward
+from kube.etcd.member.forwarding import ProposalForwarder, propose_forwarded
 from kube.etcd.member.linearizable import LinearizableReads
-from kube.etcd.member.questions import Questions
+from kube.etcd.member.questions import PeerRequestClient
 from kube.etcd.peer.messages import (
     Answer,
     Ask,
@@ -26,13 +26,13 @@ from kube.etcd.peer.messages import (
     LeaseRenew,
     PromoteMember,
     Question,
-    error_data,
+    serialize_error,
 )
 from kube.etcd.peer.network import PeerDisconnected, PeerNetwork
 from kube.store.administration import Alarm, AlarmType, HashKV, MemberInfo
 from kube.store.apply import StateMachine
 from kube.store.config import StoreConfig
-from kube.store.corruption import differing
+from kube.store.corruption import find_divergent_members
 from kube.store.errors import (
     CompactedError,
     LearnerNotReadyError,
@@ -47,9 +47,9 @@ from kube.store.errors import (
     StoreError,
     TooManyRequestsError,
 )
-from kube.store.front import HASH_PAUSE, SWEEP, Front, Replica
+from kube.store.front import HASH_PAUSE, SWEEP_INTERVAL_SECONDS, Replica, StoreFrontend
 from kube.store.member import ENTRY_BYTES, Campaign, Input, Member, TransferLeadership
-from kube.store.membership import IN_SYNC, MemberTable
+from kube.store.membership import LEARNER_READY_FRACTION, MemberTable
 from kube.store.mvcc.hashing import KeySpaceHash
 from kube.store.proposals import Proposal
 from kube.store.raft.confchange import ConfChangeError
@@ -64,7 +64,7 @@ from kube.store.raft.messages import (
 )
 from kube.store.raft.raft import ProposalDroppedError
 from kube.store.raft.storage import MemoryStorage, StableStorage
-from kube.store.requests import MemberAttributes, frees_space, size_of
+from kube.store.requests import MemberAttributes, frees_space, request_size
 from kube.store.wal.directory import StoreDirectory
 from kube.store.wal.storage import WalStorage
 
@@ -72,14 +72,14 @@ CHANGE_BYTES = 256
 """The approximate size in bytes of a membership change in the log."""
 
 
-GIVE_WAY_SECONDS = 10.0
+STEP_DOWN_INTERVAL = 10.0
 """The minimum interval between leadership transfers caused by a full disk."""
-PUBLISH_AGAIN = 1.0
+PUBLISH_RETRY_INTERVAL = 1.0
 HASH_TIMEOUT = 60.0
 """How many seconds a peer may take to hash its key space."""
 
 
-class ReadIndexWanted(msgspec.Struct, frozen=True):
+class ReadIndexRequest(msgspec.Struct, frozen=True):
     context: int
 
 
@@ -109,7 +109,7 @@ def memory_storage(table: MemberTable) -> MemoryStorage:
     return storage
 
 
-class Standalone(Front):
+class StandaloneFrontend(StoreFrontend):
     """The front end for one local member, whose ID is ``id``. ``on_removed`` is called when the member is
     removed from the cluster, and should stop it.
     """
@@ -137,25 +137,27 @@ class Standalone(Front):
             )
         kept = storage if directory is None else directory.storages[member]
         assert kept is not None
-        self._here = Replica(member, kept)
-        super().__init__(config, clock, rng, network, directory, [self._here], cluster)
+        self._local_replica = Replica(member, kept)
+        super().__init__(config, clock, rng, network, directory, [self._local_replica], cluster)
         self.id = member
         self._network = network
         self._on_removed = on_removed
         self._removed = False
         self._stays_until = float("-inf")
         first = rng.getrandbits(62)
-        self._forwarding = Forwarding(member, network.say, self._proposals, self._not_taken, first)
+        self._forwarding = ProposalForwarder(
+            member, network.send_message, self._proposals, self._requeue_proposals, first
+        )
         self._to_forward: list[Proposal] = []
-        self._questions = Questions(member, network.say, first)
-        self._reads = LinearizableReads(self._ask_read_index, first)
+        self._questions = PeerRequestClient(member, network.send_message, first)
+        self._reads = LinearizableReads(self._request_read_index, first)
         self._raft_leader = 0
         data = kept.snapshot().data
         self.voters = ()
         self.table = MemberTable(getattr(data, "members", ()), getattr(data, "removed_members", ()))
-        self._use_table(self.table)
+        self._set_member_table(self.table)
         if config.corrupt_check > 0:
-            self._tasks.start(self._compare_replicas(), name="corrupt-check")
+            self._tasks.start(self._run_corruption_checks(), name="corrupt-check")
 
     # ---- the member
 
@@ -163,44 +165,46 @@ class Standalone(Front):
         config = self.config
         raft = Config(id=id_, election_ticks=config.election_ticks, heartbeat_ticks=config.heartbeat_ticks)
         handlers: dict[type, Callable[[Any], object]] = {
-            ReadIndexWanted: self._want_read_index,
+            ReadIndexRequest: self._handle_read_index_request,
             ConfChangeProposed: self._propose_conf_change,
-            Forward: self._take_forward,
-            Forwarded: self._take_forwarded,
-            Question: self._take_question,
-            Answer: self._questions.answered,
-            PeerDisconnected: self._peer_disconnected,
+            Forward: self._handle_forward,
+            Forwarded: self._handle_forward_response,
+            Question: self._handle_peer_request,
+            Answer: self._questions.handle_response,
+            PeerDisconnected: self._on_peer_disconnected,
         }
-        member = self.measured = self._built(self._here, raft, config.snapshot_entries, handlers)
-        self._here.submit = submit
-        self._use_table(member.machine.members)
+        member = self.measured = self._create_member(
+            self._local_replica, raft, config.snapshot_entries, handlers
+        )
+        self._local_replica.submit = submit
+        self._set_member_table(member.machine.members)
         self._transport.attach(id_, submit)
-        self.subscriptions.move(member.machine.watches)
+        self.subscriptions.move_to_member(member.machine.watches)
         if member.node.conf_state.voters == (id_,):
             submit(Campaign())
         return member
 
-    def _hand_in(self, wanted: Proposal | ReadIndexWanted | ConfChangeProposed) -> bool:
+    def _enqueue_input(self, wanted: Proposal | ReadIndexRequest | ConfChangeProposed) -> bool:
         """Put an input into the member's mailbox."""
-        return self._here.submit(wanted)  # type: ignore[arg-type]  # a custom handler accepts it
+        return self._local_replica.submit(wanted)  # type: ignore[arg-type]  # a custom handler accepts it
 
     @property
     def _member(self) -> Member:
         """The local member. Raises StoppedError if it is not running."""
-        if self._here.member is None:
+        if self._local_replica.member is None:
             raise StoppedError
-        return self._here.member
+        return self._local_replica.member
 
     @property
     def applied_index(self) -> int:
         """The local member's applied index, or 0 if it is not running."""
-        return 0 if self._here.member is None else self._here.member.applied_index
+        return 0 if self._local_replica.member is None else self._local_replica.member.applied_index
 
     @property
     def members(self) -> tuple[MemberInfo, ...]:
         return self.table.members
 
-    async def publish(self, name: str, client_urls: tuple[str, ...]) -> None:
+    async def publish_attributes(self, name: str, client_urls: tuple[str, ...]) -> None:
         """Publishes this member's name and client URLs through the log, so that peers know it has started.
         Retries until it succeeds (etcd's ``publishV3``).
         """
@@ -210,11 +214,11 @@ class Standalone(Front):
             if own and own[0].name == name and own[0].client_urls == client_urls:
                 return
             try:
-                await self.propose(request, size_of(request))
+                await self.propose(request, request_size(request))
                 return
             except StoreError as error:
                 self._log.info("the member's name could not be published yet", reason=str(error))
-            await self._clock.sleep(PUBLISH_AGAIN)
+            await self._clock.sleep(PUBLISH_RETRY_INTERVAL)
 
     @property
     def leader(self) -> int:
@@ -222,38 +226,38 @@ class Standalone(Front):
 
     # ---- callbacks from the member
 
-    def _find_leader(self) -> None:
-        member = self.measured = self._here.member
+    def _update_leader(self) -> None:
+        member = self.measured = self._local_replica.member
         leader = 0 if member is None else member.raft.leader
         if leader != self._raft_leader:
             self._raft_leader = leader
             if member is not None:
                 term = member.raft.term
                 self._log.info("leader", member=f"{self.id:x}", leader=f"{leader:x}", term=term)
-                self._reads.again()
-        self._leader = self._here if member is not None and member.leads else None
+                self._reads.resend_request()
+        self._leader = self._local_replica if member is not None and member.leads else None
         self.serving = member if member is not None and member.serving_term else None
         if leader:
             self._submit_unsent()
         self._wake_all()
 
     def members_changed(self, member: Member) -> None:
-        self._use_table(member.machine.members)
+        self._set_member_table(member.machine.members)
 
     def state_replaced(self, member: Member) -> None:
-        self._proposals.term_applied(member.applied_term)
-        self.subscriptions.move(member.machine.watches)
+        self._proposals.retry_older_terms(member.applied_term)
+        self.subscriptions.move_to_member(member.machine.watches)
 
     def reads_ready(self, member: Member, contexts: Sequence[int]) -> None:
         for context in contexts:
-            self._reads.answered(context, member)
+            self._reads.on_read_index_ready(context, member)
 
-    def _use_table(self, table: MemberTable) -> None:
+    def _set_member_table(self, table: MemberTable) -> None:
         if not table.members:
             return  # a joining member does not know its peers yet
         self.table = table
         self.voters = tuple(each.id for each in table.voters)
-        self._network.use(table)
+        self._network.set_members(table)
         if self.id in table.removed and not self._removed:
             self._removed = True
             self._log.warning("this member was removed from the cluster", member=f"{self.id:x}")
@@ -264,59 +268,59 @@ class Standalone(Front):
     def _submit(self, proposal: Proposal) -> None:
         leader = self._raft_leader
         if self._closed:
-            proposal.answer(StoppedError())
+            proposal.set_result(StoppedError())
         elif not leader:
             proposal.owner = None
             self._unsent.append(proposal)
         elif leader == self.id:
-            self._submit_here(proposal)
+            self._submit_locally(proposal)
         else:
             proposal.owner = None
             if not self._to_forward:
-                self._loop.call_soon(self._forward)
+                self._loop.call_soon(self._forward_pending)
             self._to_forward.append(proposal)
 
-    def _submit_here(self, proposal: Proposal) -> None:
-        proposal.owner = self._here.member
+    def _submit_locally(self, proposal: Proposal) -> None:
+        proposal.owner = self._local_replica.member
         wanted = ConfChangeProposed(proposal) if isinstance(proposal.request, ConfChange) else proposal
-        if not self._hand_in(wanted):
+        if not self._enqueue_input(wanted):
             proposal.owner = None
             self._unsent.append(proposal)
 
-    def _forward(self) -> None:
+    def _forward_pending(self) -> None:
         proposals, self._to_forward = self._to_forward, []
         waiting = [proposal for proposal in proposals if not proposal.future.done()]
-        leader, member = self._raft_leader, self._here.member
+        leader, member = self._raft_leader, self._local_replica.member
         if leader in {0, self.id} or member is None:
             for proposal in waiting:
                 self._submit(proposal)
         else:
             self._forwarding.send(waiting, leader, member.raft.term)
 
-    def _not_taken(self, proposals: Sequence[Proposal]) -> None:
+    def _requeue_proposals(self, proposals: Sequence[Proposal]) -> None:
         """Queues proposals to be retried on the next leader change or sweep."""
         self._unsent.extend(proposals)
 
-    def _take_forwarded(self, answer: Forwarded) -> None:
+    def _handle_forward_response(self, answer: Forwarded) -> None:
         member = self._member
-        self._forwarding.answered(answer, member.applied_index, member.applied_term)
+        self._forwarding.handle_response(answer, member.applied_index, member.applied_term)
 
-    def _take_forward(self, forward: Forward) -> None:
+    def _handle_forward(self, forward: Forward) -> None:
         """Handles a forwarded batch. The response is sent now, so that it precedes the entries, which are
         sent after the member has processed its mailbox.
         """
-        if self._has_room(forward.items):
-            answer = take_forward(self._member.node, forward)
+        if self._has_disk_space(forward.items):
+            answer = propose_forwarded(self._member.node, forward)
         else:
-            refusal = error_data(NoSpaceError())
+            refusal = serialize_error(NoSpaceError())
             answer = Forwarded(forward.from_, self.id, forward.number, 0, refusal)
-        self._network.say(answer)
+        self._network.send_message(answer)
 
-    def _has_room(self, items: Sequence[tuple[object, int]]) -> bool:
+    def _has_disk_space(self, items: Sequence[tuple[object, int]]) -> bool:
         """Returns whether the disk has room for the requests. When it is nearly full, the remaining space is
         reserved for deletions.
         """
-        storage = self._here.storage
+        storage = self._local_replica.storage
         if not isinstance(storage, WalStorage):
             return True
         fits = storage.has_room(sum([size + ENTRY_BYTES for _, size in items]))
@@ -327,28 +331,28 @@ class Standalone(Front):
         if proposal.owner is not member or proposal.future.done():
             return
         assert isinstance(proposal.request, ConfChange)
-        if not self._has_room([(proposal.request, proposal.size)]):
-            proposal.answer(NoSpaceError())
+        if not self._has_disk_space([(proposal.request, proposal.size)]):
+            proposal.set_result(NoSpaceError())
             return
         try:
             index = member.node.propose_conf_change(proposal.request, proposal.size)
         except ProposalDroppedError:
-            self._not_taken([proposal])
+            self._requeue_proposals([proposal])
         except ConfChangeError as error:
             self._log.warning("a membership change was rejected", reason=str(error))
-            proposal.answer(TooManyRequestsError())
+            proposal.set_result(TooManyRequestsError())
         else:
-            self._proposals.taken([proposal], member.raft.term, index)
+            self._proposals.record_appended([proposal], member.raft.term, index)
 
-    def _peer_disconnected(self, lost: PeerDisconnected) -> None:
-        self._forwarding.disconnected(lost.peer)
-        self._questions.disconnected(lost.peer)
+    def _on_peer_disconnected(self, lost: PeerDisconnected) -> None:
+        self._forwarding.on_peer_disconnected(lost.peer)
+        self._questions.on_peer_disconnected(lost.peer)
         if lost.peer == self._raft_leader:
-            self._reads.again()
+            self._reads.resend_request()
 
     # ---- reads
 
-    def confirmed(self) -> Member | None:
+    def get_read_member_nowait(self) -> Member | None:
         """Returns the member if it can serve linearizable reads without a read index, which is only true of a
         sole voter.
         """
@@ -357,50 +361,52 @@ class Standalone(Front):
             return None
         return member
 
-    async def reader(self) -> Member:
+    async def wait_for_read_member(self) -> Member:
         """Returns the local member once it is safe for a linearizable read."""
-        member = self.confirmed()
+        member = self.get_read_member_nowait()
         if member is not None:
             return member
         if self._closed:
             raise StoppedError
-        return await self._reads.confirmed(self._timeout_sweeps)
+        return await self._reads.wait_for_read_index(self._timeout_sweeps)
 
-    def _ask_read_index(self, context: int) -> bool:
-        return self._hand_in(ReadIndexWanted(context))
+    def _request_read_index(self, context: int) -> bool:
+        return self._enqueue_input(ReadIndexRequest(context))
 
-    def _want_read_index(self, wanted: ReadIndexWanted) -> None:
+    def _handle_read_index_request(self, wanted: ReadIndexRequest) -> None:
         self._member.node.read_index(wanted.context)  # if there is no leader, this is retried later
 
     # ---- leader-only operations
 
-    async def renew(self, lease: int) -> int:
-        return int(await self._at_leader(LeaseRenew(lease)))
+    async def renew_lease(self, lease: int) -> int:
+        return int(await self._call_leader(LeaseRenew(lease)))
 
-    async def remaining(self, lease: int) -> float:
-        return float(await self._at_leader(LeaseRemaining(lease)))
+    async def remaining_lease_ttl(self, lease: int) -> float:
+        return float(await self._call_leader(LeaseRemaining(lease)))
 
-    async def promote(self, member: int) -> None:
+    async def promote_learner(self, member: int) -> None:
         """Raises the errors of ``StandaloneStore.promote_member``."""
-        members = (await self.reader()).machine.members.members
+        members = (await self.wait_for_read_member()).machine.members.members
         was_learner = any(each.id == member and each.is_learner for each in members)
         try:
-            await self._at_leader(PromoteMember(member))
+            await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
                 raise  # otherwise the promotion succeeded and its response was lost
 
-    async def _at_leader(self, ask: Ask) -> float | int:
+    async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""
         last_sweep = self._sweeps + self._timeout_sweeps
         while True:
             leader = self._raft_leader
             try:
                 if leader == self.id:
-                    return await self._answer_here(ask)
+                    return await self._execute_locally(ask)
                 if leader:
-                    seconds = max(SWEEP, (last_sweep - self._sweeps) * SWEEP)
-                    return await self._questions.ask(leader, ask, seconds) or 0
+                    seconds = max(
+                        SWEEP_INTERVAL_SECONDS, (last_sweep - self._sweeps) * SWEEP_INTERVAL_SECONDS
+                    )
+                    return await self._questions.request(leader, ask, seconds) or 0
             except (NotLeaderError, RequestTimeoutError):
                 if self._sweeps >= last_sweep:
                     raise
@@ -408,30 +414,30 @@ class Standalone(Front):
                 raise StoppedError
             if self._sweeps >= last_sweep:
                 raise NoLeaderError
-            await self._change()
+            await self._wait_for_leader_change()
 
-    def _take_question(self, question: Question) -> None:
-        self._tasks.start(self._answer(question), name="answer")
+    def _handle_peer_request(self, question: Question) -> None:
+        self._tasks.start(self._respond_to_peer(question), name="answer")
 
-    async def _answer(self, question: Question) -> None:
+    async def _respond_to_peer(self, question: Question) -> None:
         value: float | int | None = None
         error = None
         try:
-            value = await self._answer_here(question.ask)
+            value = await self._execute_locally(question.ask)
         except StoreError as raised:
-            error = error_data(raised)
-        self._network.say(Answer(question.from_, self.id, question.number, value, error))
+            error = serialize_error(raised)
+        self._network.send_message(Answer(question.from_, self.id, question.number, value, error))
 
-    async def _answer_here(self, ask: Ask) -> float | int:
+    async def _execute_locally(self, ask: Ask) -> float | int:
         """Executes a request on the local member, which must be the leader except for a hash request. Raises
         NotLeaderError or the operation's own errors.
         """
         if isinstance(ask, HashAt):
-            made = await self._hash_at(ask.revision, HASH_PAUSE)
+            made = await self._hash_at_revision(ask.revision, HASH_PAUSE)
             if made.compact_revision != ask.compact_revision:
                 raise CompactedError(ask.compact_revision, made.compact_revision)
             return made.hash
-        member = await self.reader()
+        member = await self.wait_for_read_member()
         if not member.serving_term:
             raise NotLeaderError(self._raft_leader)
         match ask:
@@ -440,9 +446,9 @@ class Standalone(Front):
             case LeaseRemaining(lease):
                 if lease not in member.machine.lessor:
                     raise LeaseNotFoundError(lease)
-                return member.machine.lessor.remaining(lease)
+                return member.machine.lessor.remaining_ttl(lease)
             case PromoteMember(learner):
-                await self._promote_here(learner)
+                await self._promote_as_leader(learner)
                 return 0
 
     # ---- corruption check
@@ -451,25 +457,25 @@ class Standalone(Front):
         """On the leader, compares all members' hashes as etcd does, and returns the corrupt members.
         Unresponsive and lagging members are skipped.
         """
-        member = self._here.member
+        member = self._local_replica.member
         if member is None or not member.serving_term:
             return ()
-        own = await self._hash_at(member.machine.kv.revision, pause)
+        own = await self._hash_at_revision(member.machine.kv.revision, pause)
         hashes = {self.id: own}
         for peer in self.table.members:
             if peer.id != self.id:
                 try:
                     ask = HashAt(own.revision, own.compact_revision)
-                    answer = await self._questions.ask(peer.id, ask, HASH_TIMEOUT)
+                    answer = await self._questions.request(peer.id, ask, HASH_TIMEOUT)
                 except StoreError:
                     continue
                 hashes[peer.id] = HashKV(int(answer or 0), own.revision, own.compact_revision)
-        corrupt = differing(hashes)
+        corrupt = find_divergent_members(hashes)
         for each in corrupt:
             await self.raise_alarm(Alarm(each, AlarmType.CORRUPT))
         return corrupt
 
-    async def _hash_at(self, revision: int, pause: float) -> HashKV:
+    async def _hash_at_revision(self, revision: int, pause: float) -> HashKV:
         """Hashes the local key space at ``revision``. Raises CompactedError, or FutureRevisionError if this
         member is behind.
         """
@@ -478,47 +484,47 @@ class Standalone(Front):
             await self._clock.sleep(pause)
         return made
 
-    async def _promote_here(self, learner: int) -> None:
+    async def _promote_as_leader(self, learner: int) -> None:
         """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedError."""
         member = self._member
         change = ConfChange((ConfChangeSingle(ConfChangeType.ADD_NODE, learner),))
-        member.machine.members.check(change)
+        member.machine.members.validate_change(change)
         status = {each.id: each.match for each in member.node.status().progress}
-        if status.get(learner, 0) < IN_SYNC * status.get(self.id, 0):
+        if status.get(learner, 0) < LEARNER_READY_FRACTION * status.get(self.id, 0):
             raise LearnerNotReadyError(learner)
-        if not member.machine.members.may_promote():
+        if not member.machine.members.can_promote_learner():
             raise NotEnoughStartedError
         await self.propose(change, CHANGE_BYTES)
 
     # ---- periodic work and shutdown
 
-    def _swept(self) -> None:
-        self._reads.sweep(NoLeaderError if not self._raft_leader else RequestTimeoutError)
-        self._forwarding.sweep()
-        self._give_way()
+    def _after_sweep(self) -> None:
+        self._reads.check_timeouts(NoLeaderError if not self._raft_leader else RequestTimeoutError)
+        self._forwarding.drop_abandoned_batches()
+        self._step_down_if_disk_full()
 
-    def _give_way(self) -> None:
+    def _step_down_if_disk_full(self) -> None:
         """Transfers leadership if the disk is full, because this leader would reject all writes. Transfers
         are rate-limited, since every disk may be full.
         """
         now = self._clock.monotonic()
-        if not self._is_full() or now < self._stays_until:
+        if not self._is_disk_full() or now < self._stays_until:
             return
-        target = self._successor()
+        target = self._pick_successor()
         if target:
-            self._stays_until = now + GIVE_WAY_SECONDS
+            self._stays_until = now + STEP_DOWN_INTERVAL
             self._log.warning("the disk is full: leadership is being transferred", to=f"{target:x}")
-            self._here.submit(TransferLeadership(target))
+            self._local_replica.submit(TransferLeadership(target))
 
-    def _is_full(self) -> bool:
-        storage = self._here.storage
+    def _is_disk_full(self) -> bool:
+        storage = self._local_replica.storage
         return isinstance(storage, WalStorage) and storage.full
 
-    def _successor(self) -> int:
+    def _pick_successor(self) -> int:
         """Returns the connected voter with the longest log, or 0 if there is no such voter or this member is
         not the leader.
         """
-        member = self._here.member
+        member = self._local_replica.member
         if member is None or not member.leads:
             return 0
         voters = member.node.conf_state.voters
@@ -528,22 +534,22 @@ class Standalone(Front):
         active = [each for each in progress if self._network.active_since(each.id) is not None]
         return max(active, key=lambda each: each.match).id if active else 0
 
-    async def hand_over(self, seconds: float) -> None:
+    async def hand_over_leadership(self, seconds: float) -> None:
         """Call this before stopping. If this member is the leader, transfers leadership to the voter with the
         longest log and waits up to ``seconds``.
         """
-        target = self._successor()
+        target = self._pick_successor()
         if not target:
             return
-        self._here.submit(TransferLeadership(target))
+        self._local_replica.submit(TransferLeadership(target))
         try:
             async with asyncio.timeout(seconds):
                 while self._raft_leader == self.id:
-                    await self._change()
+                    await self._wait_for_leader_change()
         except TimeoutError:
             self._log.warning("leadership was not transferred in time", to=f"{target:x}")
 
     async def aclose(self) -> None:
-        self._reads.fail(StoppedError)
-        self._questions.fail(StoppedError)
+        self._reads.fail_all(StoppedError)
+        self._questions.fail_all(StoppedError)
         await super().aclose()

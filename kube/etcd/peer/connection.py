@@ -6,7 +6,7 @@ from typing import Protocol, cast
 
 from kube.etcd.peer.frames import (
     MAX_FRAME_BYTES,
-    MAX_STRANGERS_FRAME_BYTES,
+    MAX_HANDSHAKE_FRAME_BYTES,
     PREAMBLE,
     FrameDecoder,
     FrameError,
@@ -16,7 +16,7 @@ from kube.etcd.peer.frames import (
 from kube.store.codec import CodecError
 
 HIGH_WATER = 4 << 20
-"""``drained`` blocks while the write buffer exceeds this many bytes."""
+"""``drain`` blocks while the write buffer exceeds this many bytes."""
 
 
 class ProtocolError(Exception):
@@ -24,13 +24,13 @@ class ProtocolError(Exception):
 
 
 class ConnectionOwner(Protocol):
-    def opened(self, connection: "Connection") -> None: ...
+    def on_open(self, connection: "Connection") -> None: ...
 
-    def received(self, connection: "Connection", kind: FrameKind, payload: bytes) -> None:
+    def on_frame(self, connection: "Connection", kind: FrameKind, payload: bytes) -> None:
         """Raises ProtocolError or CodecError for an invalid frame."""
         ...
 
-    def closed(self, connection: "Connection", why: str) -> None:
+    def on_close(self, connection: "Connection", why: str) -> None:
         """Called once when the connection closes. ``why`` is a one-line reason for the log."""
         ...
 
@@ -39,7 +39,7 @@ class Connection(asyncio.Protocol):
     """A framed peer connection. ``heard`` is when data was last received, and ``violated`` is true if the
     peer broke the protocol.
 
-    The owner gets no calls after ``closed``.
+    The owner gets no calls after ``on_close``.
     """
 
     def __init__(self, owner: ConnectionOwner, now: Callable[[], float], *, accepted: bool) -> None:
@@ -50,13 +50,13 @@ class Connection(asyncio.Protocol):
         self._owner = owner
         self._now = now
         self._accepted = accepted
-        limit = MAX_STRANGERS_FRAME_BYTES if accepted else MAX_FRAME_BYTES
+        limit = MAX_HANDSHAKE_FRAME_BYTES if accepted else MAX_FRAME_BYTES
         self._decoder = FrameDecoder(preamble=accepted, limit=limit)
         self._transport: asyncio.Transport | None = None
         self._writable: asyncio.Future[None] | None = None
         self._ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._why = ""
-        self._over = False
+        self._is_closed = False
 
     # ---- asyncio.Protocol
 
@@ -69,18 +69,18 @@ class Connection(asyncio.Protocol):
         self.heard = self._now()
         if not self._accepted:
             self._transport.write(PREAMBLE)
-        self._owner.opened(self)
+        self._owner.on_open(self)
 
     def data_received(self, data: bytes) -> None:
         self.heard = self._now()
         try:
             for kind, payload in self._decoder.feed(data):
-                if self._over or self._why:
+                if self._is_closed or self._why:
                     return
-                self._owner.received(self, kind, payload)
+                self._owner.on_frame(self, kind, payload)
         except (FrameError, ProtocolError, CodecError) as error:
             self.violated = True
-            self.fail(str(error))
+            self.abort(str(error))
 
     def pause_writing(self) -> None:
         self._writable = asyncio.get_running_loop().create_future()
@@ -91,53 +91,55 @@ class Connection(asyncio.Protocol):
         self._writable = None
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._end(self._why or (str(exc) or type(exc).__name__ if exc is not None else "closed by the peer"))
+        self._mark_closed(
+            self._why or (str(exc) or type(exc).__name__ if exc is not None else "closed by the peer")
+        )
 
-    def _end(self, why: str) -> None:
-        if self._over:
+    def _mark_closed(self, why: str) -> None:
+        if self._is_closed:
             return
-        self._over = True
+        self._is_closed = True
         self.resume_writing()
         if not self._ended.done():
             self._ended.set_result(None)
-        self._owner.closed(self, why)
+        self._owner.on_close(self, why)
 
     # ---- methods for the owner
 
     @property
-    def open(self) -> bool:
-        return self._transport is not None and not self._over and not self._why
+    def is_open(self) -> bool:
+        return self._transport is not None and not self._is_closed and not self._why
 
     @property
-    def buffered(self) -> int:
+    def buffered_bytes(self) -> int:
         """The number of bytes in the write buffer."""
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
-    def admit(self) -> None:
+    def allow_large_frames(self) -> None:
         """Allow frames of full size, because the peer has identified itself."""
         self._decoder.limit = MAX_FRAME_BYTES
 
     def send(self, kind: FrameKind, payload: bytes = b"") -> None:
-        if self._transport is not None and self.open:
+        if self._transport is not None and self.is_open:
             self._transport.write(encode_frame(kind, payload))
 
-    async def drained(self) -> None:
+    async def drain(self) -> None:
         """Waits until the write buffer has drained or the connection is closed."""
         if self._writable is not None:
             await self._writable
 
-    async def ended(self) -> None:
+    async def wait_closed(self) -> None:
         """Wait until the connection and its socket are closed."""
         await asyncio.shield(self._ended)
 
     def close(self, why: str) -> None:
         """Close the connection after everything has been sent."""
-        if self.open and self._transport is not None:
+        if self.is_open and self._transport is not None:
             self._why = why
             self._transport.close()
 
-    def fail(self, why: str) -> None:
+    def abort(self, why: str) -> None:
         """Close the connection immediately."""
-        if self._transport is not None and not self._over:
+        if self._transport is not None and not self._is_closed:
             self._why = self._why or why
             self._transport.abort()

@@ -17,7 +17,7 @@ MAX_FRAME_BYTES = 64 << 20
 """The maximum payload size. Message batches are split well below it, and a larger frame is rejected before it
 is read.
 """
-MAX_STRANGERS_FRAME_BYTES = 64 << 10
+MAX_HANDSHAKE_FRAME_BYTES = 64 << 10
 """The maximum payload size before the handshake."""
 
 _HEADER = struct.Struct("!IIB")
@@ -65,7 +65,7 @@ class FrameDecoder:
         """Yields the frames that ``data`` completes. Consume them before the next call. Raises FrameError."""
         buffer = self._buffer
         buffer += data
-        if self._preamble_due and not self._take_preamble():
+        if self._preamble_due and not self._consume_preamble():
             return
         start = 0
         try:
@@ -78,11 +78,11 @@ class FrameDecoder:
                     return
                 payload = bytes(memoryview(buffer)[start + HEADER_BYTES : end])
                 start = end
-                yield _checked_kind(kind, payload, crc), payload
+                yield _validate_frame(kind, payload, crc), payload
         finally:
             del buffer[:start]
 
-    def _take_preamble(self) -> bool:
+    def _consume_preamble(self) -> bool:
         """Consumes the preamble. Returns False if it is still incomplete. Raises FrameError."""
         buffer = self._buffer
         got = bytes(buffer[: len(PREAMBLE)])
@@ -100,7 +100,7 @@ class FrameDecoder:
         return True
 
 
-def _checked_kind(kind: int, payload: bytes, crc: int) -> FrameKind:
+def _validate_frame(kind: int, payload: bytes, crc: int) -> FrameKind:
     if zlib.crc32(payload, zlib.crc32(bytes((kind,)))) != crc:
         raise FrameError(f"a frame of {len(payload)} bytes has a wrong CRC")
     try:

@@ -37,7 +37,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     process: int = 0
 
 
-class Reason(Enum):
+class RejectionReason(Enum):
     CLUSTER = "cluster"
     MEMBER = "member"
     UNKNOWN = "unknown"
@@ -46,14 +46,14 @@ class Reason(Enum):
     MALFORMED = "malformed"
 
 
-class Refusal(msgspec.Struct, frozen=True, array_like=True):
+class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
     """A rejected handshake. ``detail`` is a one-line explanation for the dialing member's log."""
 
-    reason: Reason
+    reason: RejectionReason
     detail: str
 
 
-class Members(msgspec.Struct, frozen=True, array_like=True):
+class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
     """The response to a MEMBERS request.
 
     ``known`` is the first incarnation of the requesting member that the responder has seen. It is 0 if the
@@ -66,7 +66,7 @@ class Members(msgspec.Struct, frozen=True, array_like=True):
     known: int = 0
 
 
-class Admission(msgspec.Struct, frozen=True):
+class AdmissionPolicy(msgspec.Struct, frozen=True):
     """The listening member's view of the cluster, used to accept or reject connections."""
 
     cluster: int
@@ -75,7 +75,7 @@ class Admission(msgspec.Struct, frozen=True):
     removed: tuple[int, ...]
     applied: int
 
-    def refusal(self, hello: Hello) -> Refusal | None:
+    def check_hello(self, hello: Hello) -> HandshakeRejection | None:
         """Returns the reason to reject the connection, or None.
 
         An unknown member with a higher applied index is accepted, because the entry that adds it may not have
@@ -84,13 +84,20 @@ class Admission(msgspec.Struct, frozen=True):
         if hello.channel is Channel.MEMBERS and not hello.cluster:
             return None
         if hello.cluster != self.cluster:
-            return Refusal(
-                Reason.CLUSTER, f"its cluster id is {hello.cluster:x}, the one here is {self.cluster:x}"
+            return HandshakeRejection(
+                RejectionReason.CLUSTER,
+                f"its cluster id is {hello.cluster:x}, the one here is {self.cluster:x}",
             )
         if hello.from_ in self.removed:
-            return Refusal(Reason.REMOVED, f"member {hello.from_:x} was removed from the cluster")
+            return HandshakeRejection(
+                RejectionReason.REMOVED, f"member {hello.from_:x} was removed from the cluster"
+            )
         if hello.to not in {0, self.member}:
-            return Refusal(Reason.MEMBER, f"it looks for member {hello.to:x}, this is {self.member:x}")
+            return HandshakeRejection(
+                RejectionReason.MEMBER, f"it looks for member {hello.to:x}, this is {self.member:x}"
+            )
         if hello.from_ not in self.members and hello.applied <= self.applied:
-            return Refusal(Reason.UNKNOWN, f"member {hello.from_:x} does not belong to the cluster")
+            return HandshakeRejection(
+                RejectionReason.UNKNOWN, f"member {hello.from_:x} does not belong to the cluster"
+            )
         return None

@@ -12,8 +12,8 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
-from kube.etcd.peer.handshake import Hello, Reason, Refusal
-from kube.etcd.urls import address_of
+from kube.etcd.peer.handshake import HandshakeRejection, Hello, RejectionReason
+from kube.etcd.urls import split_url
 from kube.store.codec import CodecError
 
 MAX_BUFFERED = 32 << 20
@@ -23,10 +23,10 @@ CONNECT_TIMEOUT = 2.0
 RECONNECT = Backoff(initial=0.02, cap=0.5, jitter=0.5)
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_refusal = msgspec.msgpack.Decoder(Refusal).decode
+_decode_refusal = msgspec.msgpack.Decoder(HandshakeRejection).decode
 
 
-def decode_refusal(payload: bytes) -> Refusal:
+def decode_rejection(payload: bytes) -> HandshakeRejection:
     """Raises CodecError if the payload is malformed."""
     try:
         return _decode_refusal(payload)
@@ -34,15 +34,15 @@ def decode_refusal(payload: bytes) -> Refusal:
         raise CodecError(f"malformed refusal: {error}") from None
 
 
-class RefusedError(Exception):
+class HandshakeRejectedError(Exception):
     """The peer rejected the handshake."""
 
-    def __init__(self, refusal: Refusal) -> None:
+    def __init__(self, refusal: HandshakeRejection) -> None:
         super().__init__(f"refused: {refusal.detail}")
         self.refusal = refusal
 
 
-class Dialled:
+class OutboundConnection:
     """The dialing side of a peer connection. Implements ConnectionOwner."""
 
     def __init__(self, hello: Hello, wanted: FrameKind) -> None:
@@ -56,30 +56,30 @@ class Dialled:
         self.why = ""
         """The reason why the connection closed."""
 
-    def opened(self, connection: Connection) -> None:
+    def on_open(self, connection: Connection) -> None:
         connection.send(FrameKind.HELLO, _encode(self._hello))
 
-    def received(self, _: Connection, kind: FrameKind, payload: bytes) -> None:
+    def on_frame(self, _: Connection, kind: FrameKind, payload: bytes) -> None:
         if self._welcome.done():
             if kind is not self._wanted:
                 raise ProtocolError(f"{kind.name} instead of {self._wanted.name}")
             if not self.answer.done():
                 self.answer.set_result(payload)
         elif kind is FrameKind.REFUSAL:
-            self._answer(RefusedError(decode_refusal(payload)))
+            self._finish_handshake(HandshakeRejectedError(decode_rejection(payload)))
         elif kind is FrameKind.WELCOME:
-            self._answer(None)
+            self._finish_handshake(None)
         else:
             raise ProtocolError(f"the peer sent {kind.name} instead of a handshake response")
 
-    def closed(self, _: Connection, why: str) -> None:
+    def on_close(self, _: Connection, why: str) -> None:
         self.why = why
-        self._answer(ConnectionError(why))
+        self._finish_handshake(ConnectionError(why))
         if not self.answer.done():
             self.answer.set_exception(ConnectionError(why))
             self.answer.exception()  # mark the exception as retrieved
 
-    def _answer(self, error: Exception | None) -> None:
+    def _finish_handshake(self, error: Exception | None) -> None:
         if self._welcome.done():
             return
         if error is None:
@@ -89,7 +89,7 @@ class Dialled:
 
     async def connect(self, url: str, tls: ssl.SSLContext | None, now: Callable[[], float]) -> Connection:
         """Connects and performs the handshake. Raises OSError (including TimeoutError) or RefusedError."""
-        secure, host, port = address_of(url)
+        secure, host, port = split_url(url)
         if secure and tls is None:
             raise ConnectionError(f"{url} needs TLS, but this member has no peer certificate")
         connection: Connection | None = None
@@ -106,8 +106,8 @@ class Dialled:
             raise ConnectionError(f"{host!r} is not a valid host: {error}") from None
         except BaseException:
             if connection is not None:
-                connection.fail("the handshake failed")
-                await connection.ended()
+                connection.abort("the handshake failed")
+                await connection.wait_closed()
             if not self._welcome.done():
                 self._welcome.cancel()
             elif not self._welcome.cancelled():
@@ -116,7 +116,7 @@ class Dialled:
         return connection
 
 
-class Link:
+class PeerLink:
     """A reconnecting link to one peer, which tries ``urls`` in rotation. ``since`` is when the current
     connection was made, or None.
     """
@@ -147,7 +147,7 @@ class Link:
         self._backoff = BackoffState(RECONNECT, rng)
         self._connection: Connection | None = None
         self._lost: asyncio.Future[None] | None = None
-        self._said = ""
+        self._last_warning = ""
         self._log = get_logger(__name__).bind(peer=f"{peer:x}")
 
     # ---- sending
@@ -155,7 +155,7 @@ class Link:
     def send(self, payload: bytes) -> bool:
         """Sends a MESSAGES frame. Returns False if there is no connection or its buffer is full."""
         connection = self._connection
-        if connection is None or not connection.open or connection.buffered > MAX_BUFFERED:
+        if connection is None or not connection.is_open or connection.buffered_bytes > MAX_BUFFERED:
             return False
         connection.send(FrameKind.MESSAGES, payload)
         return True
@@ -165,63 +165,63 @@ class Link:
             self._connection.send(FrameKind.PING)
 
     @property
-    def heard(self) -> float | None:
+    def last_received_at(self) -> float | None:
         """The time when data was last received from the peer, or None if it is not connected."""
         return None if self._connection is None else self._connection.heard
 
-    def fail(self, why: str) -> None:
+    def abort_connection(self, why: str) -> None:
         """Aborts the current connection, which triggers a reconnect."""
         if self._connection is not None:
-            self._connection.fail(why)
+            self._connection.abort(why)
 
     # ---- reconnecting
 
-    async def keep(self) -> None:
+    async def maintain_connection(self) -> None:
         attempt = 0
         while True:
             url = self.urls[attempt % len(self.urls)]
             attempt += 1
             try:
-                await self._hold(url)
-            except RefusedError as error:
-                self._refused(url, error)
+                await self._run_connection(url)
+            except HandshakeRejectedError as error:
+                self._handle_rejection(url, error)
             except OSError as error:
-                self._say(f"cannot connect to {url}: {_words(error)}")
+                self._warn_once(f"cannot connect to {url}: {_describe_os_error(error)}")
             await self._clock.sleep(self._backoff.next())
 
-    async def _hold(self, url: str) -> None:
+    async def _run_connection(self, url: str) -> None:
         """Connects and waits until the connection closes. Raises OSError or RefusedError."""
-        dialled = Dialled(self._hello(), FrameKind.PONG)
+        dialled = OutboundConnection(self._hello(), FrameKind.PONG)
         connection = await dialled.connect(url, self._tls, self._clock.monotonic)
-        if not connection.open:
+        if not connection.is_open:
             return
         self._connection, self.url = connection, url
         self.since = self._clock.monotonic()
         self._backoff.reset()
-        self._said = ""
+        self._last_warning = ""
         self._log.info("connected", url=url)
         try:
-            await connection.ended()
+            await connection.wait_closed()
         finally:
-            connection.fail("this member closed it")
+            connection.abort("this member closed it")
             self._connection = self.since = None
-            self._say(f"lost the connection: {dialled.why}")
+            self._warn_once(f"lost the connection: {dialled.why}")
             self._disconnected()
-            await connection.ended()
+            await connection.wait_closed()
 
-    def _refused(self, url: str, error: RefusedError) -> None:
-        self._say(f"{url} {error}")
-        if error.refusal.reason is Reason.REMOVED:
+    def _handle_rejection(self, url: str, error: HandshakeRejectedError) -> None:
+        self._warn_once(f"{url} {error}")
+        if error.refusal.reason is RejectionReason.REMOVED:
             self._removed()
 
-    def _say(self, what: str) -> None:
+    def _warn_once(self, what: str) -> None:
         """Logs a warning, unless it repeats the previous warning."""
-        if what != self._said:
-            self._said = what
+        if what != self._last_warning:
+            self._last_warning = what
             self._log.warning(what)
 
 
-def _words(error: OSError) -> str:
+def _describe_os_error(error: OSError) -> str:
     if isinstance(error, TimeoutError):
         return f"no response within {CONNECT_TIMEOUT:g} s"
     return error.strerror or str(error) or type(error).__name__

@@ -15,18 +15,18 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
-from kube.etcd.peer.handshake import Admission, Channel, Hello, Members, Refusal
+from kube.etcd.peer.handshake import AdmissionPolicy, Channel, HandshakeRejection, Hello, MembersResponse
 from kube.etcd.peer.messages import PeerMessage, decode_messages
-from kube.etcd.urls import address_of
+from kube.etcd.urls import split_url
 from kube.store.codec import CodecError, SnapshotDecoder
 from kube.store.raft.messages import InstallSnapshot
 
 HANDSHAKE_TIMEOUT = 2.0
 """How many seconds a peer has to complete the handshake."""
-REPEAT = 30.0
-MAX_SAID = 100
-"""The maximum number of distinct warnings per ``REPEAT`` seconds, so that unauthenticated clients can't flood
-the log.
+WARNING_INTERVAL = 30.0
+MAX_DISTINCT_WARNINGS = 100
+"""The maximum number of distinct warnings per ``WARNING_INTERVAL`` seconds, so that unauthenticated clients
+can't flood the log.
 """
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -48,41 +48,41 @@ class ListenError(Exception):
     """Listening on a peer URL failed."""
 
 
-class Receiver(Protocol):
+class InboundHandler(Protocol):
     """The callbacks through which the listener reports inbound connections."""
 
-    def admission(self) -> Admission: ...
+    def get_admission_policy(self) -> AdmissionPolicy: ...
 
-    def rival(self, hello: Hello) -> Refusal | None:
+    def check_duplicate_member(self, hello: Hello) -> HandshakeRejection | None:
         """Returns a rejection if another process is already connected as the same member, otherwise None."""
         ...
 
-    def members(self, hello: Hello) -> Members: ...
+    def build_members_response(self, hello: Hello) -> MembersResponse: ...
 
-    def admitted(self, incoming: "Incoming") -> None:
+    def on_admitted(self, incoming: "InboundConnection") -> None:
         """Called when the handshake is complete. May raise ProtocolError to reject the connection."""
         ...
 
-    def deliver(self, incoming: "Incoming", messages: list[PeerMessage]) -> None: ...
+    def deliver(self, incoming: "InboundConnection", messages: list[PeerMessage]) -> None: ...
 
-    def install(self, message: InstallSnapshot) -> bool:
+    def install_snapshot(self, message: InstallSnapshot) -> bool:
         """Delivers a snapshot. Returns False if the member can't accept it now."""
         ...
 
-    def ended(self, incoming: "Incoming", why: str) -> None:
+    def on_connection_closed(self, incoming: "InboundConnection", why: str) -> None:
         """Called when a connection ends after its handshake."""
         ...
 
 
-class Incoming:
+class InboundConnection:
     """The accepting side of a peer connection. Implements ConnectionOwner. ``hello`` is None before the handshake."""
 
     def __init__(
         self,
-        receiver: Receiver,
-        strangers: "_Strangers",
-        accepted: Callable[["Incoming"], None],
-        forget: Callable[["Incoming"], None],
+        receiver: InboundHandler,
+        strangers: "_FailedHandshakeLogger",
+        accepted: Callable[["InboundConnection"], None],
+        forget: Callable[["InboundConnection"], None],
     ) -> None:
         self.hello: Hello | None = None
         self.connection: Connection | None = None
@@ -94,67 +94,67 @@ class Incoming:
         self._decoder = SnapshotDecoder()
         self._log = get_logger(__name__)
 
-    def opened(self, connection: Connection) -> None:
+    def on_open(self, connection: Connection) -> None:
         self.connection = connection
         self._accepted(self)
 
-    def received(self, connection: Connection, kind: FrameKind, payload: bytes) -> None:
+    def on_frame(self, connection: Connection, kind: FrameKind, payload: bytes) -> None:
         hello = self.hello
         if hello is None:
             if kind is not FrameKind.HELLO:
                 raise ProtocolError(f"the peer sent {kind.name} before the handshake")
-            self._greet(connection, payload)
+            self._handle_hello(connection, payload)
         elif kind is FrameKind.PING:
             connection.send(FrameKind.PONG)
         elif hello.channel is Channel.MESSAGES and kind is FrameKind.MESSAGES:
-            self._receiver.deliver(self, self._checked(hello, decode_messages(payload)))
+            self._receiver.deliver(self, self._validate_addressing(hello, decode_messages(payload)))
         elif hello.channel is Channel.SNAPSHOT and kind in _SNAPSHOT_FRAMES:
-            self._take_snapshot(connection, kind, payload)
+            self._handle_snapshot_frame(connection, kind, payload)
         else:
             raise ProtocolError(f"the peer sent {kind.name} on a connection for {hello.channel.value}")
 
-    def closed(self, connection: Connection, why: str) -> None:
+    def on_close(self, connection: Connection, why: str) -> None:
         self._forget(self)
         if self.hello is None:
-            self._strangers.closed(connection.address, why)
+            self._strangers.log_closed(connection.address, why)
             return
         if self.hello.channel is not Channel.MEMBERS:
             say = self._log.warning if connection.violated else self._log.info
             peer, channel = f"{self.hello.from_:x}", self.hello.channel.value
             say("a peer's connection was closed", peer=peer, channel=channel, why=why)
-        self._receiver.ended(self, why)
+        self._receiver.on_connection_closed(self, why)
 
     # ---- handshake
 
-    def _greet(self, connection: Connection, payload: bytes) -> None:
+    def _handle_hello(self, connection: Connection, payload: bytes) -> None:
         try:
             hello = _decode_hello(payload)
         except msgspec.DecodeError as error:
             raise CodecError(f"malformed handshake: {error}") from None
-        admission = self._receiver.admission()
-        refusal = admission.refusal(hello) or self._receiver.rival(hello)
+        admission = self._receiver.get_admission_policy()
+        refusal = admission.check_hello(hello) or self._receiver.check_duplicate_member(hello)
         if refusal is not None:
-            self._refuse(connection, refusal)
+            self._reject_handshake(connection, refusal)
             return
         if hello.channel is Channel.MEMBERS:
             self.hello = hello
             connection.send(FrameKind.WELCOME)
-            connection.send(FrameKind.MEMBERS, _encode(self._receiver.members(hello)))
+            connection.send(FrameKind.MEMBERS, _encode(self._receiver.build_members_response(hello)))
             connection.close("answered")
             return
         self.hello = hello
-        self._receiver.admitted(self)
-        connection.admit()
+        self._receiver.on_admitted(self)
+        connection.allow_large_frames()
         connection.send(FrameKind.WELCOME)
 
-    def _refuse(self, connection: Connection, refusal: Refusal) -> None:
+    def _reject_handshake(self, connection: Connection, refusal: HandshakeRejection) -> None:
         connection.send(FrameKind.REFUSAL, _encode(refusal))
         connection.close(f"refused: {refusal.detail}")
 
     # ---- messages
 
     @staticmethod
-    def _checked(hello: Hello, messages: list[PeerMessage]) -> list[PeerMessage]:
+    def _validate_addressing(hello: Hello, messages: list[PeerMessage]) -> list[PeerMessage]:
         """Raises ProtocolError if a message's sender or recipient does not match the handshake."""
         for message in messages:
             if message.from_ != hello.from_ or message.to != hello.to:
@@ -164,7 +164,7 @@ class Incoming:
                 )
         return messages
 
-    def _take_snapshot(self, connection: Connection, kind: FrameKind, payload: bytes) -> None:
+    def _handle_snapshot_frame(self, connection: Connection, kind: FrameKind, payload: bytes) -> None:
         if kind is FrameKind.SNAPSHOT:
             if self._header is not None:
                 raise ProtocolError("a snapshot began before the previous one was complete")
@@ -181,8 +181,8 @@ class Incoming:
             self._header, self._decoder = None, SnapshotDecoder()
             message = InstallSnapshot(header.to, header.from_, header.term, snapshot)
             assert self.hello is not None
-            self._checked(self.hello, [message])
-            if not self._receiver.install(message):
+            self._validate_addressing(self.hello, [message])
+            if not self._receiver.install_snapshot(message):
                 raise ProtocolError("this member cannot accept a snapshot now")
             connection.send(FrameKind.RECEIVED)
 
@@ -190,41 +190,45 @@ class Incoming:
 _SNAPSHOT_FRAMES = (FrameKind.SNAPSHOT, FrameKind.CHUNK, FrameKind.END)
 
 
-class _Strangers:
-    """Logs connections that close before their handshake. Identical warnings are logged once per ``REPEAT`` seconds."""
+class _FailedHandshakeLogger:
+    """Logs connections that close before their handshake. Identical warnings are logged once per
+    ``WARNING_INTERVAL`` seconds.
+    """
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
         self._said: dict[tuple[str, str], float] = {}
         self._log = get_logger(__name__)
 
-    def closed(self, by: str, why: str) -> None:
+    def log_closed(self, by: str, why: str) -> None:
         now = self._now()
-        self._said = {what: at for what, at in self._said.items() if now - at < REPEAT}
+        self._said = {what: at for what, at in self._said.items() if now - at < WARNING_INTERVAL}
         what = (by.rpartition(":")[0], why)
-        if what not in self._said and len(self._said) < MAX_SAID:
+        if what not in self._said and len(self._said) < MAX_DISTINCT_WARNINGS:
             self._said[what] = now
             self._log.warning("a connection to the peer port was closed", by=by, why=why)
 
 
 class Listener:
-    """Listens on the peer URLs of one member. ``sweep`` must be called about twice a second."""
+    """Listens on the peer URLs of one member. ``close_idle_connections`` must be called about twice a
+    second.
+    """
 
-    def __init__(self, receiver: Receiver, clock: Clock, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, receiver: InboundHandler, clock: Clock, tls: ssl.SSLContext | None) -> None:
         self._receiver = receiver
         self._clock = clock
         self._tls = tls
         self._acceptors: list[Acceptor] = []
-        self._incoming: dict[Incoming, None] = {}
+        self._incoming: dict[InboundConnection, None] = {}
         self._closed = False
-        self._strangers = _Strangers(clock.monotonic)
+        self._strangers = _FailedHandshakeLogger(clock.monotonic)
 
     async def listen(self, urls: tuple[str, ...]) -> tuple[str, ...]:
         """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises ListenError."""
         return tuple([await self._listen(url) for url in urls])
 
     async def _listen(self, url: str) -> str:
-        secure, host, port = address_of(url)
+        secure, host, port = split_url(url)
         if secure and self._tls is None:
             raise ListenError(
                 f"{url} needs TLS: give --peer-cert-file, --peer-key-file, --peer-trusted-ca-file"
@@ -233,25 +237,27 @@ class Listener:
         try:
             await acceptor.listen(host, port)
         except OSError as error:
-            raise ListenError(f"cannot listen for peers on {url}: {_why(error)}") from None
+            raise ListenError(f"cannot listen for peers on {url}: {_describe_listen_error(error)}") from None
         self._acceptors.append(acceptor)
         return url if port else f"{url.rpartition(':')[0]}:{acceptor.address[1]}"
 
     def _accept(self) -> Connection:
-        incoming = Incoming(self._receiver, self._strangers, self._accepted, self._forget)
+        incoming = InboundConnection(
+            self._receiver, self._strangers, self._register_connection, self._unregister_connection
+        )
         return Connection(incoming, self._clock.monotonic, accepted=True)
 
-    def _accepted(self, incoming: Incoming) -> None:
+    def _register_connection(self, incoming: InboundConnection) -> None:
         self._incoming[incoming] = None
         if self._closed and incoming.connection is not None:
-            incoming.connection.fail("this member is stopping")
+            incoming.connection.abort("this member is stopping")
 
-    def _forget(self, incoming: Incoming) -> None:
+    def _unregister_connection(self, incoming: InboundConnection) -> None:
         self._incoming.pop(incoming, None)
 
     # ---- timeouts
 
-    def sweep(self, timeout: float) -> None:
+    def close_idle_connections(self, timeout: float) -> None:
         """Closes connections that missed the handshake timeout or have been silent for ``timeout`` seconds."""
         now = self._clock.monotonic()
         for incoming in tuple(self._incoming):
@@ -260,7 +266,7 @@ class Listener:
                 continue
             limit = HANDSHAKE_TIMEOUT if incoming.hello is None else timeout
             if now - connection.heard > limit:
-                connection.fail(f"no message came for {limit:g} s")
+                connection.abort(f"no message came for {limit:g} s")
 
     async def aclose(self) -> None:
         self._closed = True
@@ -268,11 +274,11 @@ class Listener:
             await acceptor.aclose()
         for incoming in tuple(self._incoming):
             if incoming.connection is not None:
-                incoming.connection.fail("this member is stopping")
-                await incoming.connection.ended()
+                incoming.connection.abort("this member is stopping")
+                await incoming.connection.wait_closed()
 
 
-def _why(error: OSError) -> str:
+def _describe_listen_error(error: OSError) -> str:
     if error.errno == errno.EADDRINUSE:
         return "the port is in use"
     return error.strerror or str(error)

@@ -98,7 +98,7 @@ class Answer(_Addressed, frozen=True, tag=True):
 PeerMessage: TypeAlias = Message | Forward | Forwarded | Question | Answer
 
 
-_CARRIED: Mapping[str, type[StoreError]] = {
+_SERIALIZABLE_ERRORS: Mapping[str, type[StoreError]] = {
     each.__name__: each
     for each in (
         errors.LeaseNotFoundError,
@@ -119,21 +119,21 @@ _CARRIED: Mapping[str, type[StoreError]] = {
 """The error types that can be sent in a response."""
 
 
-def error_data(error: StoreError) -> ErrorData:
+def serialize_error(error: StoreError) -> ErrorData:
     """Serializes an error for ``Answer.error``.
 
     An unsupported error type is sent as a timeout, because the request may have taken effect.
     """
     name = type(error).__name__
-    return (name, astuple(error)) if name in _CARRIED else ("RequestTimeoutError", ())
+    return (name, astuple(error)) if name in _SERIALIZABLE_ERRORS else ("RequestTimeoutError", ())
 
 
-def error_of(data: ErrorData) -> StoreError:
-    """Deserializes the result of ``error_data``. Raises CodecError."""
+def deserialize_error(data: ErrorData) -> StoreError:
+    """Deserializes the result of ``serialize_error``. Raises CodecError."""
     name, arguments = data
-    if name not in _CARRIED or len(fields(_CARRIED[name])) != len(arguments):
+    if name not in _SERIALIZABLE_ERRORS or len(fields(_SERIALIZABLE_ERRORS[name])) != len(arguments):
         raise CodecError(f"a response has the unknown error {name}{arguments}")
-    return _CARRIED[name](*arguments)
+    return _SERIALIZABLE_ERRORS[name](*arguments)
 
 
 # ---- encoding ---------------------------------------------------------------------------------------------
@@ -159,11 +159,11 @@ class _Forward(msgspec.Struct, frozen=True, tag="ForwardBatch"):
     items: tuple[tuple[bytes, int], ...]
 
 
-_APART = (AppendEntries, InstallSnapshot)
+_CUSTOM_ENCODED = (AppendEntries, InstallSnapshot)
 """The Raft messages that have a special wire format. Snapshots also use a separate connection."""
 _ANSWERS = (Forwarded, Answer)
-_AS_THEY_STAND = tuple(kind for kind in get_args(Message) if kind not in _APART)
-_WIRE: Any = reduce(operator.or_, (*_AS_THEY_STAND, _Append, _Forward, Forwarded, Question, Answer))
+_DIRECTLY_ENCODED = tuple(kind for kind in get_args(Message) if kind not in _CUSTOM_ENCODED)
+_WIRE: Any = reduce(operator.or_, (*_DIRECTLY_ENCODED, _Append, _Forward, Forwarded, Question, Answer))
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_wire: Callable[[bytes], list[Any]] = msgspec.msgpack.Decoder(list[_WIRE]).decode
@@ -181,7 +181,7 @@ class Encoder:
         batch: list[object] = []
         size = 0
         for message in messages:
-            wire, bytes_ = self._wire(message)
+            wire, bytes_ = self._to_wire(message)
             if batch and size + bytes_ > MAX_BATCH_BYTES:
                 payloads.append(_encode(batch))
                 batch, size = [], 0
@@ -191,9 +191,9 @@ class Encoder:
             payloads.append(_encode(batch))
         return payloads
 
-    def _wire(self, message: PeerMessage) -> tuple[object, int]:
+    def _to_wire(self, message: PeerMessage) -> tuple[object, int]:
         if type(message) is AppendEntries:
-            entries = self._encoded(message.entries)
+            entries = self._encode_entries_cached(message.entries)
             wire = _Append(
                 message.to,
                 message.from_,
@@ -210,7 +210,7 @@ class Encoder:
             return forward, sum([len(data) for data, _ in items]) + _OVERHEAD
         return message, _OVERHEAD
 
-    def _encoded(self, entries: tuple[Entry, ...]) -> bytes:
+    def _encode_entries_cached(self, entries: tuple[Entry, ...]) -> bytes:
         known = self._entries.get(id(entries))
         if known is None:
             known = self._entries[id(entries)] = (entries, encode_entries(entries))
@@ -220,12 +220,12 @@ class Encoder:
 def decode_messages(payload: bytes) -> list[PeerMessage]:
     """Decodes the messages in one MESSAGES frame. Raises CodecError."""
     try:
-        return [_message(wire) for wire in _decode_wire(payload)]
+        return [_from_wire(wire) for wire in _decode_wire(payload)]
     except (msgspec.DecodeError, RecursionError) as error:
         raise CodecError(f"malformed messages: {error}") from None
 
 
-def _message(wire: Any) -> PeerMessage:
+def _from_wire(wire: Any) -> PeerMessage:
     kind = type(wire)
     if kind is _Append:
         entries = tuple(decode_entries(wire.entries))
@@ -237,7 +237,7 @@ def _message(wire: Any) -> PeerMessage:
         items = tuple((decode_data(data), size) for data, size in wire.items)
         return Forward(wire.to, wire.from_, wire.number, wire.term, items)
     if kind in _ANSWERS and wire.error is not None:
-        error_of(wire.error)  # raises CodecError for an invalid error
+        deserialize_error(wire.error)  # raises CodecError for an invalid error
     message: PeerMessage = wire
     return message
 

@@ -18,20 +18,20 @@ class PeerDisconnected(msgspec.Struct, frozen=True):
     peer: int
 
 
-Talk: TypeAlias = Forward | Forwarded | Question | Answer
+NonRaftMessage: TypeAlias = Forward | Forwarded | Question | Answer
 
 
 class PeerNetwork(Transport, Protocol):
     """A Transport that delivers messages between two members in order for as long as their connection lasts.
 
-    In addition to Raft messages, an inbox receives ``Talk`` and PeerDisconnected.
+    In addition to Raft messages, an inbox receives ``NonRaftMessage`` and PeerDisconnected.
     """
 
-    def say(self, message: Talk) -> bool:
+    def send_message(self, message: NonRaftMessage) -> bool:
         """Sends a non-Raft message. Returns False if it was not sent and never will be."""
         ...
 
-    def use(self, table: MemberTable) -> None:
+    def set_members(self, table: MemberTable) -> None:
         """Sets the peers and their addresses, and closes the connections to members that are not listed."""
         ...
 

@@ -18,11 +18,18 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
-from kube.etcd.peer.handshake import Admission, Channel, Hello, Members, Reason, Refusal
-from kube.etcd.peer.link import Dialled, Link, RefusedError
-from kube.etcd.peer.listener import Incoming, Listener, SnapshotHeader
+from kube.etcd.peer.handshake import (
+    AdmissionPolicy,
+    Channel,
+    HandshakeRejection,
+    Hello,
+    MembersResponse,
+    RejectionReason,
+)
+from kube.etcd.peer.link import HandshakeRejectedError, OutboundConnection, PeerLink
+from kube.etcd.peer.listener import InboundConnection, Listener, SnapshotHeader
 from kube.etcd.peer.messages import Encoder, PeerMessage
-from kube.etcd.peer.network import PeerDisconnected, Talk
+from kube.etcd.peer.network import NonRaftMessage, PeerDisconnected
 from kube.etcd.tls import TLSFiles
 from kube.store.administration import MemberInfo
 from kube.store.codec import CodecError, encode_snapshot
@@ -34,7 +41,7 @@ KEEP_ALIVE = 0.5
 """The ping interval in seconds."""
 SILENCE = 2.0
 """The seconds of silence after which a connection counts as broken."""
-RIVAL_SILENCE = 2 * KEEP_ALIVE
+LIVENESS_WINDOW = 2 * KEEP_ALIVE
 """A peer process counts as alive if it has sent data within this many seconds."""
 SNAPSHOT_TIMEOUT = 60.0
 """How many seconds a peer may take to accept a snapshot chunk or to acknowledge the snapshot."""
@@ -71,17 +78,17 @@ class TCPNetwork:
         self._fresh = fresh
         self._process = rng.getrandbits(63) + 1
         self._incarnations: dict[int, int] = {}
-        self._told_removed = removed
+        self._on_removed = removed
         self._client_tls: ssl.SSLContext | None = None if tls is None else tls.client_context()
         self._tasks = TaskOwner("peers")
         self._listener = Listener(self, clock, None if tls is None else tls.server_context())
         self._table = MemberTable()
-        self._inbox: Callable[[Delivery | Talk | PeerDisconnected], bool] | None = None
-        self._links: dict[int, Link] = {}
-        self._keeping: dict[int, asyncio.Task[None]] = {}
+        self._inbox: Callable[[Delivery | NonRaftMessage | PeerDisconnected], bool] | None = None
+        self._links: dict[int, PeerLink] = {}
+        self._link_tasks: dict[int, asyncio.Task[None]] = {}
         self._snapshots: dict[int, asyncio.Task[None]] = {}
         """The tasks that are sending snapshots, keyed by recipient."""
-        self._from: dict[int, Incoming] = {}
+        self._inbound: dict[int, InboundConnection] = {}
         """The inbound connection from each peer."""
         self._log = get_logger(__name__)
         self._tasks.start(self._keep_alive(), name="keep-alive")
@@ -101,20 +108,20 @@ class TCPNetwork:
         if member == self.member:
             self._inbox = None
 
-    def use(self, table: MemberTable) -> None:
+    def set_members(self, table: MemberTable) -> None:
         self._table = table
         wanted = {each.id: each for each in table.members if each.id != self.member}
         for peer in [peer for peer in self._links if peer not in wanted]:
-            self._drop(peer)
+            self._remove_link(peer)
         for peer, info in wanted.items():
             link = self._links.get(peer)
             if link is None:
                 self._add_link(info)
             elif link.urls != info.peer_urls:
                 link.urls = info.peer_urls
-                link.fail("its URLs have changed")
+                link.abort_connection("its URLs have changed")
         for peer in table.removed:
-            incoming = self._from.get(peer)
+            incoming = self._inbound.get(peer)
             if incoming is not None and incoming.connection is not None:
                 incoming.connection.close("it was removed from the cluster")
 
@@ -132,7 +139,7 @@ class TCPNetwork:
             if link is None or link.since is None or not all(map(link.send, encoder.encode(batch))):
                 self._deliver(PeerUnreachable(peer))
 
-    def say(self, message: Talk) -> bool:
+    def send_message(self, message: NonRaftMessage) -> bool:
         link = self._links.get(message.to)
         return link is not None and all(map(link.send, Encoder().encode([message])))
 
@@ -151,34 +158,34 @@ class TCPNetwork:
         if self._tasks.closed:
             return
         peer = info.id
-        link = Link(
+        link = PeerLink(
             peer,
             info.peer_urls,
             tls=self._client_tls,
             clock=self._clock,
             rng=random.Random(self._rng.getrandbits(64)),
-            hello=partial(self._hello, peer, Channel.MESSAGES),
-            disconnected=partial(self._disconnected, peer),
-            removed=self._told_removed,
+            hello=partial(self._build_hello, peer, Channel.MESSAGES),
+            disconnected=partial(self._report_disconnect, peer),
+            removed=self._on_removed,
         )
         self._links[peer] = link
-        self._keeping[peer] = self._tasks.start(link.keep(), name=f"link-{peer:x}")
+        self._link_tasks[peer] = self._tasks.start(link.maintain_connection(), name=f"link-{peer:x}")
 
-    def _drop(self, peer: int) -> None:
+    def _remove_link(self, peer: int) -> None:
         del self._links[peer]
-        self._keeping.pop(peer).cancel()
+        self._link_tasks.pop(peer).cancel()
         snapshot = self._snapshots.pop(peer, None)
         if snapshot is not None:
             snapshot.cancel()
 
-    def _hello(self, peer: int, channel: Channel) -> Hello:
+    def _build_hello(self, peer: int, channel: Channel) -> Hello:
         urls = next((each.peer_urls for each in self._table.members if each.id == self.member), ())
         return Hello(self.cluster, self.member, peer, channel, urls, self.applied(), process=self._process)
 
-    def _disconnected(self, peer: int) -> None:
+    def _report_disconnect(self, peer: int) -> None:
         self._deliver(PeerDisconnected(peer))
 
-    def _deliver(self, delivery: Delivery | Talk | PeerDisconnected) -> bool:
+    def _deliver(self, delivery: Delivery | NonRaftMessage | PeerDisconnected) -> bool:
         return self._inbox is not None and self._inbox(delivery)
 
     async def _keep_alive(self) -> None:
@@ -186,79 +193,79 @@ class TCPNetwork:
             await self._clock.sleep(KEEP_ALIVE)
             now = self._clock.monotonic()
             for link in self._links.values():
-                heard = link.heard
+                heard = link.last_received_at
                 if heard is not None and now - heard > SILENCE:
-                    link.fail(f"no message came for {SILENCE:g} s")
+                    link.abort_connection(f"no message came for {SILENCE:g} s")
                 else:
                     link.ping()
-            self._listener.sweep(SILENCE)
+            self._listener.close_idle_connections(SILENCE)
 
     # ---- incoming connections (listener.Receiver)
 
-    def admission(self) -> Admission:
+    def get_admission_policy(self) -> AdmissionPolicy:
         ids = tuple(each.id for each in self._table.members)
-        return Admission(self.cluster, self.member, ids, self._table.removed, self.applied())
+        return AdmissionPolicy(self.cluster, self.member, ids, self._table.removed, self.applied())
 
-    def rival(self, hello: Hello) -> Refusal | None:
+    def check_duplicate_member(self, hello: Hello) -> HandshakeRejection | None:
         """Rejects a second process that claims to be an already connected member.
 
         Otherwise the two would keep replacing each other's connection. The first process wins as long as it
         keeps sending data, which shows that it is alive.
         """
-        incoming = self._from.get(hello.from_)
+        incoming = self._inbound.get(hello.from_)
         if incoming is None or incoming.hello is None or incoming.connection is None:
             return None
         connection, other = incoming.connection, incoming.hello.process
-        if hello.process in {0, other} or not other or not connection.open:
+        if hello.process in {0, other} or not other or not connection.is_open:
             return None
-        if self._clock.monotonic() - connection.heard > RIVAL_SILENCE:
+        if self._clock.monotonic() - connection.heard > LIVENESS_WINDOW:
             return None
-        return Refusal(
-            Reason.TWICE,
+        return HandshakeRejection(
+            RejectionReason.TWICE,
             f"two processes are member {hello.from_:x}, and the other one is connected from {connection.address}: "
             "stop one of them, and never start a member from a copy of its data directory",
         )
 
-    def members(self, hello: Hello) -> Members:
+    def build_members_response(self, hello: Hello) -> MembersResponse:
         known = 0
         is_ours = hello.cluster == self.cluster and any(
             each.id == hello.from_ for each in self._table.members
         )
         if hello.incarnation and self._fresh and is_ours:
             known = self._incarnations.setdefault(hello.from_, hello.incarnation)
-        return Members(self.cluster, self._table.members, self._table.removed, known)
+        return MembersResponse(self.cluster, self._table.members, self._table.removed, known)
 
-    def admitted(self, incoming: Incoming) -> None:
+    def on_admitted(self, incoming: InboundConnection) -> None:
         hello = incoming.hello
         assert hello is not None
         if hello.channel is not Channel.MESSAGES:
             return
-        older = self._from.get(hello.from_)
-        self._from[hello.from_] = incoming
+        older = self._inbound.get(hello.from_)
+        self._inbound[hello.from_] = incoming
         if older is not None and older.connection is not None:
             # Close the older connection, or its messages could arrive out of order.
-            older.connection.fail("the member opened a newer one")
-            self._disconnected(hello.from_)
+            older.connection.abort("the member opened a newer one")
+            self._report_disconnect(hello.from_)
         if hello.from_ not in self._links and hello.urls:
             # The entry that adds this member has not arrived yet, and may not arrive until the member gets
             # responses.
             self._add_link(MemberInfo(hello.from_, peer_urls=hello.urls))
 
-    def deliver(self, incoming: Incoming, messages: list[PeerMessage]) -> None:
+    def deliver(self, incoming: InboundConnection, messages: list[PeerMessage]) -> None:
         inbox = self._inbox
-        if inbox is None or incoming.hello is None or self._from.get(incoming.hello.from_) is not incoming:
+        if inbox is None or incoming.hello is None or self._inbound.get(incoming.hello.from_) is not incoming:
             return
         for message in messages:
             inbox(message)
 
-    def install(self, message: InstallSnapshot) -> bool:
+    def install_snapshot(self, message: InstallSnapshot) -> bool:
         return self._deliver(message)
 
-    def ended(self, incoming: Incoming, why: str) -> None:  # noqa: ARG002  # already logged
+    def on_connection_closed(self, incoming: InboundConnection, why: str) -> None:  # noqa: ARG002  # already logged
         hello = incoming.hello
-        if hello is not None and self._from.get(hello.from_) is incoming:
-            del self._from[hello.from_]
-            self._disconnected(hello.from_)
+        if hello is not None and self._inbound.get(hello.from_) is incoming:
+            del self._inbound[hello.from_]
+            self._report_disconnect(hello.from_)
 
     # ---- snapshots
 
@@ -277,38 +284,38 @@ class TCPNetwork:
     async def _stream_snapshot(self, message: InstallSnapshot) -> None:
         delivered = False
         try:
-            await self._transfer(message)
+            await self._transfer_snapshot(message)
             delivered = True
             self._log.info("snapshot sent", peer=f"{message.to:x}", index=message.snapshot.index)
-        except (OSError, RefusedError, ProtocolError, CodecError) as error:
+        except (OSError, HandshakeRejectedError, ProtocolError, CodecError) as error:
             self._log.warning(
                 "snapshot could not be sent", peer=f"{message.to:x}", why=str(error) or type(error).__name__
             )
         finally:
             self._deliver(SnapshotReported(message.to, delivered))
 
-    async def _transfer(self, message: InstallSnapshot) -> None:
+    async def _transfer_snapshot(self, message: InstallSnapshot) -> None:
         """Sends a snapshot on a new connection. Raises OSError or RefusedError."""
         url = self._links[message.to].url
-        dialled = Dialled(self._hello(message.to, Channel.SNAPSHOT), FrameKind.RECEIVED)
+        dialled = OutboundConnection(self._build_hello(message.to, Channel.SNAPSHOT), FrameKind.RECEIVED)
         connection = await dialled.connect(url, self._client_tls, self._clock.monotonic)
         try:
-            await self._send_pieces(connection, message)
+            await self._send_snapshot_chunks(connection, message)
             async with asyncio.timeout(SNAPSHOT_TIMEOUT):
                 await dialled.answer
         finally:
             connection.close("the snapshot is sent")
-            await connection.ended()
+            await connection.wait_closed()
 
-    async def _send_pieces(self, connection: Connection, message: InstallSnapshot) -> None:
+    async def _send_snapshot_chunks(self, connection: Connection, message: InstallSnapshot) -> None:
         """Sends one chunk per event loop iteration, and only as fast as the peer accepts them."""
         header = SnapshotHeader(message.to, message.from_, message.term)
         connection.send(FrameKind.SNAPSHOT, _encode(header))
         for piece in encode_snapshot(message.snapshot):
             connection.send(FrameKind.CHUNK, piece)
             async with asyncio.timeout(SNAPSHOT_TIMEOUT):
-                await connection.drained()
+                await connection.drain()
             await asyncio.sleep(0)
-            if not connection.open:
+            if not connection.is_open:
                 return
         connection.send(FrameKind.END)

@@ -57,7 +57,7 @@ class Method(Struct, frozen=True):
         return f"/{self.service}/{self.name}"
 
 
-def package_of(name: str) -> str:
+def package_name(name: str) -> str:
     """Returns the package of a message or enum name: everything before the first capitalized part.
 
     >>> package_of("etcdserverpb.RangeRequest.SortOrder")
@@ -67,7 +67,7 @@ def package_of(name: str) -> str:
     return ".".join(parts[: next(index for index, part in enumerate(parts) if part[0].isupper())])
 
 
-def describe(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
+def parse_file_descriptors(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
     """Parses a table into one file descriptor per package, like protoc's. Raises ValueError for an invalid row."""
     rows = [line.split("\t") for line in text.splitlines() if line and not line.startswith("#")]
     enums = {cells[1] for cells in rows if cells[0] == "value"}
@@ -77,7 +77,7 @@ def describe(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
     services: dict[str, descriptor_pb2.ServiceDescriptorProto] = {}
     for cells in rows:
         name = cells[1]
-        package = package_of(name)
+        package = package_name(name)
         if package not in files:
             files[package] = descriptor_pb2.FileDescriptorProto(
                 name=f"kube/{package}", package=package, syntax="proto3"
@@ -109,7 +109,7 @@ def describe(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
                 used = (request, response)
             case _:
                 raise ValueError(f"invalid table row: {cells}")
-        for each in map(package_of, used):
+        for each in map(package_name, used):
             if each != package and f"kube/{each}" not in file.dependency:
                 file.dependency.append(f"kube/{each}")
     return files
@@ -141,38 +141,38 @@ def _add_field(  # noqa: PLR0917  # one parameter per column
 
 
 @cache
-def _files() -> dict[str, descriptor_pb2.FileDescriptorProto]:
+def _load_file_descriptors() -> dict[str, descriptor_pb2.FileDescriptorProto]:
     folder = resources("kube.etcd.protobuf")
-    return describe("".join((folder / table).read_text("utf-8") for table in TABLES))
+    return parse_file_descriptors("".join((folder / table).read_text("utf-8") for table in TABLES))
 
 
 @cache
-def _classes() -> dict[str, type[Message]]:
+def _build_message_classes() -> dict[str, type[Message]]:
     """Returns the message classes, keyed by fully qualified name."""
-    files, pool = _files(), descriptor_pool.DescriptorPool()
+    files, pool = _load_file_descriptors(), descriptor_pool.DescriptorPool()
     added: dict[str, None] = {}
 
-    def add(package: str) -> None:
+    def register_package(package: str) -> None:
         if package not in added:
             added[package] = None
             for each in files[package].dependency:
-                add(each.removeprefix("kube/"))
+                register_package(each.removeprefix("kube/"))
             pool.AddSerializedFile(files[package].SerializeToString())
 
     for package in files:
-        add(package)
+        register_package(package)
     names = [f"{package}.{message.name}" for package, file in files.items() for message in file.message_type]
     return {name: message_factory.GetMessageClass(pool.FindMessageTypeByName(name)) for name in names}
 
 
 def message_classes() -> dict[str, type[Message]]:
     """Returns the message classes, keyed by their unqualified names, which are unique."""
-    return {name.rpartition(".")[2]: kind for name, kind in _classes().items()}
+    return {name.rpartition(".")[2]: kind for name, kind in _build_message_classes().items()}
 
 
 @cache
-def methods() -> dict[str, Method]:
-    classes = _classes()
+def methods_by_path() -> dict[str, Method]:
+    classes = _build_message_classes()
     found = [
         Method(
             f"{package}.{service.name}",
@@ -182,7 +182,7 @@ def methods() -> dict[str, Method]:
             row.client_streaming,
             row.server_streaming,
         )
-        for package, file in _files().items()
+        for package, file in _load_file_descriptors().items()
         for service in file.service
         for row in service.method
     ]

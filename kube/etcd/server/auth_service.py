@@ -41,9 +41,9 @@ class AuthService(Service):
 
     def handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
         answer = _REFUSED.get(method)
-        return super().handler(method) if answer is None else partial(self.refuse, answer)
+        return super().handler(method) if answer is None else partial(self.raise_rpc_error, answer)
 
-    async def refuse(self, answer: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
+    async def raise_rpc_error(self, answer: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
         raise RpcError(*answer)
 
     async def auth_status(self, request: messages.AuthStatusRequest) -> messages.AuthStatusResponse:  # noqa: ARG002  # handler signature

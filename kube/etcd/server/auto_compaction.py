@@ -25,7 +25,7 @@ async def compact_periodically(store: LocalStore, clock: Clock, period: float) -
     samples: deque[tuple[float, int]] = deque()
     due = clock.monotonic() + period
     while True:
-        samples.append((clock.monotonic(), await _revision(store)))
+        samples.append((clock.monotonic(), await _get_revision(store)))
         await clock.sleep(interval / _SAMPLES)
         now = clock.monotonic()
         if now < due:
@@ -41,10 +41,10 @@ async def compact_revisions(store: LocalStore, clock: Clock, retention: int) -> 
     """Compacts forever, keeping the last ``retention`` revisions."""
     while True:
         await clock.sleep(REVISION_PERIOD)
-        await _compact(store, await _revision(store) - retention)
+        await _compact(store, await _get_revision(store) - retention)
 
 
-async def _revision(store: LocalStore) -> int:
+async def _get_revision(store: LocalStore) -> int:
     """Returns the member's revision, or 0 if no member is running."""
     try:
         return (await store.status()).revision

@@ -21,8 +21,8 @@ from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import Headers, encode
 from kube.etcd.server.http2.stream import Stream
 from kube.etcd.server.page_call import PageCall
-from kube.etcd.server.page_router import Pages
-from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encoded, status_of
+from kube.etcd.server.page_router import PageRouter
+from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encode, to_grpc_status
 from kube.store.errors import Code, StoreError
 
 PREFIX: Final = 5
@@ -56,7 +56,7 @@ OK. Raises StoreError or RpcError.
 """
 
 
-class Head(Struct, frozen=True):
+class RequestHead(Struct, frozen=True):
     """The parsed headers of a request. ``timeout`` is in seconds. If the request is invalid, ``refusal`` is
     the encoded header block to send as the entire response.
     """
@@ -67,19 +67,19 @@ class Head(Struct, frozen=True):
     refusal: bytes | None = None
 
 
-class Admission:
+class CallAdmission:
     """A hook that checks calls before they are served. This base class admits all calls."""
 
-    async def check(self, head: Head, endpoint: Endpoint, request: Message | None) -> None:
+    async def check(self, head: RequestHead, endpoint: Endpoint, request: Message | None) -> None:
         """Raises StoreError or RpcError for a call that must not be served now."""
 
-    def needs_check(self, head: Head) -> bool:  # noqa: ARG002  # calls need no check by default
+    def needs_check(self, head: RequestHead) -> bool:  # noqa: ARG002  # calls need no check by default
         return False
 
-    def streaming(self, call: "StreamingCall") -> None:
+    def on_stream_started(self, call: "StreamingCall") -> None:
         """Called when an admitted streaming call starts."""
 
-    def over(self, call: "StreamingCall") -> None:
+    def on_stream_ended(self, call: "StreamingCall") -> None:
         """Called when a streaming call ends."""
 
 
@@ -90,14 +90,14 @@ class Dispatcher:
         self,
         endpoints: Mapping[str, Endpoint],
         tasks: TaskOwner,
-        admission: Admission,
+        admission: CallAdmission,
         max_message: int,
         *,
-        pages: Pages | None = None,
+        pages: PageRouter | None = None,
     ) -> None:
         """``max_message`` is the maximum request size in bytes."""
         self.endpoints = endpoints
-        self.pages = pages or Pages({}, tasks)
+        self.pages = pages or PageRouter({}, tasks)
         self.tasks = tasks
         self.admission = admission
         self.max_message = max_message
@@ -106,50 +106,50 @@ class Dispatcher:
         self.log = get_logger(__name__)
         self.loop = asyncio.get_running_loop()
 
-    def opened(self, connection: Connection) -> Callable[[Stream, Headers], None]:
+    def make_stream_handler(self, connection: Connection) -> Callable[[Stream, Headers], None]:
         """Returns a connection's callback that creates a call for each new stream."""
-        memo: list[tuple[Headers, Head]] = []
+        memo: list[tuple[Headers, RequestHead]] = []
 
-        def open_(stream: Stream, headers: Headers) -> None:
+        def on_new_stream(stream: Stream, headers: Headers) -> None:
             if memo and memo[0][0] is headers:  # the decoder returns the same object for the same block
                 head = memo[0][1]
             else:
                 head = parse_head(headers)
                 memo[:] = [(headers, head)]
-            self._open(connection, stream, head)
+            self._start_call(connection, stream, head)
 
-        return open_
+        return on_new_stream
 
-    def _open(self, connection: Connection, stream: Stream, head: Head) -> None:
+    def _start_call(self, connection: Connection, stream: Stream, head: RequestHead) -> None:
         if head.refusal is not None:
-            if head.metadata.get(":method") == "GET" and self.pages.has(head.path):
+            if head.metadata.get(":method") == "GET" and self.pages.has_page(head.path):
                 PageCall(self.pages, connection, stream, head.path)
             else:
                 connection.send_trailers(stream, head.refusal)
             return
         endpoint = self.endpoints.get(head.path)
         if endpoint is None:
-            connection.send_trailers(stream, trailers_only(*self._unknown(head.path)))
+            connection.send_trailers(stream, trailers_only(*self._unknown_method_status(head.path)))
         elif endpoint.is_streaming:
             StreamingCall(self, connection, stream, endpoint, head)
         else:
             UnaryCall(self, connection, stream, endpoint, head)
 
-    def _unknown(self, path: str) -> tuple[Code, str]:
+    def _unknown_method_status(self, path: str) -> tuple[Code, str]:
         service, _, method = path.removeprefix("/").rpartition("/")
         if any(each.startswith(f"/{service}/") for each in self.endpoints):
             return Code.UNIMPLEMENTED, f"unknown method {method} for service {service}"
         return Code.UNIMPLEMENTED, f"unknown service {service}"
 
-    def failure(self, error: Exception, path: str) -> tuple[Code, str]:
+    def error_to_status(self, error: Exception, path: str) -> tuple[Code, str]:
         if isinstance(error, (StoreError, RpcError)):
-            return status_of(error)
+            return to_grpc_status(error)
         self.log.error("a call failed", path=path, exc_info=error)
         return Code.INTERNAL, "etcdserver: internal error"
 
 
 def status_headers(code: Code, message: str) -> list[tuple[bytes, bytes]]:
-    return [(b"grpc-status", b"%d" % code), (b"grpc-message", percent_encoded(message))]
+    return [(b"grpc-status", b"%d" % code), (b"grpc-message", percent_encode(message))]
 
 
 def trailers_only(code: Code, message: str) -> bytes:
@@ -157,13 +157,13 @@ def trailers_only(code: Code, message: str) -> bytes:
     return _HEAD + encode(status_headers(code, message))
 
 
-def _plain(status: bytes, text: str) -> bytes:
+def _non_grpc_response(status: bytes, text: str) -> bytes:
     """Encodes the error response to a non-gRPC request."""
     code = Code.UNIMPLEMENTED if status == b"415" else Code.INTERNAL
     return encode([(b":status", status), (b"content-type", b"application/grpc"), *status_headers(code, text)])
 
 
-def parse_head(headers: Headers) -> Head:
+def parse_head(headers: Headers) -> RequestHead:
     """Parses request headers. Malformed headers set ``refusal`` instead of raising."""
     fields: dict[str, str] = {}
     for name, value in headers:
@@ -173,18 +173,18 @@ def parse_head(headers: Headers) -> Head:
     try:
         timeout = parse_timeout(fields["grpc-timeout"]) if "grpc-timeout" in fields else None
     except ValueError as error:
-        return Head(path, None, fields, trailers_only(Code.INTERNAL, str(error)))
+        return RequestHead(path, None, fields, trailers_only(Code.INTERNAL, str(error)))
     refusal = None
     if fields.get(":method") != "POST":
-        refusal = _plain(
+        refusal = _non_grpc_response(
             b"405",
             f"http2Server.operateHeaders parsed a :method field: {fields.get(':method')} which should be POST",
         )
     elif content_type != "application/grpc" and not content_type.startswith(
         ("application/grpc+", "application/grpc;")
     ):
-        refusal = _plain(b"415", f'invalid gRPC request content-type "{content_type}"')
-    return Head(path, timeout, fields, refusal)
+        refusal = _non_grpc_response(b"415", f'invalid gRPC request content-type "{content_type}"')
+    return RequestHead(path, timeout, fields, refusal)
 
 
 def parse_timeout(text: str) -> float:
@@ -205,7 +205,12 @@ class _Call:
     __slots__ = ("connection", "dispatcher", "endpoint", "head", "stream", "task", "timer")
 
     def __init__(
-        self, dispatcher: Dispatcher, connection: Connection, stream: Stream, endpoint: Endpoint, head: Head
+        self,
+        dispatcher: Dispatcher,
+        connection: Connection,
+        stream: Stream,
+        endpoint: Endpoint,
+        head: RequestHead,
     ) -> None:
         self.dispatcher = dispatcher
         self.connection = connection
@@ -215,21 +220,21 @@ class _Call:
         self.task: asyncio.Task[None] | None = None
         self.timer: asyncio.TimerHandle | None = None
         if head.timeout is not None:
-            self.timer = dispatcher.loop.call_later(head.timeout, self._expire)
+            self.timer = dispatcher.loop.call_later(head.timeout, self._on_deadline)
 
-    def drained(self) -> None:
+    def on_drained(self) -> None:
         """Does nothing by default, because only streaming calls wait for the send queue."""
 
-    def run(self, coroutine: Coroutine[Any, Any, None]) -> None:
+    def start_handler(self, coroutine: Coroutine[Any, Any, None]) -> None:
         self.task = self.dispatcher.tasks.start(coroutine, name=self.endpoint.path)
 
-    def reset(self, code: ErrorCode) -> None:  # noqa: ARG002  # the reason does not matter
+    def on_reset(self, code: ErrorCode) -> None:  # noqa: ARG002  # the reason does not matter
         if self.timer is not None:
             self.timer.cancel()
         if self.task is not None:
             self.task.cancel()
 
-    def _expire(self) -> None:
+    def _on_deadline(self) -> None:
         self.fail(Code.DEADLINE_EXCEEDED, DEADLINE_EXCEEDED)
         if self.task is not None:
             self.task.cancel()
@@ -247,13 +252,18 @@ class UnaryCall(_Call):
     __slots__ = ("_body",)
 
     def __init__(
-        self, dispatcher: Dispatcher, connection: Connection, stream: Stream, endpoint: Endpoint, head: Head
+        self,
+        dispatcher: Dispatcher,
+        connection: Connection,
+        stream: Stream,
+        endpoint: Endpoint,
+        head: RequestHead,
     ) -> None:
         self._body = bytearray()
         super().__init__(dispatcher, connection, stream, endpoint, head)
         stream.receiver = self
 
-    def data(self, payload: bytes, *, ended: bool) -> None:
+    def on_data(self, payload: bytes, *, ended: bool) -> None:
         if self.stream.ended or self.task is not None:
             return  # the call was already rejected or started
         body: bytes | bytearray = payload
@@ -261,29 +271,29 @@ class UnaryCall(_Call):
             body = self._body
             body += payload
         if not ended:
-            self.connection.consumed(self.stream, len(payload))
-        problem = prefix_problem(body, self.dispatcher.max_message, ended=ended)
+            self.connection.acknowledge_data(self.stream, len(payload))
+        problem = validate_unary_body(body, self.dispatcher.max_message, ended=ended)
         if problem is not None:
             self.fail(*problem)
         elif ended:
             whole = bytes(body)
             self._body.clear()
-            self.run(self._serve(whole))
+            self.start_handler(self._serve_when_uncongested(whole))
 
-    async def _serve(self, body: bytes) -> None:
+    async def _serve_when_uncongested(self, body: bytes) -> None:
         if not self.connection.is_congested():
-            await self._answer(body)
+            await self._invoke_handler(body)
             return
         try:
             while self.connection.is_congested():
                 turn = self.dispatcher.loop.create_future()
-                self.connection.wait(partial(_wake, turn))
+                self.connection.wait_for_capacity(partial(_wake_waiter, turn))
                 await turn
-            await self._answer(body)
+            await self._invoke_handler(body)
         finally:
-            self.connection.let_next()
+            self.connection.wake_next_waiter()
 
-    async def _answer(self, body: bytes) -> None:
+    async def _invoke_handler(self, body: bytes) -> None:
         endpoint, dispatcher = self.endpoint, self.dispatcher
         try:
             try:
@@ -295,19 +305,19 @@ class UnaryCall(_Call):
             answer = await endpoint.function(request)
             response = answer if type(answer) is bytes else answer.SerializeToString()
         except Exception as error:  # noqa: BLE001  # every error becomes a status; unexpected ones are logged
-            self.fail(*dispatcher.failure(error, endpoint.path))
+            self.fail(*dispatcher.error_to_status(error, endpoint.path))
             return
         if self.timer is not None:
             self.timer.cancel()
         self.connection.respond(self.stream, _HEAD, b"\0" + len(response).to_bytes(4, "big") + response, _OK)
 
 
-def prefix_problem(body: bytes | bytearray, most: int, *, ended: bool) -> tuple[Code, str] | None:
+def validate_unary_body(body: bytes | bytearray, most: int, *, ended: bool) -> tuple[Code, str] | None:
     """Validates the bytes of a unary request received so far. Returns an error status, or None."""
     if len(body) < PREFIX:
         return (Code.INTERNAL, "unexpected EOF") if ended else None
     if body[0]:
-        return _compressed(body[0])
+        return _compression_error(body[0])
     size = int.from_bytes(body[1:PREFIX], "big")
     if size > most:
         return Code.RESOURCE_EXHAUSTED, f"grpc: received message larger than max ({size} vs. {most})"
@@ -318,7 +328,7 @@ def prefix_problem(body: bytes | bytearray, most: int, *, ended: bool) -> tuple[
     return None
 
 
-def _compressed(flag: int) -> tuple[Code, str]:
+def _compression_error(flag: int) -> tuple[Code, str]:
     if flag == 1:
         return Code.UNIMPLEMENTED, "grpc: Decompressor is not installed for the grpc-encoding of the request"
     return Code.INTERNAL, f"grpc: received unexpected payload format {flag}"
@@ -330,7 +340,7 @@ class StreamingCall(_Call):
     __slots__ = (
         "_buffer",
         "_ended",
-        "_greeted",
+        "_headers_sent",
         "_held",
         "_problem",
         "_reader",
@@ -340,7 +350,12 @@ class StreamingCall(_Call):
     )
 
     def __init__(
-        self, dispatcher: Dispatcher, connection: Connection, stream: Stream, endpoint: Endpoint, head: Head
+        self,
+        dispatcher: Dispatcher,
+        connection: Connection,
+        stream: Stream,
+        endpoint: Endpoint,
+        head: RequestHead,
     ) -> None:
         self._buffer = bytearray()
         self._requests: deque[bytes] = deque()
@@ -349,17 +364,17 @@ class StreamingCall(_Call):
         """Received bytes that have not yet been returned to the client's flow control window."""
         self._ended = False
         self._problem: tuple[Code, str] | None = None
-        self._greeted = False
+        self._headers_sent = False
         self._reader: asyncio.Future[None] | None = None
         self._writer: asyncio.Future[None] | None = None
         super().__init__(dispatcher, connection, stream, endpoint, head)
         stream.receiver = self
         dispatcher.streaming[self] = None
-        self.run(self._serve())
+        self.start_handler(self._serve())
 
     # ---- callbacks from the connection
 
-    def data(self, payload: bytes, *, ended: bool) -> None:
+    def on_data(self, payload: bytes, *, ended: bool) -> None:
         if self._problem is not None:
             return
         buffer = self._buffer
@@ -367,7 +382,7 @@ class StreamingCall(_Call):
         while len(buffer) >= PREFIX and self._problem is None:
             size = int.from_bytes(buffer[1:PREFIX], "big")
             if buffer[0]:
-                self._problem = _compressed(buffer[0])
+                self._problem = _compression_error(buffer[0])
             elif size > self.dispatcher.max_message:
                 self._problem = (
                     Code.RESOURCE_EXHAUSTED,
@@ -383,17 +398,17 @@ class StreamingCall(_Call):
             self._problem = (Code.INTERNAL, "unexpected EOF")
         self._ended = self._ended or ended
         self._held += len(payload)
-        self._open_window()
-        _wake(self._reader)
+        self._replenish_window()
+        _wake_waiter(self._reader)
 
-    def _open_window(self) -> None:
+    def _replenish_window(self) -> None:
         if self._held and self._unread < _UNREAD:
-            self.connection.consumed(self.stream, self._held)
+            self.connection.acknowledge_data(self.stream, self._held)
             self._held = 0
 
-    def drained(self) -> None:
+    def on_drained(self) -> None:
         if self.stream.queued <= HIGH_WATER // 2:
-            _wake(self._writer)
+            _wake_waiter(self._writer)
 
     # ---- methods for the handler
 
@@ -411,7 +426,7 @@ class StreamingCall(_Call):
             await self._reader
         body = self._requests.popleft()
         self._unread -= PREFIX + len(body)
-        self._open_window()
+        self._replenish_window()
         try:
             return self.endpoint.request.FromString(body)
         except DecodeError as error:
@@ -419,8 +434,8 @@ class StreamingCall(_Call):
 
     def write(self, body: bytes) -> None:
         """Send an encoded message. A handler that sends many must await ``drain`` between them."""
-        if not self._greeted:
-            self._greeted = True
+        if not self._headers_sent:
+            self._headers_sent = True
             self.connection.send_headers(self.stream, _HEAD)
         self.connection.send_data(self.stream, b"\0" + len(body).to_bytes(4, "big") + body)
 
@@ -441,37 +456,37 @@ class StreamingCall(_Call):
         try:
             if dispatcher.admission.needs_check(self.head):
                 await dispatcher.admission.check(self.head, self.endpoint, None)
-            dispatcher.admission.streaming(self)
+            dispatcher.admission.on_stream_started(self)
             await self.endpoint.function(self)
         except Exception as error:  # noqa: BLE001  # every error becomes a status
-            self.fail(*dispatcher.failure(error, self.endpoint.path))
+            self.fail(*dispatcher.error_to_status(error, self.endpoint.path))
             return
         finally:
-            dispatcher.admission.over(self)
+            dispatcher.admission.on_stream_ended(self)
             dispatcher.streaming.pop(self, None)
         self._finish(_OK)
 
     def _finish(self, trailers: bytes) -> None:
         if self.timer is not None:
             self.timer.cancel()
-        if not self._greeted:
+        if not self._headers_sent:
             self.connection.send_headers(self.stream, _HEAD)
         self.connection.send_trailers(self.stream, trailers)
 
     def fail(self, code: Code, message: str) -> None:
-        if self._greeted:
+        if self._headers_sent:
             self._finish(encode(status_headers(code, message)))
         else:
             super().fail(code, message)
 
     def cancel(self, error: Exception) -> None:
         """End the call from outside its handler, as if the handler had raised ``error``."""
-        self.fail(*self.dispatcher.failure(error, self.endpoint.path))
+        self.fail(*self.dispatcher.error_to_status(error, self.endpoint.path))
         if self.task is not None:
             self.task.cancel()
 
 
-def _wake(waiter: "asyncio.Future[None] | None") -> bool:
+def _wake_waiter(waiter: "asyncio.Future[None] | None") -> bool:
     """Resolves a pending future. Returns whether a task was waiting on it."""
     if waiter is None or waiter.done():
         return False

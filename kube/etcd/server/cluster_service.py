@@ -7,7 +7,7 @@ from kube.etcd.server.service import Service
 from kube.store.administration import MemberInfo
 
 
-def member(info: MemberInfo) -> messages.Member:
+def to_member_message(info: MemberInfo) -> messages.Member:
     return messages.Member(
         ID=info.id,
         name=info.name,
@@ -20,30 +20,30 @@ def member(info: MemberInfo) -> messages.Member:
 class ClusterService(Service):
     name = "etcdserverpb.Cluster"
 
-    async def _state(self) -> dict[str, Any]:
+    async def _header_and_members(self) -> dict[str, Any]:
         """Returns the response header and the local member list, without contacting the leader. The change
         has already been applied locally, and a removed member has no leader to contact.
         """
-        members = [member(info) for info in await self.store.members(linearizable=False)]
+        members = [to_member_message(info) for info in await self.store.members(linearizable=False)]
         return {"header": await self.current_header(), "members": members}
 
     async def member_add(self, request: messages.MemberAddRequest) -> messages.MemberAddResponse:
         added = await self.store.add_member(tuple(request.peerURLs), learner=request.isLearner)
-        return messages.MemberAddResponse(member=member(added), **await self._state())
+        return messages.MemberAddResponse(member=to_member_message(added), **await self._header_and_members())
 
     async def member_remove(self, request: messages.MemberRemoveRequest) -> messages.MemberRemoveResponse:
         await self.store.remove_member(request.ID)
-        return messages.MemberRemoveResponse(**await self._state())
+        return messages.MemberRemoveResponse(**await self._header_and_members())
 
     async def member_update(self, request: messages.MemberUpdateRequest) -> messages.MemberUpdateResponse:
         await self.store.update_member(request.ID, tuple(request.peerURLs))
-        return messages.MemberUpdateResponse(**await self._state())
+        return messages.MemberUpdateResponse(**await self._header_and_members())
 
     async def member_promote(self, request: messages.MemberPromoteRequest) -> messages.MemberPromoteResponse:
         await self.store.promote_member(request.ID)
-        return messages.MemberPromoteResponse(**await self._state())
+        return messages.MemberPromoteResponse(**await self._header_and_members())
 
     async def member_list(self, request: messages.MemberListRequest) -> messages.MemberListResponse:
         found = await self.store.members(linearizable=request.linearizable)
         header = await self.current_header()
-        return messages.MemberListResponse(header=header, members=[member(info) for info in found])
+        return messages.MemberListResponse(header=header, members=[to_member_message(info) for info in found])

@@ -9,7 +9,7 @@ from typing import Final
 
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
-from kube.etcd.server.convert import key_value
+from kube.etcd.server.convert import to_key_value_message
 from kube.etcd.server.service import Service
 from kube.etcd.server.status import RpcError
 from kube.store.errors import Code
@@ -41,14 +41,14 @@ _NOT_LEADER: Final = (Code.UNKNOWN, "election: not leader")
 _NO_LEADER: Final = (Code.UNKNOWN, "election: no leader")
 
 
-class Queue:
+class WaiterQueue:
     """The waiters for one name. ``prefix`` ends with a slash."""
 
     def __init__(self, store: LocalStore, name: bytes) -> None:
         self._store = store
         self.prefix = name + b"/"
 
-    async def enter(self, lease: int, value: bytes = b"") -> KeyValue:
+    async def enqueue(self, lease: int, value: bytes = b"") -> KeyValue:
         """Creates and returns the waiter key for ``lease``. An existing key keeps its value."""
         key = self.prefix + b"%x" % lease
         is_new = Compare(key, CompareTarget.CREATE, CompareResult.EQUAL, 0)
@@ -59,7 +59,7 @@ class Queue:
         assert isinstance(answer, RangeResult)
         return answer.kvs[0]
 
-    async def first(
+    async def first_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
         """Returns the first key in creation order (by default the owner's) and the revision of the read. Keys
@@ -75,19 +75,19 @@ class Queue:
         )
         return (found.kvs[0] if found.kvs else None), found.revision
 
-    async def wait(self, create_revision: int) -> None:
+    async def wait_for_predecessors(self, create_revision: int) -> None:
         """Waits until all keys created before ``create_revision`` are deleted."""
         while True:
-            previous, revision = await self.first(SortOrder.DESCEND, create_revision - 1)
+            previous, revision = await self.first_key(SortOrder.DESCEND, create_revision - 1)
             if previous is None:
                 return
-            await _next_event(self._store, previous.key, b"", revision + 1, WatchFilter.NOPUT)
+            await _wait_for_event(self._store, previous.key, b"", revision + 1, WatchFilter.NOPUT)
 
-    async def leave(self, key: bytes) -> None:
+    async def dequeue(self, key: bytes) -> None:
         await self._store.delete_range(key)
 
 
-async def _next_event(store: LocalStore, key: bytes, end: bytes, start: int, skip: WatchFilter) -> Event:
+async def _wait_for_event(store: LocalStore, key: bytes, end: bytes, start: int, skip: WatchFilter) -> Event:
     watch = await store.watch(key, end, start, filters=(skip,))
     try:
         while True:
@@ -97,7 +97,7 @@ async def _next_event(store: LocalStore, key: bytes, end: bytes, start: int, ski
         watch.cancel()
 
 
-async def lease_or_new(store: LocalStore, lease: int) -> int:
+async def ensure_lease(store: LocalStore, lease: int) -> int:
     return lease or (await store.grant(SESSION_TTL)).id
 
 
@@ -106,13 +106,13 @@ class LockService(Service):
 
     async def lock(self, request: messages.LockRequest) -> messages.LockResponse:
         """Waits for the lock. A cancelled caller is removed from the queue."""
-        lease = await lease_or_new(self.store, request.lease)
-        queue = Queue(self.store, request.name)
-        mine = await queue.enter(lease)
+        lease = await ensure_lease(self.store, request.lease)
+        queue = WaiterQueue(self.store, request.name)
+        mine = await queue.enqueue(lease)
         try:
-            await queue.wait(mine.create_revision)
+            await queue.wait_for_predecessors(mine.create_revision)
         except BaseException:
-            await queue.leave(mine.key)
+            await queue.dequeue(mine.key)
             raise
         if not (await self.store.range(mine.key)).kvs:
             raise RpcError(*_EXPIRED)
@@ -128,16 +128,16 @@ class ElectionService(Service):
 
     async def campaign(self, request: messages.CampaignRequest) -> messages.CampaignResponse:
         """Waits until the caller is elected. A cancelled caller is removed from the queue."""
-        lease = await lease_or_new(self.store, request.lease)
-        queue = Queue(self.store, request.name)
-        mine = await queue.enter(lease, request.value)
+        lease = await ensure_lease(self.store, request.lease)
+        queue = WaiterQueue(self.store, request.name)
+        mine = await queue.enqueue(lease, request.value)
         leader = messages.LeaderKey(name=request.name, key=mine.key, rev=mine.create_revision, lease=lease)
         try:
             if mine.value != request.value:
                 await self._proclaim(leader, request.value)
-            await queue.wait(mine.create_revision)
+            await queue.wait_for_predecessors(mine.create_revision)
         except BaseException:
-            await queue.leave(mine.key)
+            await queue.dequeue(mine.key)
             raise
         return messages.CampaignResponse(header=await self.current_header(), leader=leader)
 
@@ -147,35 +147,37 @@ class ElectionService(Service):
 
     async def _proclaim(self, leader: messages.LeaderKey, value: bytes) -> int:
         """Updates the leader's value. Raises RpcError if the caller has lost leadership."""
-        result = await self.store.txn(_if_still(leader, Put(leader.key, value, leader.lease)))
+        result = await self.store.txn(_txn_if_still_leader(leader, Put(leader.key, value, leader.lease)))
         if not result.succeeded:
             raise RpcError(*_NOT_LEADER)
         return result.revision
 
     async def leader(self, request: messages.LeaderRequest) -> messages.LeaderResponse:
-        found, revision = await Queue(self.store, request.name).first()
+        found, revision = await WaiterQueue(self.store, request.name).first_key()
         if found is None:
             raise RpcError(*_NO_LEADER)
-        return messages.LeaderResponse(header=self.header(revision), kv=key_value(found))
+        return messages.LeaderResponse(header=self.header(revision), kv=to_key_value_message(found))
 
     async def resign(self, request: messages.ResignRequest) -> messages.ResignResponse:
-        result = await self.store.txn(_if_still(request.leader, DeleteRange(request.leader.key)))
+        result = await self.store.txn(_txn_if_still_leader(request.leader, DeleteRange(request.leader.key)))
         return messages.ResignResponse(header=self.header(result.revision))
 
     async def observe(self, call: StreamingCall) -> None:
         """Streams each leader and each value that it proclaims."""
         async for request in call:
-            queue = Queue(self.store, request.name)
+            queue = WaiterQueue(self.store, request.name)
             while True:
-                found, revision = await queue.first()
+                found, revision = await queue.first_key()
                 if found is None:
                     keys = queue.prefix, prefix_end(queue.prefix)
-                    found = (await _next_event(self.store, *keys, revision + 1, WatchFilter.NODELETE)).kv
+                    found = (await _wait_for_event(self.store, *keys, revision + 1, WatchFilter.NODELETE)).kv
                     revision = found.mod_revision
-                await call.send(messages.LeaderResponse(header=self.header(revision), kv=key_value(found)))
-                await self._follow(call, found.key, revision + 1)
+                await call.send(
+                    messages.LeaderResponse(header=self.header(revision), kv=to_key_value_message(found))
+                )
+                await self._stream_proclamations(call, found.key, revision + 1)
 
-    async def _follow(self, call: StreamingCall, key: bytes, start_revision: int) -> None:
+    async def _stream_proclamations(self, call: StreamingCall, key: bytes, start_revision: int) -> None:
         """Streams the values that a leader proclaims until its key is deleted."""
         watch = await self.store.watch(key, b"", start_revision)
         try:
@@ -184,10 +186,10 @@ class ElectionService(Service):
                     if event.type is EventType.DELETE:
                         return
                     header = self.header(event.kv.mod_revision)
-                    await call.send(messages.LeaderResponse(header=header, kv=key_value(event.kv)))
+                    await call.send(messages.LeaderResponse(header=header, kv=to_key_value_message(event.kv)))
         finally:
             watch.cancel()
 
 
-def _if_still(leader: messages.LeaderKey, op: Put | DeleteRange) -> Txn:
+def _txn_if_still_leader(leader: messages.LeaderKey, op: Put | DeleteRange) -> Txn:
     return Txn((Compare(leader.key, CompareTarget.CREATE, CompareResult.EQUAL, leader.rev),), (op,))

@@ -36,7 +36,7 @@ _OPERAND: Final[dict[CompareTarget, Callable[[messages.Compare], int | bytes]]] 
 }
 
 
-def key_value(kv: KeyValue) -> messages.KeyValue:
+def to_key_value_message(kv: KeyValue) -> messages.KeyValue:
     return messages.KeyValue(
         key=kv.key,
         value=kv.value,
@@ -47,8 +47,8 @@ def key_value(kv: KeyValue) -> messages.KeyValue:
     )
 
 
-def key_values(kvs: Iterable[KeyValue]) -> list[messages.KeyValue]:
-    return [key_value(kv) for kv in kvs]
+def to_key_value_messages(kvs: Iterable[KeyValue]) -> list[messages.KeyValue]:
+    return [to_key_value_message(kv) for kv in kvs]
 
 
 # ---- requests
@@ -57,7 +57,7 @@ def key_values(kvs: Iterable[KeyValue]) -> list[messages.KeyValue]:
 _E = TypeVar("_E", bound=IntEnum)
 
 
-def _known(kind: type[_E], number: int, option: str) -> _E:
+def _parse_enum(kind: type[_E], number: int, option: str) -> _E:
     """Converts a number to an enum member. Raises RpcError if it is not a valid value."""
     try:
         return kind(number)
@@ -65,7 +65,7 @@ def _known(kind: type[_E], number: int, option: str) -> _E:
         raise RpcError(Code.INVALID_ARGUMENT, f"etcdserver: invalid {option} option") from None
 
 
-def range_op(request: messages.RangeRequest) -> Range:
+def parse_range_request(request: messages.RangeRequest) -> Range:
     """Converts a range request, treating a negative limit or revision as 0. Raises RpcError."""
     return Range(
         request.key,
@@ -74,8 +74,8 @@ def range_op(request: messages.RangeRequest) -> Range:
         max(request.limit, 0),
         request.keys_only,
         request.count_only,
-        _known(SortOrder, request.sort_order, "sort"),
-        _known(SortTarget, request.sort_target, "sort"),
+        _parse_enum(SortOrder, request.sort_order, "sort"),
+        _parse_enum(SortTarget, request.sort_target, "sort"),
         request.min_mod_revision,
         request.max_mod_revision,
         request.min_create_revision,
@@ -83,42 +83,42 @@ def range_op(request: messages.RangeRequest) -> Range:
     )
 
 
-def put_op(request: messages.PutRequest) -> Put:
+def parse_put_request(request: messages.PutRequest) -> Put:
     return Put(
         request.key, request.value, request.lease, request.prev_kv, request.ignore_value, request.ignore_lease
     )
 
 
-def compare(request: messages.Compare) -> Compare:
+def parse_compare(request: messages.Compare) -> Compare:
     """Raises RpcError for an unknown target or result."""
-    target = _known(CompareTarget, request.target, "comparison")
-    result = _known(CompareResult, request.result, "comparison")
+    target = _parse_enum(CompareTarget, request.target, "comparison")
+    result = _parse_enum(CompareResult, request.result, "comparison")
     return Compare(request.key, target, result, _OPERAND[target](request), request.range_end)
 
 
-def txn_op(request: messages.TxnRequest, max_ops: int = MAX_TXN_OPS) -> Txn:
+def parse_txn_request(request: messages.TxnRequest, max_ops: int = MAX_TXN_OPS) -> Txn:
     """Converts a txn request. ``max_ops`` is etcd's --max-txn-ops. Raises TooManyOpsError, KeyNotFoundError
     or RpcError.
     """
     most = max(len(request.compare), len(request.success), len(request.failure))
     if most > max_ops:
         raise TooManyOpsError(most, max_ops)
-    success = tuple(_op(each, max_ops) for each in request.success)
-    failure = tuple(_op(each, max_ops) for each in request.failure)
-    return Txn(tuple(map(compare, request.compare)), success, failure)
+    success = tuple(_parse_request_op(each, max_ops) for each in request.success)
+    failure = tuple(_parse_request_op(each, max_ops) for each in request.failure)
+    return Txn(tuple(map(parse_compare, request.compare)), success, failure)
 
 
-def _op(request: messages.RequestOp, max_ops: int) -> Op:
+def _parse_request_op(request: messages.RequestOp, max_ops: int) -> Op:
     match request.WhichOneof("request"):
         case "request_range":
-            return range_op(request.request_range)
+            return parse_range_request(request.request_range)
         case "request_put":
-            return put_op(request.request_put)
+            return parse_put_request(request.request_put)
         case "request_delete_range":
             delete = request.request_delete_range
             return DeleteRange(delete.key, delete.range_end, delete.prev_kv)
         case "request_txn":
-            return txn_op(request.request_txn, max_ops)
+            return parse_txn_request(request.request_txn, max_ops)
     raise KeyNotFoundError(b"")  # etcd's error for an empty operation
 
 
@@ -129,18 +129,18 @@ Header = messages.ResponseHeader | None
 
 def range_response(result: RangeResult, header: Header) -> messages.RangeResponse:
     return messages.RangeResponse(
-        header=header, kvs=key_values(result.kvs), more=result.more, count=result.count
+        header=header, kvs=to_key_value_messages(result.kvs), more=result.more, count=result.count
     )
 
 
 def put_response(result: PutResult, header: Header) -> messages.PutResponse:
     prev = result.prev_kv
-    return messages.PutResponse(header=header, prev_kv=None if prev is None else key_value(prev))
+    return messages.PutResponse(header=header, prev_kv=None if prev is None else to_key_value_message(prev))
 
 
 def delete_response(result: DeleteRangeResult, header: Header) -> messages.DeleteRangeResponse:
     return messages.DeleteRangeResponse(
-        header=header, deleted=result.deleted, prev_kvs=key_values(result.prev_kvs)
+        header=header, deleted=result.deleted, prev_kvs=to_key_value_messages(result.prev_kvs)
     )
 
 

@@ -24,46 +24,46 @@ Check = Callable[[LocalStore], Awaitable[str]]
 _FIRST_KEY: Final = b"\0"
 
 
-async def _reads_here(store: LocalStore) -> str:
+async def _check_serializable_read(store: LocalStore) -> str:
     await store.range(_FIRST_KEY, limit=1, keys_only=True, serializable=True)
     return ""
 
 
-async def _reads_with_the_others(store: LocalStore) -> str:
+async def _check_linearizable_read(store: LocalStore) -> str:
     await store.current_revision()
     return ""
 
 
-async def _is_whole(store: LocalStore) -> str:
+async def _check_data_corruption(store: LocalStore) -> str:
     corrupt = any(alarm.type is AlarmType.CORRUPT for alarm in await store.alarms())
     return "alarm activated: CORRUPT" if corrupt else ""
 
 
-async def _has_a_vote(store: LocalStore) -> str:
+async def _check_non_learner(store: LocalStore) -> str:
     return "not supported for learner" if (await store.status()).is_learner else ""
 
 
 _CHECKS: Final[Mapping[str, Mapping[str, Check]]] = {
-    "/livez": {"serializable_read": _reads_here},
+    "/livez": {"serializable_read": _check_serializable_read},
     "/readyz": {
-        "data_corruption": _is_whole,
-        "serializable_read": _reads_here,
-        "linearizable_read": _reads_with_the_others,
-        "non_learner": _has_a_vote,
+        "data_corruption": _check_data_corruption,
+        "serializable_read": _check_serializable_read,
+        "linearizable_read": _check_linearizable_read,
+        "non_learner": _check_non_learner,
     },
 }
 
 
 def health_pages(store: LocalStore) -> dict[str, MakePage]:
-    found: dict[str, MakePage] = {"/health": partial(_health, store)}
+    found: dict[str, MakePage] = {"/health": partial(_serve_health, store)}
     for path, checks in _CHECKS.items():
-        found[path] = partial(_run, store, checks)
+        found[path] = partial(_run_checks, store, checks)
         for name, check in checks.items():
-            found[f"{path}/{name}"] = partial(_run, store, {name: check})
+            found[f"{path}/{name}"] = partial(_run_checks, store, {name: check})
     return found
 
 
-async def _run(store: LocalStore, checks: Mapping[str, Check], query: Query) -> Page:
+async def _run_checks(store: LocalStore, checks: Mapping[str, Check], query: Query) -> Page:
     lines, healthy = [], True
     for name, check in checks.items():
         if name in query.get("exclude", ()):
@@ -80,21 +80,21 @@ async def _run(store: LocalStore, checks: Mapping[str, Check], query: Query) -> 
     return Page(HTTPStatus.OK, TEXT, "".join([*shown, "ok\n"]).encode())
 
 
-async def _health(store: LocalStore, query: Query) -> Page:
+async def _serve_health(store: LocalStore, query: Query) -> Page:
     """Serves ``/health``, which requires a leader and no alarms except excluded ones. With
     ``?serializable=true``, no leader is required.
     """
     alone = query.get("serializable") == ["true"]
     try:
         alarms = [alarm.type.name for alarm in await store.alarms()]
-        await (_reads_here if alone else _reads_with_the_others)(store)
+        await (_check_serializable_read if alone else _check_linearizable_read)(store)
     except StoreError as error:
-        return _verdict(error.message)
+        return _health_response(error.message)
     raised = [name for name in alarms if name not in query.get("exclude", ())]
-    return _verdict(f"ALARM {raised[0]}" if raised else "")
+    return _health_response(f"ALARM {raised[0]}" if raised else "")
 
 
-def _verdict(reason: str) -> Page:
+def _health_response(reason: str) -> Page:
     status = HTTPStatus.SERVICE_UNAVAILABLE if reason else HTTPStatus.OK
     body = {"health": "false" if reason else "true", "reason": reason}
     return Page(status, JSON, json.dumps(body, separators=(",", ":")).encode())

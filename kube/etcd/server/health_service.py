@@ -28,14 +28,14 @@ class HealthService(Service):
         self._healthy = healthy
         self._changed = changed
 
-    def _status(self) -> int:
+    def _serving_status(self) -> int:
         status = messages.HealthCheckResponse
         return status.SERVING if self._healthy() else status.NOT_SERVING
 
     async def check(self, request: messages.HealthCheckRequest) -> messages.HealthCheckResponse:
         if request.service:
             raise RpcError(Code.NOT_FOUND, "unknown service")
-        return messages.HealthCheckResponse(status=self._status())
+        return messages.HealthCheckResponse(status=self._serving_status())
 
     async def watch(self, call: StreamingCall) -> None:
         """Sends the status now and whenever it changes."""
@@ -47,7 +47,7 @@ class HealthService(Service):
             last = None
             while True:
                 changed = self._changed()
-                if (status := self._status()) != last:
+                if (status := self._serving_status()) != last:
                     last = status
                     await call.send(messages.HealthCheckResponse(status=status))
                 await asyncio.shield(changed)

@@ -6,11 +6,11 @@ from kube.base.checkpoints import batches
 from kube.etcd.protobuf import messages
 from kube.etcd.server.convert import (
     delete_response,
-    key_values,
+    parse_range_request,
+    parse_txn_request,
     put_response,
-    range_op,
     range_response,
-    txn_op,
+    to_key_value_messages,
     txn_response,
 )
 from kube.etcd.server.service import Service
@@ -30,7 +30,7 @@ class KVService(Service):
         self._max_txn_ops = max_txn_ops
 
     async def range(self, request: messages.RangeRequest) -> messages.RangeResponse | bytes:
-        result = await self.store.read(range_op(request), serializable=request.serializable)
+        result = await self.store.read(parse_range_request(request), serializable=request.serializable)
         header = self.header(result.revision)
         if len(result.kvs) > LARGE_RANGE:
             return await encode_range(result, header)
@@ -52,7 +52,7 @@ class KVService(Service):
         return delete_response(result, self.header(result.revision))
 
     async def txn(self, request: messages.TxnRequest) -> messages.TxnResponse:
-        result = await self.store.txn(txn_op(request, self._max_txn_ops))
+        result = await self.store.txn(parse_txn_request(request, self._max_txn_ops))
         return txn_response(result, self.header(result.revision))
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
@@ -68,7 +68,7 @@ async def encode_range(result: RangeResult, header: messages.ResponseHeader) -> 
     """
     pieces = [messages.RangeResponse(header=header, more=result.more, count=result.count).SerializeToString()]
     pieces += [
-        messages.RangeResponse(kvs=key_values(batch)).SerializeToString()
+        messages.RangeResponse(kvs=to_key_value_messages(batch)).SerializeToString()
         async for batch in batches(result.kvs, cost=2)
     ]
     return b"".join(pieces)

@@ -7,7 +7,7 @@ from google.protobuf.message import Message
 
 from kube.base.clock import Clock
 from kube.etcd.protobuf import messages
-from kube.etcd.server.calls import Admission, Endpoint, Head, StreamingCall
+from kube.etcd.server.calls import CallAdmission, Endpoint, RequestHead, StreamingCall
 from kube.store.errors import LearnerError, NoLeaderError, StoreError
 from kube.store.kv import StoreStatus
 from kube.store.local import LocalStore
@@ -22,7 +22,7 @@ MISSES: Final = 3
 _REQUIRE_LEADER: Final = "hasleader"
 
 
-class Leadership(Admission):
+class LeadershipMonitor(CallAdmission):
     """Mirrors etcd's interceptors: a call with ``hasleader: true`` metadata requires a leader when it starts
     and for as long as it streams.
 
@@ -38,18 +38,18 @@ class Leadership(Admission):
         self._streams: dict[StreamingCall, None] = {}
         self._changed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    def changed(self) -> "asyncio.Future[None]":
+    def health_changed_future(self) -> "asyncio.Future[None]":
         """Returns a future that resolves when ``healthy`` next changes."""
         return self._changed
 
-    async def watch(self) -> None:
+    async def poll_forever(self) -> None:
         """Polls the store's leader status forever."""
         while True:
-            await self._look()
+            await self._poll_status()
             await self._clock.sleep(PERIOD)
 
-    async def _look(self) -> None:
-        status = await self._status()
+    async def _poll_status(self) -> None:
+        status = await self._get_status()
         healthy = status is not None and status.leader != 0
         self._learner = status is not None and status.is_learner
         self._misses = 0 if healthy else self._misses + 1
@@ -62,7 +62,7 @@ class Leadership(Admission):
             for call in streams:
                 call.cancel(NoLeaderError())
 
-    async def _status(self) -> StoreStatus | None:
+    async def _get_status(self) -> StoreStatus | None:
         """Returns the store's status, or None if no member is running."""
         try:
             return await self._store.status()
@@ -71,29 +71,29 @@ class Leadership(Admission):
 
     # ---- Admission
 
-    def needs_check(self, head: Head) -> bool:
+    def needs_check(self, head: RequestHead) -> bool:
         return self._learner or _REQUIRE_LEADER in head.metadata
 
-    async def check(self, head: Head, endpoint: Endpoint, request: Message | None) -> None:
-        if self._learner and not _is_for_learners(endpoint, request):
-            status = await self._status()
+    async def check(self, head: RequestHead, endpoint: Endpoint, request: Message | None) -> None:
+        if self._learner and not _is_allowed_on_learner(endpoint, request):
+            status = await self._get_status()
             self._learner = status is None or status.is_learner  # the learner may have been promoted
             if self._learner:
                 raise LearnerError
         if head.metadata.get(_REQUIRE_LEADER) == "true":
-            status = await self._status()
+            status = await self._get_status()
             if status is None or not status.leader:
                 raise NoLeaderError
 
-    def streaming(self, call: StreamingCall) -> None:
+    def on_stream_started(self, call: StreamingCall) -> None:
         if call.head.metadata.get(_REQUIRE_LEADER) == "true":
             self._streams[call] = None
 
-    def over(self, call: StreamingCall) -> None:
+    def on_stream_ended(self, call: StreamingCall) -> None:
         self._streams.pop(call, None)
 
 
-def _is_for_learners(endpoint: Endpoint, request: Message | None) -> bool:
+def _is_allowed_on_learner(endpoint: Endpoint, request: Message | None) -> bool:
     if isinstance(request, messages.RangeRequest):
         return request.serializable
     return endpoint.path in {"/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot"}

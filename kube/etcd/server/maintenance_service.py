@@ -4,7 +4,7 @@ import asyncio
 import re
 from typing import Final
 
-from kube.etcd.backup.file import backup_bytes, encode_backup
+from kube.etcd.backup.file import encode_backup, read_backup_size
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.service import Service
@@ -88,7 +88,7 @@ class MaintenanceService(Service):
         left = 0
         for piece in encode_backup(await self.store.state()):
             if piece:
-                left = (left or backup_bytes(piece)) - len(piece)
+                left = (left or read_backup_size(piece)) - len(piece)
                 await call.send(messages.SnapshotResponse(header=header, remaining_bytes=left, blob=piece))
             await asyncio.sleep(0)
 

@@ -6,21 +6,21 @@ from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import encode
 from kube.etcd.server.http2.stream import Stream
-from kube.etcd.server.page_router import Pages
+from kube.etcd.server.page_router import PageRouter
 
 
 class PageCall:
     """A stream receiver that responds with a page."""
 
-    def __init__(self, pages: Pages, connection: Connection, stream: Stream, target: str) -> None:
+    def __init__(self, pages: PageRouter, connection: Connection, stream: Stream, target: str) -> None:
         """``target`` must be a path that ``pages`` serves."""
         self._connection = connection
         self._stream = stream
         stream.receiver = self
-        self._task: asyncio.Task[None] = pages.tasks.start(self._answer(pages, target), name=target)
+        self._task: asyncio.Task[None] = pages.tasks.start(self._send_page(pages, target), name=target)
 
-    async def _answer(self, pages: Pages, target: str) -> None:
-        page = await pages.make(target)
+    async def _send_page(self, pages: PageRouter, target: str) -> None:
+        page = await pages.render_page(target)
         head = (
             (b":status", b"%d" % page.status.value),
             (b"content-type", page.content_type.encode()),
@@ -28,11 +28,11 @@ class PageCall:
         )
         self._connection.respond(self._stream, encode(head), page.body, b"")
 
-    def data(self, payload: bytes, *, ended: bool) -> None:
+    def on_data(self, payload: bytes, *, ended: bool) -> None:
         """Ignores the request body."""
 
-    def reset(self, code: ErrorCode) -> None:  # noqa: ARG002  # the reason does not matter
+    def on_reset(self, code: ErrorCode) -> None:  # noqa: ARG002  # the reason does not matter
         self._task.cancel()
 
-    def drained(self) -> None:
+    def on_drained(self) -> None:
         """Does nothing, because a page is sent in one piece."""

@@ -12,25 +12,25 @@ Query = Mapping[str, list[str]]
 MakePage = Callable[[Query], Awaitable[Page]]
 
 
-class Pages(NamedTuple):
+class PageRouter(NamedTuple):
     by_path: Mapping[str, MakePage]
     tasks: TaskOwner
 
-    def has(self, target: str) -> bool:
+    def has_page(self, target: str) -> bool:
         """Returns whether a page exists for ``target``, a path with an optional query string."""
         return target.partition("?")[0] in self.by_path
 
-    async def make(self, target: str) -> Page:
+    async def render_page(self, target: str) -> Page:
         path, _, query = target.partition("?")
         return await self.by_path[path](parse_qs(query, keep_blank_values=True))
 
-    def answer(self, method: str, target: str, reply: Reply) -> None:
+    def handle_request(self, method: str, target: str, reply: Reply) -> None:
         """Handles an HTTP/1 request from a ``PageProtocol``."""
 
         async def send() -> None:
-            reply(await self.make(target))
+            reply(await self.render_page(target))
 
-        if not self.has(target):
+        if not self.has_page(target):
             reply(error_page(HTTPStatus.NOT_FOUND))
         elif method not in {"GET", "HEAD"}:
             reply(error_page(HTTPStatus.METHOD_NOT_ALLOWED))

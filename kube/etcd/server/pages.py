@@ -61,17 +61,17 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
 """The exported metrics as (etcd's name, type, help text, getter)."""
 
 
-def pages(store: LocalStore) -> dict[str, MakePage]:
-    return {**health_pages(store), "/version": _version, "/metrics": partial(_metrics, store)}
+def build_page_handlers(store: LocalStore) -> dict[str, MakePage]:
+    return {**health_pages(store), "/version": _serve_version, "/metrics": partial(_serve_metrics, store)}
 
 
-async def _version(_: Query) -> Page:
+async def _serve_version(_: Query) -> Page:
     cluster = ".".join([*SERVER_VERSION.split(".")[:2], "0"])
     versions = {"etcdserver": SERVER_VERSION, "etcdcluster": cluster}
     return Page(HTTPStatus.OK, JSON, json.dumps(versions, separators=(",", ":")).encode())
 
 
-async def _metrics(store: LocalStore, _: Query) -> Page:
+async def _serve_metrics(store: LocalStore, _: Query) -> Page:
     try:
         status = await store.status()
     except StoreError as error:
@@ -81,11 +81,13 @@ async def _metrics(store: LocalStore, _: Query) -> Page:
         for name, kind, text, read in _METRICS
     ]
     return Page(
-        HTTPStatus.OK, "text/plain; version=0.0.4; charset=utf-8", "".join([*lines, *_process()]).encode()
+        HTTPStatus.OK,
+        "text/plain; version=0.0.4; charset=utf-8",
+        "".join([*lines, *_process_metrics()]).encode(),
     )
 
 
-def _process() -> list[str]:
+def _process_metrics() -> list[str]:
     """Returns the resident memory metric, which ``etcdctl check datascale`` reads. The result is empty
     without /proc.
     """

@@ -13,7 +13,7 @@ from kube.base.wire.pages import PageProtocol
 from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.http2.connection import Connection, Limits
 from kube.etcd.server.http2.frames import PREFACE
-from kube.etcd.server.page_router import Pages
+from kube.etcd.server.page_router import PageRouter
 
 _HTTP1_METHODS: Final = (b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI")
 
@@ -26,7 +26,7 @@ class ServerProtocol(asyncio.Protocol):
     def __init__(
         self,
         dispatcher: Dispatcher | None,
-        pages: Pages,
+        pages: PageRouter,
         limits: Limits,
         came: Callable[["ServerProtocol"], None],
         gone: Callable[["ServerProtocol"], None],
@@ -36,8 +36,8 @@ class ServerProtocol(asyncio.Protocol):
         self._dispatcher = dispatcher
         self._pages = pages
         self._limits = limits
-        self._came = came
-        self._gone = gone
+        self._on_connect = came
+        self._on_disconnect = gone
         self._transport: asyncio.Transport | None = None
         self._http2: Connection | None = None
         self._http1: PageProtocol | None = None
@@ -53,7 +53,7 @@ class ServerProtocol(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)  # uvloop's transports don't subclass it
-        self._came(self)
+        self._on_connect(self)
         socket: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
         if socket is not None and socket.selected_alpn_protocol() == "h2":
             self._start_http2()
@@ -67,7 +67,7 @@ class ServerProtocol(asyncio.Protocol):
         elif self._http1 is not None:
             self._http1.data_received(data)
         else:
-            self._choose(self._first + data)
+            self._detect_protocol(self._first + data)
 
     def eof_received(self) -> bool:
         return False
@@ -75,13 +75,13 @@ class ServerProtocol(asyncio.Protocol):
     def pause_writing(self) -> None:
         """Stops sending and reading, because the client is reading too slowly."""
         if self._http2 is not None:
-            self._http2.pause()
+            self._http2.pause_writing()
         if self._transport is not None and not self._transport.is_closing():
             self._transport.pause_reading()
 
     def resume_writing(self) -> None:
         if self._http2 is not None:
-            self._http2.resume()
+            self._http2.resume_writing()
             self._flush()
         if self._transport is not None and not self._transport.is_closing():
             self._transport.resume_reading()
@@ -90,16 +90,16 @@ class ServerProtocol(asyncio.Protocol):
         if self._flushing is not None:
             self._flushing.cancel()
         if self._http2 is not None:
-            self._http2.lost()
+            self._http2.on_transport_lost()
         if self._http1 is not None:
             self._http1.connection_lost(exc)
         self._transport = None
-        self._gone(self)
+        self._on_disconnect(self)
 
     # ---- methods for the server
 
     @property
-    def greeted(self) -> bool:
+    def has_http2_preface(self) -> bool:
         """Whether the client has completed the HTTP/2 preface. HTTP/1 connections close after their first response."""
         return self._http2 is not None and self._http2.greeted
 
@@ -125,14 +125,14 @@ class ServerProtocol(asyncio.Protocol):
 
     # ---- internals
 
-    def _choose(self, data: bytes) -> None:
+    def _detect_protocol(self, data: bytes) -> None:
         assert self._transport is not None
         if len(data) < 4:
             self._first = data
             return
         self._first = b""
         if data[:4] in _HTTP1_METHODS or self._dispatcher is None:
-            self._http1 = PageProtocol(self._pages.answer)
+            self._http1 = PageProtocol(self._pages.handle_request)
             self._http1.connection_made(self._transport)
             self._http1.data_received(data)
         elif data[:4] == PREFACE[:4]:
@@ -144,12 +144,12 @@ class ServerProtocol(asyncio.Protocol):
     def _start_http2(self) -> Connection:
         if self._dispatcher is None:
             raise RuntimeError("this port serves only HTTP/1")
-        connection = self._http2 = Connection(self._wake, self._loop.time, self._limits)
-        connection.opened = self._dispatcher.opened(connection)
+        connection = self._http2 = Connection(self._schedule_flush, self._loop.time, self._limits)
+        connection.opened = self._dispatcher.make_stream_handler(connection)
         connection.start()
         return connection
 
-    def _wake(self) -> None:
+    def _schedule_flush(self) -> None:
         """Schedules a flush, so that all output from this loop iteration is written together."""
         if self._flushing is None:
             self._flushing = self._loop.call_soon(self._flush)
@@ -165,6 +165,6 @@ class ServerProtocol(asyncio.Protocol):
         if output:
             connection.output = []
             transport.write(output[0] if len(output) == 1 else b"".join(output))
-            connection.let_next()
+            connection.wake_next_waiter()
         if connection.closed:
             transport.close()

@@ -22,13 +22,13 @@ from kube.etcd.server.concurrency_service import ElectionService, LockService
 from kube.etcd.server.health_service import HealthService
 from kube.etcd.server.http2.connection import Limits
 from kube.etcd.server.kv_service import KVService
-from kube.etcd.server.leadership import Leadership
+from kube.etcd.server.leadership import LeadershipMonitor
 from kube.etcd.server.lease_service import LeaseService
 from kube.etcd.server.maintenance_service import MaintenanceService
-from kube.etcd.server.page_router import Pages
-from kube.etcd.server.pages import pages
+from kube.etcd.server.page_router import PageRouter
+from kube.etcd.server.pages import build_page_handlers
 from kube.etcd.server.protocol import ServerProtocol
-from kube.etcd.server.service import endpoints_of
+from kube.etcd.server.service import collect_endpoints
 from kube.etcd.server.unix_socket import UnixAcceptor
 from kube.etcd.server.watch_service import WatchService
 from kube.store.errors import StoppedError
@@ -37,7 +37,7 @@ from kube.store.local import LocalStore
 
 GRPC_OVERHEAD: Final = 512 * 1024
 """How many bytes a gRPC message may exceed the request size limit by (etcd's grpcOverheadBytes)."""
-GREETING_SECONDS: Final = 120.0
+PREFACE_TIMEOUT: Final = 120.0
 """How long a client has to send the HTTP/2 preface (grpc-go's connection timeout). Without it, silent clients
 would hold sockets for hours.
 """
@@ -69,7 +69,7 @@ class EtcdServer:
         self._clock = clock
         self._config = config
         self._tasks = TaskOwner("etcd")
-        leadership = Leadership(store, clock)
+        leadership = LeadershipMonitor(store, clock)
         services = [
             KVService(store, config.max_txn_ops),
             WatchService(store),
@@ -79,11 +79,11 @@ class EtcdServer:
             AuthService(store),
             LockService(store),
             ElectionService(store),
-            HealthService(store, lambda: leadership.healthy, leadership.changed),
+            HealthService(store, lambda: leadership.healthy, leadership.health_changed_future),
         ]
-        self._pages = Pages(pages(store), self._tasks)
+        self._pages = PageRouter(build_page_handlers(store), self._tasks)
         self._dispatcher = Dispatcher(
-            endpoints_of(services),
+            collect_endpoints(services),
             self._tasks,
             leadership,
             config.max_request_bytes + GRPC_OVERHEAD,
@@ -93,7 +93,7 @@ class EtcdServer:
         self._connections: dict[ServerProtocol, None] = {}
         self._empty = asyncio.Event()
         self._empty.set()
-        self._tasks.start(leadership.watch(), name="leadership")
+        self._tasks.start(leadership.poll_forever(), name="leadership")
         self._tasks.start(self._keep_alive(), name="keepalive")
 
     async def listen(
@@ -102,7 +102,7 @@ class EtcdServer:
         """Serves gRPC and the HTTP pages, or with ``pages_alone`` only the pages (etcd's
         --listen-metrics-urls). Port 0 picks a free port. Returns the bound host and port. Raises OSError.
         """
-        acceptor = Acceptor(self._protocols(tls, pages_alone=pages_alone), tls)
+        acceptor = Acceptor(self._protocol_factory(tls, pages_alone=pages_alone), tls)
         await acceptor.listen(host, port)
         self._acceptors.append(acceptor)
         return acceptor.address
@@ -111,27 +111,31 @@ class EtcdServer:
         self, path: Path, tls: ssl.SSLContext | None = None, *, pages_alone: bool = False
     ) -> None:
         """Creates a Unix socket at ``path`` and serves on it. Raises OSError."""
-        acceptor = UnixAcceptor(self._protocols(tls, pages_alone=pages_alone), tls)
+        acceptor = UnixAcceptor(self._protocol_factory(tls, pages_alone=pages_alone), tls)
         await acceptor.listen_at(path)
         self._acceptors.append(acceptor)
 
     def serve(self, listening: socket.socket) -> None:
         """Serves without TLS on a socket that is already listening. The server takes ownership of the socket."""
-        self._acceptors.append(Acceptor(self._protocols(None, pages_alone=False)))
+        self._acceptors.append(Acceptor(self._protocol_factory(None, pages_alone=False)))
         self._acceptors[-1].serve(listening)
 
-    def _protocols(self, tls: ssl.SSLContext | None, *, pages_alone: bool) -> Callable[[], ServerProtocol]:
+    def _protocol_factory(
+        self, tls: ssl.SSLContext | None, *, pages_alone: bool
+    ) -> Callable[[], ServerProtocol]:
         """Returns the protocol factory for a listener."""
         dispatcher = None if pages_alone else self._dispatcher
         if tls is not None and not pages_alone:
             tls.set_alpn_protocols(["h2", "http/1.1"])
-        return lambda: ServerProtocol(dispatcher, self._pages, self._config.limits, self._came, self._gone)
+        return lambda: ServerProtocol(
+            dispatcher, self._pages, self._config.limits, self._on_connect, self._on_disconnect
+        )
 
-    def _came(self, protocol: ServerProtocol) -> None:
+    def _on_connect(self, protocol: ServerProtocol) -> None:
         self._connections[protocol] = None
         self._empty.clear()
 
-    def _gone(self, protocol: ServerProtocol) -> None:
+    def _on_disconnect(self, protocol: ServerProtocol) -> None:
         self._connections.pop(protocol, None)
         if not self._connections:
             self._empty.set()
@@ -143,7 +147,7 @@ class EtcdServer:
             await self._clock.sleep(config.keepalive_timeout)
             now = loop.time()
             for protocol in tuple(self._connections):
-                if (not protocol.greeted and now - protocol.since >= GREETING_SECONDS) or (
+                if (not protocol.has_http2_preface and now - protocol.since >= PREFACE_TIMEOUT) or (
                     protocol.pinged is not None and now - protocol.pinged >= config.keepalive_timeout
                 ):
                     protocol.abort()

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, ClassVar, Final
 
 from kube.etcd.protobuf import messages
-from kube.etcd.protobuf.descriptors import methods
+from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.etcd.server.calls import Endpoint
 from kube.store.local import LocalStore
 
@@ -34,7 +34,7 @@ class Service:
                 self.handler(row.name),
                 is_streaming=row.streams_requests or row.streams_responses,
             )
-            for row in methods().values()
+            for row in methods_by_path().values()
             if row.service == self.name
         }
 
@@ -52,5 +52,5 @@ class Service:
         return self.header((await self.store.status()).revision)
 
 
-def endpoints_of(services: Iterable[Service]) -> dict[str, Endpoint]:
+def collect_endpoints(services: Iterable[Service]) -> dict[str, Endpoint]:
     return {path: each for service in services for path, each in service.endpoints().items()}

@@ -16,12 +16,12 @@ class RpcError(Exception):
         self.message = message
 
 
-def status_of(error: StoreError | RpcError) -> tuple[Code, str]:
+def to_grpc_status(error: StoreError | RpcError) -> tuple[Code, str]:
     """Returns the status code and message by which etcd clients recognize the error."""
     return error.code, error.message
 
 
-def percent_encoded(message: str) -> bytes:
+def percent_encode(message: str) -> bytes:
     """Percent-encodes a message for the grpc-message trailer: percent signs and bytes outside of printable
     ASCII are escaped.
     """

@@ -18,8 +18,8 @@ class UnixAcceptor(Acceptor):
         """Listens at ``path``, replacing a stale socket file. Raises OSError if the socket is in use or the
         file is not a socket.
         """
-        _make_way(path)
-        self.serve(_listening(path))
+        _remove_stale_socket(path)
+        self.serve(_create_listening_socket(path))
         self._path = path
 
     async def aclose(self) -> None:
@@ -30,7 +30,7 @@ class UnixAcceptor(Acceptor):
         await super().aclose()
 
 
-def _listening(path: Path) -> socket.socket:
+def _create_listening_socket(path: Path) -> socket.socket:
     if sys.platform != "win32":
         made = socket.socket(socket.AF_UNIX)
         try:
@@ -43,7 +43,7 @@ def _listening(path: Path) -> socket.socket:
     raise OSError("Unix sockets are not supported on Windows")
 
 
-def _make_way(path: Path) -> None:
+def _remove_stale_socket(path: Path) -> None:
     try:
         is_socket = stat.S_ISSOCK(path.stat().st_mode)
     except FileNotFoundError:

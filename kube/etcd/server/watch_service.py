@@ -16,7 +16,7 @@ from kube.base.cache import LruCache
 from kube.base.tasks import TaskOwner
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
-from kube.etcd.server.convert import key_value
+from kube.etcd.server.convert import to_key_value_message
 from kube.etcd.server.service import Service
 from kube.store.errors import CompactedError, SlowWatcherError, StoppedError, StoreError
 from kube.store.kv import ALL_KEYS_END, Event, EventType, WatchBatch, WatchFilter, WatchStream
@@ -55,12 +55,12 @@ def event_message(event: Event, *, prev_kv: bool) -> messages.Event:
         type=event.type,
         kv=messages.KeyValue(key=event.kv.key, mod_revision=event.kv.mod_revision)
         if event.type is EventType.DELETE
-        else key_value(event.kv),
-        prev_kv=None if prev is None else key_value(prev),
+        else to_key_value_message(event.kv),
+        prev_kv=None if prev is None else to_key_value_message(prev),
     )
 
 
-class Encoder:
+class EventEncoder:
     """Encodes the ``events`` field of a WatchResponse. Watches on the same range share a batch, which is
     encoded only once.
     """
@@ -88,13 +88,13 @@ def encode_events(events: Sequence[Event], *, prev_kv: bool) -> bytes:
     ).SerializeToString()
 
 
-def weight(event: Event, *, prev_kv: bool) -> int:
+def estimate_event_size(event: Event, *, prev_kv: bool) -> int:
     """Returns the approximate size in bytes of an event in a response."""
     prev = event.prev_kv if prev_kv else None
     return 64 + len(event.kv.key) + len(event.kv.value) + (0 if prev is None else len(prev.value))
 
 
-def portions(
+def split_into_batches(
     events: tuple[Event, ...],
     most: int = _RESPONSE_EVENTS,
     most_bytes: int = _RESPONSE_BYTES,
@@ -109,16 +109,16 @@ def portions(
     found: list[tuple[Event, ...]] = []
     start = size = revision = 0
     for index, event in enumerate(events):
-        size += weight(event, prev_kv=prev_kv)
+        size += estimate_event_size(event, prev_kv=prev_kv)
         is_full = index - start >= most or size > most_bytes
         if is_full and index > start and event.kv.mod_revision != revision:
             found.append(events[start:index])
-            start, size = index, weight(event, prev_kv=prev_kv)
+            start, size = index, estimate_event_size(event, prev_kv=prev_kv)
         revision = event.kv.mod_revision
     return [*found, events[start:] if start else events]
 
 
-def fragments(events: tuple[Event, ...], most: int, *, prev_kv: bool) -> list[bytes]:
+def encode_fragments(events: tuple[Event, ...], most: int, *, prev_kv: bool) -> list[bytes]:
     """Encodes events into fragments of at most ``most`` bytes. A single event may be larger."""
     pieces: list[bytes] = []
     piece = b""
@@ -136,7 +136,7 @@ def watched_range(request: messages.WatchCreateRequest) -> tuple[bytes, bytes]:
     return request.key or b"\0", request.range_end
 
 
-def refusal_of(request: messages.WatchCreateRequest, taken: dict[int, "StreamedWatch"]) -> str:
+def validate_create_request(request: messages.WatchCreateRequest, taken: dict[int, "StreamedWatch"]) -> str:
     """Returns etcd's message for why the watch is rejected, or an empty string."""
     key, end = watched_range(request)
     if end and end != ALL_KEYS_END and key >= end:
@@ -166,7 +166,7 @@ class StreamedWatch:
         """The revision to resubscribe from once ``pending`` has drained, or 0 while the watch is subscribed."""
         self.registered: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    def leave(self) -> None:
+    def unsubscribe(self) -> None:
         """Unsubscribes from the store, so that no more events arrive."""
         if self.subscribing is not None:
             self.subscribing.cancel()
@@ -174,7 +174,7 @@ class StreamedWatch:
             self.handle.cancel()
             self.handle = None
 
-    def register(self) -> None:
+    def mark_registered(self) -> None:
         if not self.registered.done():
             self.registered.set_result(None)
 
@@ -182,7 +182,9 @@ class StreamedWatch:
 class WatchSession:
     """The watches of one stream."""
 
-    def __init__(self, store: LocalStore, service: Service, call: StreamingCall, encoder: Encoder) -> None:
+    def __init__(
+        self, store: LocalStore, service: Service, call: StreamingCall, encoder: EventEncoder
+    ) -> None:
         self._store = store
         self._service = service
         self._call = call
@@ -207,16 +209,16 @@ class WatchSession:
 
     async def run(self) -> None:
         """Serves the stream until the client closes it. An exception ends all of its watches."""
-        self._tasks.start(self._write(), name="write")
+        self._tasks.start(self._run_writer(), name="write")
         try:
             async for request in self._call:
-                await self._handle(request)
+                await self._handle_request(request)
                 while len(self._control) > _MAX_CONTROL:
                     self._control_room = asyncio.get_running_loop().create_future()
                     await self._control_room
         finally:
             for watch in self._watches.values():
-                watch.leave()
+                watch.unsubscribe()
             await self._tasks.aclose()
 
     def _task_failed(self, _task: "asyncio.Task[None]", error: BaseException) -> None:
@@ -225,68 +227,68 @@ class WatchSession:
 
     # ---- requests
 
-    async def _handle(self, request: messages.WatchRequest) -> None:
+    async def _handle_request(self, request: messages.WatchRequest) -> None:
         match request.WhichOneof("request_union"):
             case "create_request":
-                await self._create(request.create_request)
+                await self._create_watch(request.create_request)
             case "cancel_request":
                 watch = self._watches.get(request.cancel_request.watch_id)
                 if watch is not None:
-                    self._drop(watch)
-                    self._say(await self._answer(watch.id, canceled=True))
+                    self._remove_watch(watch)
+                    self._queue_control_response(await self._build_control_response(watch.id, canceled=True))
             case "progress_request":
                 if not self._watches:
-                    self._say(await self._answer(NO_WATCH))
+                    self._queue_control_response(await self._build_control_response(NO_WATCH))
                 self._request_progress()
             case None:
                 """Unknown requests are ignored, as in etcd."""
 
-    async def _answer(
+    async def _build_control_response(
         self, watch: int, *, created: bool = False, canceled: bool = False
     ) -> messages.WatchResponse:
         header = await self._service.current_header()
         return messages.WatchResponse(header=header, watch_id=watch, created=created, canceled=canceled)
 
-    async def _create(self, request: messages.WatchCreateRequest) -> None:
-        refusal = refusal_of(request, self._watches)
+    async def _create_watch(self, request: messages.WatchCreateRequest) -> None:
+        refusal = validate_create_request(request, self._watches)
         if refusal:
-            response = await self._answer(NO_WATCH, created=True, canceled=True)
+            response = await self._build_control_response(NO_WATCH, created=True, canceled=True)
             response.cancel_reason = refusal
-            self._say(response)
+            self._queue_control_response(response)
             return
-        watch = StreamedWatch(request.watch_id or self._free_id(), request)
+        watch = StreamedWatch(request.watch_id or self._allocate_watch_id(), request)
         self._watches[watch.id] = watch
         self._subscribe(watch, request.start_revision)
         await watch.registered
         watch.announced = True
-        self._say(await self._answer(watch.id, created=True))
-        self._offer(watch)
+        self._queue_control_response(await self._build_control_response(watch.id, created=True))
+        self._mark_ready(watch)
 
-    def _free_id(self) -> int:
+    def _allocate_watch_id(self) -> int:
         while self._next_id in self._watches:
             self._next_id += 1
         self._next_id += 1
         return self._next_id - 1
 
-    def _drop(self, watch: StreamedWatch) -> None:
-        watch.leave()
+    def _remove_watch(self, watch: StreamedWatch) -> None:
+        watch.unsubscribe()
         self._watches.pop(watch.id, None)
         self._ready.pop(watch, None)
         for batch, size in watch.pending:
-            self._unqueued(batch, size)
+            self._account_dequeued(batch, size)
         watch.pending.clear()
         if self._progress_of.pop(watch, self) is None:
-            self._progress_answered()
+            self._on_progress_reported()
 
     # ---- store subscriptions
 
     def _subscribe(self, watch: StreamedWatch, start_revision: int) -> None:
         watch.resume_revision = 0
         watch.subscribing = self._tasks.start(
-            self._watch(watch, start_revision), name=f"subscribe-{watch.id}"
+            self._open_store_watch(watch, start_revision), name=f"subscribe-{watch.id}"
         )
 
-    async def _watch(self, watch: StreamedWatch, start_revision: int) -> None:
+    async def _open_store_watch(self, watch: StreamedWatch, start_revision: int) -> None:
         """Subscribes a watch to the store. If its queue fills at the very end of the history replay, the sink
         is too late to cancel this task, so the subscription is cancelled here.
         """
@@ -297,7 +299,7 @@ class WatchSession:
             prev_kv=watch.prev_kv,
             progress_notify=watch.progress_notify,
             filters=watch.filters,
-            sink=lambda batch: self._receive(watch, batch),
+            sink=lambda batch: self._receive_batch(watch, batch),
             patient=True,
         )
         if watch.resume_revision:
@@ -305,50 +307,50 @@ class WatchSession:
             return
         watch.handle = handle
         watch.subscribing = None
-        watch.register()
+        watch.mark_registered()
         if watch in self._progress_of:
             watch.handle.request_progress()
 
-    def _receive(self, watch: StreamedWatch, batch: WatchBatch) -> None:
+    def _receive_batch(self, watch: StreamedWatch, batch: WatchBatch) -> None:
         """Queues a batch from the store. This is the watch's sink and must not block."""
         if watch.resume_revision or self._watches.get(watch.id) is not watch:
             return  # the watch is unsubscribing and will replay this batch
         error = batch.error
         if isinstance(error, SlowWatcherError):
             watch.resume_revision = error.resume_revision
-        size = self._weight(watch, batch)
+        size = self._batch_size(watch, batch)
         if batch.events and self._pending and self._is_full(batch, size):
             watch.resume_revision = batch.events[0].kv.mod_revision
         if watch.resume_revision:
-            watch.leave()
-            watch.register()
-            self._offer(watch)
+            watch.unsubscribe()
+            watch.mark_registered()
+            self._mark_ready(watch)
             return
         watch.revision = batch.revision
         if not batch.events and error is None and self._progress_of.pop(watch, self) is None:
-            self._progress_answered()
+            self._on_progress_reported()
             return
         watch.pending.append((batch, size))
         self._pending += len(batch.events)
         self._pending_bytes += size
-        watch.register()
-        self._offer(watch)
+        watch.mark_registered()
+        self._mark_ready(watch)
 
     def _is_full(self, batch: WatchBatch, size: int) -> bool:
         return (
             self._pending + len(batch.events) > MAX_PENDING or self._pending_bytes + size > MAX_PENDING_BYTES
         )
 
-    def _weight(self, watch: StreamedWatch, batch: WatchBatch) -> int:
+    def _batch_size(self, watch: StreamedWatch, batch: WatchBatch) -> int:
         """Returns a batch's size in bytes, computed once for all watches that receive it."""
         known, prev_kv, size = self._weighed
         if known is not batch or prev_kv is not watch.prev_kv:
             prev_kv = watch.prev_kv
-            size = sum([weight(event, prev_kv=prev_kv) for event in batch.events])
+            size = sum([estimate_event_size(event, prev_kv=prev_kv) for event in batch.events])
             self._weighed = (batch, prev_kv, size)
         return size
 
-    def _unqueued(self, batch: WatchBatch, size: int) -> None:
+    def _account_dequeued(self, batch: WatchBatch, size: int) -> None:
         self._pending -= len(batch.events)
         self._pending_bytes -= size
 
@@ -363,12 +365,12 @@ class WatchSession:
             if watch.handle is not None:
                 watch.handle.request_progress()
 
-    def _progress_answered(self) -> None:
+    def _on_progress_reported(self) -> None:
         if not self._progress_of and self._watches:
             self._progress_wanted = True
-            self._wake()
+            self._wake_writer()
 
-    def _progress_made(self) -> int:
+    def _take_progress_revision(self) -> int:
         """Returns the revision that every watch will have reached once the current queues are written, or 0
         if progress is not wanted or not known.
         """
@@ -382,25 +384,25 @@ class WatchSession:
 
     # ---- the writer
 
-    def _say(self, response: messages.WatchResponse) -> None:
+    def _queue_control_response(self, response: messages.WatchResponse) -> None:
         self._control.append(response)
-        self._wake()
+        self._wake_writer()
 
-    def _offer(self, watch: StreamedWatch) -> None:
+    def _mark_ready(self, watch: StreamedWatch) -> None:
         if watch.announced:
             self._ready[watch] = None
-            self._wake()
+            self._wake_writer()
 
-    def _wake(self) -> None:
+    def _wake_writer(self) -> None:
         if self._work is not None and not self._work.done():
             self._work.set_result(None)
 
-    async def _write(self) -> None:
+    async def _run_writer(self) -> None:
         while True:
             # Batches that arrive during this round go into the next round, and are not covered by this
             # round's progress notification.
             round_, self._ready = self._ready, {}
-            progress = self._progress_made()
+            progress = self._take_progress_revision()
             while self._control:
                 await self._call.send(self._control.popleft())
             if self._control_room is not None and not self._control_room.done():
@@ -420,11 +422,11 @@ class WatchSession:
             if self._watches.get(watch.id) is not watch:
                 return
             batch, size = watch.pending.popleft()
-            self._unqueued(batch, size)
+            self._account_dequeued(batch, size)
             if batch.error is not None:
-                await self._end(watch, batch.error)
+                await self._send_cancellation(watch, batch.error)
             elif not batch.events:
-                self._call.write(self._response(watch, batch.revision, b""))
+                self._call.write(self._encode_response(watch, batch.revision, b""))
                 await self._call.drain()
             else:
                 await self._write_events(watch, batch)
@@ -432,21 +434,21 @@ class WatchSession:
             self._subscribe(watch, watch.resume_revision)
 
     async def _write_events(self, watch: StreamedWatch, batch: WatchBatch) -> None:
-        for events in portions(batch.events, prev_kv=watch.prev_kv):
+        for events in split_into_batches(batch.events, prev_kv=watch.prev_kv):
             if self._watches.get(watch.id) is not watch:
                 return
             revision = batch.revision if events[-1] is batch.events[-1] else events[-1].kv.mod_revision
             encoded = self._encoder.encode(events, prev_kv=watch.prev_kv)
             if watch.fragment and len(encoded) > FRAGMENT_BYTES:
-                pieces = fragments(events, FRAGMENT_BYTES, prev_kv=watch.prev_kv)
+                pieces = encode_fragments(events, FRAGMENT_BYTES, prev_kv=watch.prev_kv)
                 for piece in pieces[:-1]:
-                    self._call.write(self._response(watch, revision, piece, fragment=True))
+                    self._call.write(self._encode_response(watch, revision, piece, fragment=True))
                     await self._call.drain()
                 encoded = pieces[-1]
-            self._call.write(self._response(watch, revision, encoded))
+            self._call.write(self._encode_response(watch, revision, encoded))
             await self._call.drain()
 
-    def _response(
+    def _encode_response(
         self, watch: StreamedWatch, revision: int, events: bytes, *, fragment: bool = False
     ) -> bytes:
         """Builds a response by concatenating encoded fields, which protobuf allows in any order."""
@@ -457,12 +459,12 @@ class WatchSession:
             self._header = (revision, term, header)
         return b"".join((header, watch.head, _FRAGMENT if fragment else b"", events))
 
-    async def _end(self, watch: StreamedWatch, error: StoreError) -> None:
+    async def _send_cancellation(self, watch: StreamedWatch, error: StoreError) -> None:
         """Reports that the store has ended a watch. Re-raises errors that affect the whole stream."""
         if isinstance(error, StoppedError):
             raise error
-        self._drop(watch)
-        response = await self._answer(watch.id, canceled=True)
+        self._remove_watch(watch)
+        response = await self._build_control_response(watch.id, canceled=True)
         if isinstance(error, CompactedError):
             response.compact_revision = error.compact_revision
         else:
@@ -475,7 +477,7 @@ class WatchService(Service):
 
     def __init__(self, store: LocalStore) -> None:
         super().__init__(store)
-        self._encoder = Encoder()
+        self._encoder = EventEncoder()
 
     async def watch(self, call: StreamingCall) -> None:
         await WatchSession(self.store, self, call, self._encoder).run()

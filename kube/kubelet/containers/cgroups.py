@@ -27,14 +27,16 @@ class Cgroups:
         hierarchy. Raises OSError.
         """
         if self.is_unified:
-            self._enable(path)
-        for name, value in (_unified if self.is_unified else _by_controller)(resources).items():
+            self._enable_controllers(path)
+        for name, value in (_cgroup_v2_settings if self.is_unified else _cgroup_v1_settings)(
+            resources
+        ).items():
             controller, _, _ = name.partition(".")
             folder = self._mount / ("" if self.is_unified else controller) / path.lstrip("/")
             folder.mkdir(parents=True, exist_ok=True)
             (folder / name).write_text(value)
 
-    def _enable(self, path: str) -> None:
+    def _enable_controllers(self, path: str) -> None:
         """Enables the controllers in every ancestor of ``path``, as cgroup v2 requires."""
         folder = self._mount
         for part in Path(path.lstrip("/")).parts:
@@ -46,19 +48,19 @@ class Cgroups:
 
     def remove(self, path: str) -> None:
         """Removes a cgroup and its descendants, except those that still have processes."""
-        for hierarchy in self._hierarchies():
+        for hierarchy in self._hierarchy_roots():
             for folder, _, _ in os.walk(hierarchy / path.lstrip("/"), topdown=False):
                 with suppress(OSError):
                     Path(folder).rmdir()
 
-    def _hierarchies(self) -> Iterator[Path]:
+    def _hierarchy_roots(self) -> Iterator[Path]:
         if self.is_unified:
             yield self._mount
         else:
             yield from (each for each in self._mount.iterdir() if each.is_dir() and not each.is_symlink())
 
 
-def _by_controller(resources: LinuxContainerResources) -> Mapping[str, str]:
+def _cgroup_v1_settings(resources: LinuxContainerResources) -> Mapping[str, str]:
     return {
         "cpu.shares": str(resources.cpu_shares or MIN_SHARES),
         "cpu.cfs_period_us": str(resources.cpu_period or 100_000),
@@ -67,7 +69,7 @@ def _by_controller(resources: LinuxContainerResources) -> Mapping[str, str]:
     }
 
 
-def _unified(resources: LinuxContainerResources) -> Mapping[str, str]:
+def _cgroup_v2_settings(resources: LinuxContainerResources) -> Mapping[str, str]:
     shares = resources.cpu_shares or MIN_SHARES
     weight = 1 + (shares - MIN_SHARES) * 9999 // (MAX_SHARES - MIN_SHARES)
     return {

@@ -19,7 +19,7 @@ _ENTRY: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
 _DEFAULTED: Final = ("cpu", "memory", "ephemeral-storage")
 
 
-class PodFacts(msgspec.Struct, frozen=True):
+class PodRuntimeInfo(msgspec.Struct, frozen=True):
     """A pod together with the values that only its node knows. ``allocatable`` holds the node's allocatable
     resources.
     """
@@ -32,7 +32,7 @@ class PodFacts(msgspec.Struct, frozen=True):
     """Whether the runtime supports recursive read-only mounts."""
 
 
-def field_value(facts: PodFacts, selector: ObjectFieldSelector) -> str:
+def resolve_field_ref(facts: PodRuntimeInfo, selector: ObjectFieldSelector) -> str:
     """Returns the value that a fieldRef selects. Raises ValueError for an unknown field."""
     pod, path = facts.pod, selector.field_path
     values = {
@@ -57,7 +57,7 @@ def field_value(facts: PodFacts, selector: ObjectFieldSelector) -> str:
     raise ValueError(f"unsupported fieldPath: {path}")
 
 
-def resource_value(facts: PodFacts, selector: ResourceFieldSelector, container: str) -> str:
+def resolve_resource_field_ref(facts: PodRuntimeInfo, selector: ResourceFieldSelector, container: str) -> str:
     """Returns the value of a resourceFieldRef in units of its divisor, rounded up. Raises ValueError for an
     unknown container.
     """
@@ -66,10 +66,10 @@ def resource_value(facts: PodFacts, selector: ResourceFieldSelector, container: 
     if found is None:
         raise ValueError(f"container {name} not found")
     divisor = parse_quantity(selector.divisor) or parse_quantity(Quantity("1"))
-    return str(-(-_amount(facts, found, selector.resource) // divisor))
+    return str(-(-_resource_amount(facts, found, selector.resource) // divisor))
 
 
-def _amount(facts: PodFacts, container: Container, resource: str) -> int:
+def _resource_amount(facts: PodRuntimeInfo, container: Container, resource: str) -> int:
     kind, _, name = resource.partition(".")
     resources = container.resources
     given = (resources.requests if kind == "requests" else resources.limits).get(name)
@@ -79,7 +79,7 @@ def _amount(facts: PodFacts, container: Container, resource: str) -> int:
     return amount
 
 
-def with_pod_limits(facts: PodFacts) -> PodFacts:
+def apply_pod_level_limits(facts: PodRuntimeInfo) -> PodRuntimeInfo:
     """Overrides the node's allocatable amounts with the pod-level limits. This applies to environment
     variables, but not to downward API volumes.
     """

@@ -9,8 +9,13 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Final
 
 from kube.api.types.core_v1 import ConfigMap, Container, EnvVarSource, FileKeySelector, Secret
-from kube.kubelet.containers.downward import PodFacts, field_value, resource_value, with_pod_limits
-from kube.kubelet.objects.data import read_variables
+from kube.kubelet.containers.downward import (
+    PodRuntimeInfo,
+    apply_pod_level_limits,
+    resolve_field_ref,
+    resolve_resource_field_ref,
+)
+from kube.kubelet.objects.data import read_string_data
 from kube.kubelet.objects.manager import ObjectReader
 
 _REFERENCE: Final = re.compile(r"\$(?:\$|\(([^)]*)\))")
@@ -19,23 +24,23 @@ FromFile = Callable[[FileKeySelector], Awaitable[str | None]]
 """Returns the value of a key in an env file in a volume, or None if it is optional and missing."""
 
 
-def expand(text: str, variables: Mapping[str, str]) -> str:
+def expand_variables(text: str, variables: Mapping[str, str]) -> str:
     """Replaces each ``$(NAME)`` with the variable's value, if the variable exists, and ``$$`` with a dollar sign."""
     return _REFERENCE.sub(lambda found: "$" if found[1] is None else variables.get(found[1], found[0]), text)
 
 
-def referenced(text: str) -> list[str]:
-    """Returns the variable names that ``expand`` would look up in ``text``."""
+def referenced_variables(text: str) -> list[str]:
+    """Returns the variable names that ``expand_variables`` would look up in ``text``."""
     return [found[1] for found in _REFERENCE.finditer(text) if found[1] is not None]
 
 
-def expanded(texts: Iterable[str], variables: Mapping[str, str]) -> tuple[str, ...]:
-    return tuple(expand(text, variables) for text in texts)
+def expand_all(texts: Iterable[str], variables: Mapping[str, str]) -> tuple[str, ...]:
+    return tuple(expand_variables(text, variables) for text in texts)
 
 
-async def variables_of(
+async def make_environment_variables(
     container: Container,
-    facts: PodFacts,
+    facts: PodRuntimeInfo,
     reader: ObjectReader,
     from_file: FromFile,
     services: Mapping[str, str],
@@ -49,30 +54,36 @@ async def variables_of(
         ref = source.config_map_ref or source.secret_ref
         if ref is not None:
             kind = ConfigMap if source.config_map_ref is not None else Secret
-            data = await read_variables(reader, kind, ref.name, facts.pod)
+            data = await read_string_data(reader, kind, ref.name, facts.pod)
             found |= {f"{source.prefix}{key}": value for key, value in data.items()}
     for variable in container.env:
         if variable.value or variable.value_from is None:
-            found[variable.name] = expand(variable.value, {**services, **found})
+            found[variable.name] = expand_variables(variable.value, {**services, **found})
             continue
-        value = await _value(variable.value_from, container, facts, reader, from_file)
+        value = await _resolve_value_from(variable.value_from, container, facts, reader, from_file)
         if value is not None:
             found[variable.name] = value
     return found
 
 
-async def _value(
-    source: EnvVarSource, container: Container, facts: PodFacts, reader: ObjectReader, from_file: FromFile
+async def _resolve_value_from(
+    source: EnvVarSource,
+    container: Container,
+    facts: PodRuntimeInfo,
+    reader: ObjectReader,
+    from_file: FromFile,
 ) -> str | None:
     """Returns None if the source is an optional key that does not exist."""
     if source.field_ref is not None:
-        return field_value(facts, source.field_ref)
+        return resolve_field_ref(facts, source.field_ref)
     if source.resource_field_ref is not None:
-        return resource_value(with_pod_limits(facts), source.resource_field_ref, container.name)
+        return resolve_resource_field_ref(
+            apply_pod_level_limits(facts), source.resource_field_ref, container.name
+        )
     if source.file_key_ref is not None:
         return await from_file(source.file_key_ref)
     ref = source.config_map_key_ref or source.secret_key_ref
     if ref is None:
         return None
     kind = ConfigMap if source.config_map_key_ref is not None else Secret
-    return (await read_variables(reader, kind, ref.name, facts.pod)).get(ref.key)
+    return (await read_string_data(reader, kind, ref.name, facts.pod)).get(ref.key)

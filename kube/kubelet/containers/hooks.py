@@ -10,7 +10,7 @@ from kube.cri.interface import RuntimeService, RuntimeServiceError
 from kube.cri.probes import http_get
 from kube.cri.streaming import StreamingService
 from kube.kubelet import events
-from kube.kubelet.containers.prober import port_number
+from kube.kubelet.containers.prober import resolve_named_port
 
 
 class HandlerRunner:
@@ -27,11 +27,11 @@ class HandlerRunner:
         """Runs a hook and returns its error message, or an empty string on success. The message may contain
         secrets, so put it in the pod's status and not in an event.
         """
-        who = f'for Container "{container.name}" in Pod "{events.full_name(pod)}" failed'
+        who = f'for Container "{container.name}" in Pod "{events.format_pod(pod)}" failed'
         if handler.sleep is not None:
             await self._sleep(handler.sleep.seconds)
         elif handler.http_get is not None:
-            action = port_number(handler.http_get, container)
+            action = resolve_named_port(handler.http_get, container)
             try:
                 await http_get(action, pod_ip, self._streams.dial, "lifecycle")
             except (OSError, ValueError, RuntimeServiceError) as error:

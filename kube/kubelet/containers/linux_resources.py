@@ -52,12 +52,12 @@ def container_resources(pod: Pod, container: Container, memory_capacity: int) ->
     """
     requests, limits = container.resources.requests, container.resources.limits
     of_pod: Mapping[str, Quantity] = {} if pod.spec.resources is None else pod.spec.resources.limits
-    cpu = _amount(limits, "cpu", _MILLI) or _amount(of_pod, "cpu", _MILLI)
+    cpu = _scaled_quantity(limits, "cpu", _MILLI) or _scaled_quantity(of_pod, "cpu", _MILLI)
     return LinuxContainerResources(
-        cpu_shares=cpu_shares(_amount(requests, "cpu", _MILLI) if "cpu" in requests else cpu),
+        cpu_shares=cpu_shares(_scaled_quantity(requests, "cpu", _MILLI) if "cpu" in requests else cpu),
         cpu_quota=cpu_quota(cpu),
         cpu_period=QUOTA_PERIOD,
-        memory_limit_in_bytes=_amount(limits, "memory") or _amount(of_pod, "memory"),
+        memory_limit_in_bytes=_scaled_quantity(limits, "memory") or _scaled_quantity(of_pod, "memory"),
         oom_score_adj=oom_score(pod, container, memory_capacity),
     )
 
@@ -99,9 +99,9 @@ def oom_score(pod: Pod, container: Container, memory_capacity: int) -> int:
         return GUARANTEED_OOM_SCORE if qos == "Guaranteed" else BEST_EFFORT_OOM_SCORE
     rest = _unassigned_memory(pod)
     capacity = max(memory_capacity, 1)
-    score = 1000 - 1000 * (_amount(container.resources.requests, "memory") + rest) // capacity
+    score = 1000 - 1000 * (_scaled_quantity(container.resources.requests, "memory") + rest) // capacity
     if is_sidecar(container) and any(each.name == container.name for each in pod.spec.init_containers):
-        least = min(_amount(each.resources.requests, "memory") for each in pod.spec.containers)
+        least = min(_scaled_quantity(each.resources.requests, "memory") for each in pod.spec.containers)
         score = min(score, 1000 - 1000 * (least + rest) // capacity)
     return min(max(score, 1000 + GUARANTEED_OOM_SCORE), BEST_EFFORT_OOM_SCORE - 1)
 
@@ -120,14 +120,14 @@ def _unassigned_memory(pod: Pod) -> int:
     spec = pod.spec
     if spec.resources is None or not is_pod_level_requests_set(spec):
         return 0
-    whole = _amount(spec.resources.requests, "memory")
+    whole = _scaled_quantity(spec.resources.requests, "memory")
     if not whole:
         return 0
     assigned = container_requests(spec).get("memory", 0) // _UNIT
     return (whole - assigned) // (len(spec.containers) + len(spec.init_containers))
 
 
-def _amount(quantities: Mapping[str, Quantity], name: str, unit: int = _UNIT) -> int:
+def _scaled_quantity(quantities: Mapping[str, Quantity], name: str, unit: int = _UNIT) -> int:
     """The quantity with this name in units of ``unit`` nanos, rounded up. A missing quantity counts as 0."""
     found = quantities.get(name)
     return 0 if found is None else -(-parse_quantity(found) // unit)

@@ -10,25 +10,25 @@ from typing import Final
 
 from kube.api.types.core_v1 import PodLogOptions
 from kube.apimachinery.time import micro_from_seconds, to_seconds
-from kube.cri.streaming import ContainerLog, LogLine, OpenLog
+from kube.cri.streaming import ClosableLog, ContainerLog, LogLine
 
-PIECE: Final = 64 * 1024
+CHUNK_SIZE: Final = 64 * 1024
 """The approximate number of bytes that ``read_log`` yields at a time."""
 
 
 async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes, None]:
     """Yields the log in chunks, then closes it. ``now`` is the wall-clock time that ``sinceSeconds`` is relative to."""
     try:
-        number = _first(log, options, now)
+        number = _first_line_number(log, options, now)
         left = options.limit_bytes
         is_new_line = True
         piece = bytearray()
         while True:
-            end = log.lines().stop
-            while number < end and len(piece) < PIECE:
-                line = log.line(number)
+            end = log.line_numbers().stop
+            while number < end and len(piece) < CHUNK_SIZE:
+                line = log.read_line(number)
                 if options.timestamps and is_new_line:
-                    piece += _timestamp(line)
+                    piece += _format_timestamp(line)
                 piece += line.text
                 is_new_line = line.text.endswith(b"\n")
                 number += 1
@@ -37,17 +37,17 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
                 if left is not None and (left := left - len(piece)) <= 0:
                     return
                 piece.clear()
-            elif not options.follow or not await log.wait(number):
+            elif not options.follow or not await log.wait_for_line(number):
                 return
-            number = max(number, log.lines().start)  # the oldest lines may have been dropped
+            number = max(number, log.line_numbers().start)  # the oldest lines may have been dropped
     finally:
-        if isinstance(log, OpenLog):
+        if isinstance(log, ClosableLog):
             log.close()
 
 
-def _first(log: ContainerLog, options: PodLogOptions, now: float) -> int:
+def _first_line_number(log: ContainerLog, options: PodLogOptions, now: float) -> int:
     """Returns the number of the first line to read."""
-    lines = log.lines()
+    lines = log.line_numbers()
     if options.tail_lines is not None:
         lines = lines[max(0, len(lines) - options.tail_lines) :]
     since = 0.0
@@ -55,8 +55,8 @@ def _first(log: ContainerLog, options: PodLogOptions, now: float) -> int:
         since = now - options.since_seconds
     elif options.since_time is not None:
         since = to_seconds(options.since_time)
-    return lines.start + bisect_left(lines, since, key=lambda number: log.line(number).time)
+    return lines.start + bisect_left(lines, since, key=lambda number: log.read_line(number).time)
 
 
-def _timestamp(line: LogLine) -> bytes:
+def _format_timestamp(line: LogLine) -> bytes:
     return f"{micro_from_seconds(line.time)[:-1]}000Z ".encode()

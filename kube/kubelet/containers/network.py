@@ -29,18 +29,18 @@ fe00::2\tip6-allrouters
 _HOSTS_OF_NODE: Final = "# Kubernetes-managed hosts file (host network).\n"
 
 
-def hostname(pod: Pod, cluster_domain: str) -> tuple[str, str]:
+def hostname_and_domain(pod: Pod, cluster_domain: str) -> tuple[str, str]:
     """Returns a pod's host name and domain. The domain is empty if the pod has no subdomain."""
     spec = pod.spec
     if spec.hostname_override is not None:
-        return _shortened(spec.hostname_override), ""
+        return _truncate_hostname(spec.hostname_override), ""
     domain = f"{spec.subdomain}.{pod.metadata.namespace}.svc.{cluster_domain}" if spec.subdomain else ""
-    return _shortened(spec.hostname or pod.metadata.name), domain
+    return _truncate_hostname(spec.hostname or pod.metadata.name), domain
 
 
 def kernel_hostname(pod: Pod, cluster_domain: str) -> str:
     """Returns the host name to set in the pod's UTS namespace. Raises ValueError if it is too long for the kernel."""
-    name, domain = hostname(pod, cluster_domain)
+    name, domain = hostname_and_domain(pod, cluster_domain)
     if not (pod.spec.set_hostname_as_fqdn and domain):
         return name
     full = f"{name}.{domain}"
@@ -52,21 +52,21 @@ def kernel_hostname(pod: Pod, cluster_domain: str) -> str:
     return full
 
 
-def _shortened(name: str) -> str:
+def _truncate_hostname(name: str) -> str:
     return name if len(name) <= MAX_HOSTNAME else name[:MAX_HOSTNAME].rstrip("-.")
 
 
 def hosts_file(pod: Pod, ips: Iterable[str], cluster_domain: str, of_node: str) -> str:
     """Returns the pod's /etc/hosts. ``of_node`` is the node's hosts file, which host-network pods use."""
     if pod.spec.host_network:
-        return f"{_HOSTS_OF_NODE}{of_node}{_aliases(pod.spec.host_aliases)}"
-    name, domain = hostname(pod, cluster_domain)
+        return f"{_HOSTS_OF_NODE}{of_node}{_format_host_aliases(pod.spec.host_aliases)}"
+    name, domain = hostname_and_domain(pod, cluster_domain)
     names = f"{name}.{domain}\t{name}" if domain else name
     own = "".join([f"{ip}\t{names}\n" for ip in ips])
-    return f"{_HOSTS}{own}{_aliases(pod.spec.host_aliases)}"
+    return f"{_HOSTS}{own}{_format_host_aliases(pod.spec.host_aliases)}"
 
 
-def _aliases(aliases: Sequence[HostAlias]) -> str:
+def _format_host_aliases(aliases: Sequence[HostAlias]) -> str:
     if not aliases:
         return ""
     lines = "".join(["\t".join((each.ip, *each.hostnames)) + "\n" for each in aliases])
@@ -88,17 +88,17 @@ def dns_config(
         config = DNSConfig()
     elif policy != "Default" and servers:
         zones = (f"{pod.metadata.namespace}.svc.{cluster_domain}", f"svc.{cluster_domain}", cluster_domain)
-        config = DNSConfig(tuple(servers), _distinct((*zones, *of_node.searches)), _CLUSTER_OPTIONS)
+        config = DNSConfig(tuple(servers), _deduplicate((*zones, *of_node.searches)), _CLUSTER_OPTIONS)
     if spec.dns_config is not None:
         own = spec.dns_config
         given = [f"{each.name}:{each.value}" if each.value else each.name for each in own.options]
         options = {each.partition(":")[0]: each for each in (*config.options, *given)}
         config = DNSConfig(
-            _distinct((*config.servers, *own.nameservers)),
-            _distinct((*config.searches, *own.searches)),
+            _deduplicate((*config.servers, *own.nameservers)),
+            _deduplicate((*config.searches, *own.searches)),
             tuple(options.values()),
         )
-    searches = _fitting(config.searches)
+    searches = _limit_search_domains(config.searches)
     if searches != config.searches:
         warning = (
             "Search Line limits were exceeded, some search paths have been omitted, the applied search line is: "
@@ -112,11 +112,11 @@ def dns_config(
     return DNSConfig(config.servers[:MAX_NAMESERVERS], searches, config.options), warning
 
 
-def _distinct(texts: Iterable[str]) -> tuple[str, ...]:
+def _deduplicate(texts: Iterable[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(texts))
 
 
-def _fitting(searches: Sequence[str]) -> tuple[str, ...]:
+def _limit_search_domains(searches: Sequence[str]) -> tuple[str, ...]:
     found: tuple[str, ...] = tuple(each for each in searches[:MAX_SEARCHES] if len(each) <= _MAX_DOMAIN)
     while len(" ".join(found)) > MAX_SEARCH_CHARACTERS:
         found = found[:-1]
@@ -135,7 +135,7 @@ def parse_resolv_conf(text: str) -> DNSConfig:
                 searches = tuple(each.removesuffix(".") for each in domains if each != ".")
             case ["options", *given]:
                 options |= {each.partition(":")[0]: each for each in given}
-    return DNSConfig(_distinct(servers), searches, tuple(options.values()))
+    return DNSConfig(_deduplicate(servers), searches, tuple(options.values()))
 
 
 def port_mappings(pod: Pod) -> tuple[PortMapping, ...]:

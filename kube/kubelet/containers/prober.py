@@ -14,11 +14,11 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, HTTPGetAction, Probe, TCPSocketAction
 from kube.base.metrics import DEFAULT_BUCKETS, Histogram
-from kube.kubelet.containers.environment import expanded
+from kube.kubelet.containers.environment import expand_all
 
 A = TypeVar("A", HTTPGetAction, TCPSocketAction)
 Kind = Literal["Liveness", "Readiness", "Startup"]
-FAILED: Final[dict[Kind, str]] = {
+FAILURE_MESSAGES: Final[dict[Kind, str]] = {
     "Liveness": "failed liveness probe",
     "Startup": "failed startup probe",
 }
@@ -65,19 +65,19 @@ class Prober(Struct):
     seconds: Histogram | None = None
     """The durations of the successful probes, if they are measured."""
 
-    def postpone(self, now: float) -> None:
+    def schedule_next(self, now: float) -> None:
         """Schedules the next attempt."""
         period = self.probe.period_seconds if self.probe.period_seconds > 0 else DEFAULT_PERIOD
         self.due += period
         if self.due <= now:
             self.due = now + period
 
-    def measure(self, seconds: float) -> None:
+    def record_duration(self, seconds: float) -> None:
         if self.seconds is None:
             self.seconds = Histogram(DEFAULT_BUCKETS)
         self.seconds.observe(seconds)
 
-    def record(self, success: bool, now: float) -> bool:
+    def record_result(self, success: bool, now: float) -> bool:
         """Records a probe result and returns whether ``good`` changed."""
         if success:
             self.successes += 1
@@ -88,11 +88,11 @@ class Prober(Struct):
         else:
             self.last = success
             self.in_a_row = 1
-        self.postpone(now)
+        self.schedule_next(now)
         threshold = (self.probe.success_threshold if success else self.probe.failure_threshold) or 1
         if self.in_a_row < threshold:
             return False
-        if not success and self.kind in FAILED:
+        if not success and self.kind in FAILURE_MESSAGES:
             self.on_hold = True
             self.in_a_row = 0
         changed = self.good is not success or self.on_hold
@@ -130,7 +130,7 @@ class ContainerProbes:
             ("Readiness", readiness, ready),
         )
         self.probers = tuple(
-            Prober(kind, resolved(probe, container), started_at + probe.initial_delay_seconds, good)
+            Prober(kind, resolve_probe(probe, container), started_at + probe.initial_delay_seconds, good)
             for kind, probe, good in kinds
             if probe is not None
         )
@@ -148,11 +148,11 @@ class ContainerProbes:
         for prober in self.probers:
             if prober.on_hold:
                 return Health(
-                    self.started, FAILED[prober.kind], prober.probe.termination_grace_period_seconds
+                    self.started, FAILURE_MESSAGES[prober.kind], prober.probe.termination_grace_period_seconds
                 )
         return Health(self.started)
 
-    def active(self) -> tuple[Prober, ...]:
+    def active_probers(self) -> tuple[Prober, ...]:
         """Returns the probers to run: the startup probe until it succeeds, then liveness and readiness.
         Returns no probers after a liveness or startup failure.
         """
@@ -161,31 +161,31 @@ class ContainerProbes:
         started = self.started
         return tuple(prober for prober in self.probers if (prober.kind == "Startup") is not started)
 
-    def end(self) -> None:
+    def keep_only_readiness(self) -> None:
         """Keeps only the readiness probe, because the container is being stopped."""
         self.probers = tuple(prober for prober in self.probers if prober.kind == "Readiness")
 
-    def next_due(self) -> float | None:
-        return min((prober.due for prober in self.active() if not prober.running), default=None)
+    def next_due_time(self) -> float | None:
+        return min((prober.due for prober in self.active_probers() if not prober.running), default=None)
 
 
-def resolved(probe: Probe, container: Container) -> Probe:
+def resolve_probe(probe: Probe, container: Container) -> Probe:
     """Returns the probe with its named port resolved to a number and ``$(NAME)`` expanded in its command.
 
     Only environment variables with a literal value in the pod spec are expanded. Unknown names are left
     unchanged.
     """
     if probe.http_get is not None and isinstance(probe.http_get.port, str):
-        return replace(probe, http_get=port_number(probe.http_get, container))
+        return replace(probe, http_get=resolve_named_port(probe.http_get, container))
     if probe.tcp_socket is not None and isinstance(probe.tcp_socket.port, str):
-        return replace(probe, tcp_socket=port_number(probe.tcp_socket, container))
+        return replace(probe, tcp_socket=resolve_named_port(probe.tcp_socket, container))
     if probe.exec is not None and any("$" in word for word in probe.exec.command):
         variables = {each.name: each.value for each in container.env}
-        return replace(probe, exec=replace(probe.exec, command=expanded(probe.exec.command, variables)))
+        return replace(probe, exec=replace(probe.exec, command=expand_all(probe.exec.command, variables)))
     return probe
 
 
-def port_number(action: A, container: Container) -> A:
+def resolve_named_port(action: A, container: Container) -> A:
     for port in container.ports:
         if port.name == action.port:
             return replace(action, port=port.container_port)

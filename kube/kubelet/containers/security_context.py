@@ -51,9 +51,9 @@ MASKED_PATHS: Final = (
 )
 READONLY_PATHS: Final = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
 
-_INHERITED: Final = ("se_linux_options", "run_as_user", "run_as_group", "run_as_non_root")
+_INHERITED_FIELDS: Final = ("se_linux_options", "run_as_user", "run_as_group", "run_as_non_root")
 """The fields that a container inherits from its pod."""
-_USERS: Final = 65_536
+_IDS_PER_POD: Final = 65_536
 """The number of UIDs in a pod's user namespace (userNamespaces.idsPerPod)."""
 _USER_RANGES: Final = 65_533
 _NO_CONTEXT: Final = SecurityContext()
@@ -64,10 +64,12 @@ def effective_security_context(pod: Pod, container: Container) -> SecurityContex
     own, of_pod = container.security_context or _NO_CONTEXT, pod.spec.security_context
     if of_pod is None:
         return own
-    return replace(own, **{name: getattr(of_pod, name) for name in _INHERITED if getattr(own, name) is None})
+    return replace(
+        own, **{name: getattr(of_pod, name) for name in _INHERITED_FIELDS if getattr(own, name) is None}
+    )
 
 
-def non_root_fault(pod: Pod, container: Container, uid: int | None = None, username: str = "") -> str:
+def verify_run_as_non_root(pod: Pod, container: Container, uid: int | None = None, username: str = "") -> str:
     """Returns the reason that ``runAsNonRoot`` forbids starting the container, or an empty string. ``uid`` or
     ``username`` is the image's user; if neither is given, the image is unknown.
     """
@@ -77,7 +79,7 @@ def non_root_fault(pod: Pod, container: Container, uid: int | None = None, usern
     context = effective_security_context(pod, container)
     if not context.run_as_non_root:
         return ""
-    who = f'(pod: "{events.full_name(pod)}", container: {container.name})'
+    who = f'(pod: "{events.format_pod(pod)}", container: {container.name})'
     if context.run_as_user is not None:
         return "" if context.run_as_user else f"container's runAsUser breaks non-root policy {who}"
     if uid is None and username:
@@ -85,7 +87,7 @@ def non_root_fault(pod: Pod, container: Container, uid: int | None = None, usern
     return f"container has runAsNonRoot and image will run as root {who}" if uid == 0 else ""
 
 
-def namespaces(pod: Pod, target_id: str = "") -> NamespaceOption:
+def namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
     """Returns the pod's Linux namespace options. ``target_id`` is the container whose PID namespace an
     ephemeral container joins.
     """
@@ -115,14 +117,14 @@ def user_namespace(pod: Pod) -> UserNamespace:
     if pod.spec.host_users is not False:
         return UserNamespace()
     number = int.from_bytes(sha256(pod.metadata.uid.encode()).digest()[:8]) % _USER_RANGES + 1
-    mapping = (IDMapping(host_id=number * _USERS, container_id=0, length=_USERS),)
+    mapping = (IDMapping(host_id=number * _IDS_PER_POD, container_id=0, length=_IDS_PER_POD),)
     return UserNamespace(NamespaceMode.POD, mapping, mapping)
 
 
 def sandbox_security_context(pod: Pod) -> LinuxSandboxSecurityContext:
     of_pod = pod.spec.security_context or _NO_POD_CONTEXT
     return LinuxSandboxSecurityContext(
-        namespace_options=namespaces(pod),
+        namespace_options=namespace_options(pod),
         privileged=any(
             each.security_context is not None and each.security_context.privileged
             for each in all_containers(pod.spec)
@@ -130,8 +132,8 @@ def sandbox_security_context(pod: Pod) -> LinuxSandboxSecurityContext:
         seccomp=SecurityProfile(ProfileType.RUNTIME_DEFAULT),
         run_as_user=of_pod.run_as_user,
         run_as_group=of_pod.run_as_group,
-        selinux_options=_selinux(of_pod.se_linux_options),
-        **_groups(of_pod),
+        selinux_options=_convert_selinux_options(of_pod.se_linux_options),
+        **_supplemental_group_fields(of_pod),
     )
 
 
@@ -157,8 +159,8 @@ def container_security_context(
         if capabilities is None
         else Capability(capabilities.add, capabilities.drop),
         privileged=bool(context.privileged),
-        namespace_options=namespaces(pod, target_id),
-        selinux_options=_selinux(context.se_linux_options),
+        namespace_options=namespace_options(pod, target_id),
+        selinux_options=_convert_selinux_options(context.se_linux_options),
         run_as_user=context.run_as_user if context.run_as_user is not None else uid,
         run_as_username=username if context.run_as_user is None else "",
         run_as_group=context.run_as_group,
@@ -166,11 +168,11 @@ def container_security_context(
         no_new_privs=context.allow_privilege_escalation is False,
         masked_paths=() if is_unmasked else MASKED_PATHS,
         readonly_paths=() if is_unmasked else READONLY_PATHS,
-        seccomp=_seccomp(context.seccomp_profile or of_pod.seccomp_profile, profiles),
+        seccomp=_convert_seccomp_profile(context.seccomp_profile or of_pod.seccomp_profile, profiles),
         apparmor=None
         if apparmor is None
         else SecurityProfile(ProfileType(apparmor.type), apparmor.localhost_profile or ""),
-        **_groups(of_pod),
+        **_supplemental_group_fields(of_pod),
     )
 
 
@@ -182,7 +184,7 @@ def volume_owner(pod: Pod) -> int | None:
     return users.pop() if len(users) == 1 else None
 
 
-def _groups(context: PodSecurityContext) -> Mapping[str, Any]:
+def _supplemental_group_fields(context: PodSecurityContext) -> Mapping[str, Any]:
     own = () if context.fs_group is None else (context.fs_group,)
     policy = SupplementalGroupsPolicy(context.supplemental_groups_policy or "Merge")
     return {
@@ -191,13 +193,13 @@ def _groups(context: PodSecurityContext) -> Mapping[str, Any]:
     }
 
 
-def _selinux(options: SELinuxOptions | None) -> SELinuxOption | None:
+def _convert_selinux_options(options: SELinuxOptions | None) -> SELinuxOption | None:
     if options is None:
         return None
     return SELinuxOption(options.user, options.role, options.type, options.level)
 
 
-def _seccomp(profile: SeccompProfile | None, profiles: Path) -> SecurityProfile:
+def _convert_seccomp_profile(profile: SeccompProfile | None, profiles: Path) -> SecurityProfile:
     if profile is None:
         return SecurityProfile(ProfileType.UNCONFINED)
     if profile.type != ProfileType.LOCALHOST.value:

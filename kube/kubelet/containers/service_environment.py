@@ -12,7 +12,7 @@ MASTER = ("default", "kubernetes")
 """The namespace and name of the Service for which every container gets environment variables."""
 
 
-def service_variables(services: Iterable[Service], namespace: str, *, links: bool) -> dict[str, str]:
+def build_service_env_vars(services: Iterable[Service], namespace: str, *, links: bool) -> dict[str, str]:
     """Returns the Service environment variables for a pod. ``links`` is the pod's ``enableServiceLinks``,
     which includes the Services in its namespace.
     """
@@ -27,16 +27,16 @@ def service_variables(services: Iterable[Service], namespace: str, *, links: boo
             chosen[meta.name] = service
     variables: dict[str, str] = {}
     for service in chosen.values():
-        variables |= _of_service(service)
+        variables |= _env_vars_for_service(service)
     return variables
 
 
-def _variable(name: str) -> str:
+def _to_env_var_name(name: str) -> str:
     return name.replace("-", "_").upper()
 
 
-def _of_service(service: Service) -> dict[str, str]:
-    name, ip = _variable(service.metadata.name), service.spec.cluster_ip
+def _env_vars_for_service(service: Service) -> dict[str, str]:
+    name, ip = _to_env_var_name(service.metadata.name), service.spec.cluster_ip
     found = {f"{name}_SERVICE_HOST": ip}
     for index, port in enumerate(service.spec.ports):
         protocol, number = port.protocol or "TCP", str(port.port)
@@ -44,7 +44,7 @@ def _of_service(service: Service) -> dict[str, str]:
         if not index:
             found |= {f"{name}_SERVICE_PORT": number, f"{name}_PORT": url}
         if port.name:
-            found[f"{name}_SERVICE_PORT_{_variable(port.name)}"] = number
+            found[f"{name}_SERVICE_PORT_{_to_env_var_name(port.name)}"] = number
         prefix = f"{name}_PORT_{number}_{protocol.upper()}"
         found |= {
             prefix: url,

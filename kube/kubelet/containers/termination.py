@@ -33,11 +33,11 @@ def termination_message(path: Path, policy: str, status: ContainerStatus) -> str
             lines = deque(file, MAX_LOG_LINES)
     except OSError as error:
         return f"Error on reading termination message from logs: {error.strerror}"
-    text = b"".join([_content(line) for line in lines])
+    text = b"".join([_parse_log_line(line) for line in lines])
     return text[-MAX_LOG:].decode(errors="replace")
 
 
-def _content(line: bytes) -> bytes:
+def _parse_log_line(line: bytes) -> bytes:
     """Returns the message part of a line in the CRI log format."""
     _, _, rest = line.partition(b" ")
     _, _, rest = rest.partition(b" ")

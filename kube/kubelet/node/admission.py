@@ -13,7 +13,7 @@ import msgspec
 from kube.api.helpers.node_affinity import matches_node
 from kube.api.helpers.pods import host_ports, is_phase_terminal
 from kube.api.helpers.resource_names import is_device
-from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_requests
+from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_amounts
 from kube.api.helpers.taints import find_untolerated_taint
 from kube.api.types.core_v1 import Node, Pod, PodSpec
 
@@ -35,33 +35,33 @@ class Usage:
         self.pods: dict[str, tuple[Amounts, tuple[PodPort, ...]]] = {}
         self.amounts: Amounts = {}
         self.ports: dict[PodPort, str] = {}
-        self._asked: tuple[Pod, Amounts] | None = None
+        self._cached_requests: tuple[Pod, Amounts] | None = None
         self._allocatable: tuple[Node, Amounts] | None = None
 
-    def allocatable_of(self, node: Node) -> Amounts:
+    def get_allocatable(self, node: Node) -> Amounts:
         """The node's allocatable resources, cached until the Node changes."""
         if self._allocatable is None or self._allocatable[0] is not node:
-            self._allocatable = node, amounts(node.status.allocatable)
+            self._allocatable = node, to_amounts(node.status.allocatable)
         return self._allocatable[1]
 
-    def requests_of(self, pod: Pod) -> Amounts:
+    def get_pod_requests(self, pod: Pod) -> Amounts:
         """The pod's requests, cached because an admitted pod is added right after the check."""
-        if self._asked is None or self._asked[0] is not pod:
-            self._asked = pod, pod_requests(pod)
-        return self._asked[1]
+        if self._cached_requests is None or self._cached_requests[0] is not pod:
+            self._cached_requests = pod, pod_requests(pod)
+        return self._cached_requests[1]
 
     def add(self, pod: Pod) -> None:
         if pod.metadata.uid in self.pods:
             self.remove(pod.metadata.uid)
-        requests, ports = self.requests_of(pod), pod_ports(pod.spec)
-        self._asked = None
+        requests, ports = self.get_pod_requests(pod), pod_ports(pod.spec)
+        self._cached_requests = None
         self.pods[pod.metadata.uid] = requests, ports
         for name, amount in requests.items():
             self.amounts[name] = self.amounts.get(name, 0) + amount
         for port in ports:
             self.ports[port] = pod.metadata.uid
 
-    def differences(self, wanted: "Usage", passed_over: Container[str]) -> Iterator[str]:
+    def find_differences(self, wanted: "Usage", passed_over: Container[str]) -> Iterator[str]:
         """Describes each difference from ``wanted``, ignoring the pods whose UIDs are in ``passed_over``."""
         for uid in sorted({*self.pods, *wanted.pods}):
             if uid not in passed_over and self.pods.get(uid) != wanted.pods.get(uid):
@@ -89,7 +89,7 @@ class Usage:
                 del self.ports[port]
 
 
-def is_counted(pod: Pod) -> bool:
+def uses_node_resources(pod: Pod) -> bool:
     """Returns whether a pod uses node resources according to the API, that is, it was admitted and has not
     terminated.
     """
@@ -100,30 +100,35 @@ def pod_ports(spec: PodSpec) -> tuple[PodPort, ...]:
     return tuple((port.protocol, port.host_ip or ANY_ADDRESS, port.host_port) for port in host_ports(spec))
 
 
-def admit(pod: Pod, node: Node, usage: Usage, *, is_room_made: bool = False) -> Rejection | None:
+def check_admission(pod: Pod, node: Node, usage: Usage, *, is_room_made: bool = False) -> Rejection | None:
     """Returns a rejection, or None if the pod may run; the caller then adds the pod to the usage.
     ``is_room_made`` skips the resource check.
     """
     os = pod.spec.os
     if os is not None and os.name != node.status.node_info.operating_system:
         return Rejection("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
-    refusal = None if is_room_made else _resources(pod, node, usage)
-    return refusal or _affinity(pod, node) or _ports(pod, usage) or _taints(pod, node)
+    refusal = None if is_room_made else _check_resources(pod, node, usage)
+    return (
+        refusal
+        or _check_node_affinity(pod, node)
+        or _check_host_ports(pod, usage)
+        or _check_taints(pod, node)
+    )
 
 
-def _insufficient(name: str, requested: int, used: int, capacity: int) -> Rejection:
+def _out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
     return Rejection(
         f"OutOf{name}",
         f"Node didn't have enough resource: {name}, requested: {requested}, used: {used}, capacity: {capacity}",
     )
 
 
-def lacking_resources(pod: Pod, node: Node, usage: Usage) -> Amounts:
+def resource_shortfall(pod: Pod, node: Node, usage: Usage) -> Amounts:
     """Returns the additional amount of each resource that the node would need to fit the pod."""
-    allocatable = usage.allocatable_of(node)
+    allocatable = usage.get_allocatable(node)
     lacking = {
         name: requested + usage.amounts.get(name, 0) - allocatable.get(name, 0)
-        for name, requested in usage.requests_of(pod).items()
+        for name, requested in usage.get_pod_requests(pod).items()
         if requested > allocatable.get(name, 0) - usage.amounts.get(name, 0)
         and requested
         and (name in allocatable or not is_device(name))
@@ -132,20 +137,22 @@ def lacking_resources(pod: Pod, node: Node, usage: Usage) -> Amounts:
     return {"pods": count, **lacking} if count > 0 else lacking
 
 
-def _resources(pod: Pod, node: Node, usage: Usage) -> Rejection | None:
-    lacking = lacking_resources(pod, node, usage)
+def _check_resources(pod: Pod, node: Node, usage: Usage) -> Rejection | None:
+    lacking = resource_shortfall(pod, node, usage)
     if not lacking:
         return None
-    allocatable = usage.allocatable_of(node)
+    allocatable = usage.get_allocatable(node)
     if "pods" in lacking:
-        return _insufficient("pods", 1, len(usage.pods), allocatable.get("pods", 0) // 10**9)
+        return _out_of_resource_rejection("pods", 1, len(usage.pods), allocatable.get("pods", 0) // 10**9)
     name = min(lacking, key=lambda each: _ORDER.get(each, len(_ORDER)))
-    requested, used = usage.requests_of(pod)[name], usage.amounts.get(name, 0)
-    unit = unit_of(name)
-    return _insufficient(name, -(-requested // unit), -(-used // unit), allocatable.get(name, 0) // unit)
+    requested, used = usage.get_pod_requests(pod)[name], usage.amounts.get(name, 0)
+    unit = resource_unit(name)
+    return _out_of_resource_rejection(
+        name, -(-requested // unit), -(-used // unit), allocatable.get(name, 0) // unit
+    )
 
 
-def unit_of(name: str) -> int:
+def resource_unit(name: str) -> int:
     """Returns the unit in which messages report a resource: millicores for CPU, and whole units otherwise."""
     return 10**6 if name == "cpu" else 10**9
 
@@ -153,30 +160,30 @@ def unit_of(name: str) -> int:
 _ORDER: Final = {"cpu": 0, "memory": 1, "ephemeral-storage": 2}
 
 
-def _predicate(name: str, why: str) -> Rejection:
+def _predicate_rejection(name: str, why: str) -> Rejection:
     return Rejection(name, f"Predicate {name} failed: {why}")
 
 
-def _affinity(pod: Pod, node: Node) -> Rejection | None:
+def _check_node_affinity(pod: Pod, node: Node) -> Rejection | None:
     if matches_node(pod.spec, node):
         return None
-    return _predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
+    return _predicate_rejection("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
 
 
-def _ports(pod: Pod, usage: Usage) -> Rejection | None:
+def _check_host_ports(pod: Pod, usage: Usage) -> Rejection | None:
     if usage.ports:
         for protocol, address, number in pod_ports(pod.spec):
             for other_protocol, other_address, other_number in usage.ports:
                 overlap = address == other_address or ANY_ADDRESS in (address, other_address)
                 if number == other_number and protocol == other_protocol and overlap:
-                    return _predicate(
+                    return _predicate_rejection(
                         "NodePorts", "node(s) didn't have free ports for the requested pod ports"
                     )
     return None
 
 
-def _taints(pod: Pod, node: Node) -> Rejection | None:
+def _check_taints(pod: Pod, node: Node) -> Rejection | None:
     taints = node.spec.taints
     if taints and find_untolerated_taint(taints, pod.spec.tolerations, ("NoExecute",)) is not None:
-        return _predicate("TaintToleration", "node(s) had taints that the pod didn't tolerate")
+        return _predicate_rejection("TaintToleration", "node(s) had taints that the pod didn't tolerate")
     return None

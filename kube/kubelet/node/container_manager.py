@@ -37,16 +37,16 @@ from kube.kubelet.containers.network import (
 )
 from kube.kubelet.containers.security_context import (
     container_security_context,
-    non_root_fault,
     sandbox_security_context,
+    verify_run_as_non_root,
 )
-from kube.kubelet.containers.service_environment import MASTER, service_variables
+from kube.kubelet.containers.service_environment import MASTER, build_service_env_vars
 from kube.kubelet.containers.termination import termination_message
 from kube.kubelet.node.devices import check_devices
 
 HOSTS: Final = "/etc/hosts"
 _IN_MEMORY: Final = Path("/run/kubelet/pods")
-_REMOVE: Final = """
+_REMOVE_SCRIPT: Final = """
 for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
   if mountpoint -q "$place"; then umount "$place" 2>/dev/null || umount -l "$place" || exit; fi
 done
@@ -84,17 +84,17 @@ class ContainerManager:
         self._cgroups = Cgroups()
         self._limits: dict[tuple[str, str], LinuxContainerResources] = {}
         """The limits that the runtime enforces, keyed by pod UID and container name."""
-        self._groups: dict[str, LinuxContainerResources | None] = {}
+        self._pod_cgroup_limits: dict[str, LinuxContainerResources | None] = {}
         """Maps each pod UID to the limits of the pod's cgroup. The value is None during a resize, when the
         cgroup must allow both the old and the new limits.
         """
         capacity = {**DEFAULT_CAPACITY, **config.capacity}
         self._memory = value(Quantity(capacity["memory"]))
 
-    def pod_folder(self, uid: str) -> Path:
+    def pod_directory(self, uid: str) -> Path:
         return self.root / "pods" / uid
 
-    def memory_folder(self, uid: str) -> Path:
+    def memory_directory(self, uid: str) -> Path:
         """Returns the pod's in-memory directory, as a path inside the node."""
         return _IN_MEMORY / uid
 
@@ -102,7 +102,7 @@ class ContainerManager:
         metadata = pod.metadata
         return self.root / "logs" / f"{metadata.namespace}_{metadata.name}_{metadata.uid}"
 
-    def sandbox(self, pod: Pod, config: PodSandboxConfig) -> tuple[PodSandboxConfig, str]:
+    def build_sandbox_config(self, pod: Pod, config: PodSandboxConfig) -> tuple[PodSandboxConfig, str]:
         """Returns the complete sandbox configuration for a pod, and a DNS warning or an empty string. Raises
         ValueError.
         """
@@ -135,20 +135,20 @@ class ContainerManager:
         """See ``kube.kubelet.node.devices``."""
         await check_devices(self._client, pod)
 
-    def prepare(self, pod: Pod, config: PodSandboxConfig) -> None:
+    def prepare_pod(self, pod: Pod, config: PodSandboxConfig) -> None:
         """Creates the pod's directories and cgroup. Raises OSError."""
-        self.pod_folder(pod.metadata.uid).mkdir(mode=0o750, parents=True, exist_ok=True)
+        self.pod_directory(pod.metadata.uid).mkdir(mode=0o750, parents=True, exist_ok=True)
         Path(config.log_directory).mkdir(parents=True, exist_ok=True)
         if config.linux.cgroup_parent:
             self._cgroups.create(config.linux.cgroup_parent, config.linux.resources)
-            self._groups[pod.metadata.uid] = config.linux.resources
+            self._pod_cgroup_limits[pod.metadata.uid] = config.linux.resources
 
     async def runtime_handler(self, pod: Pod) -> str:
         """Returns the handler of the pod's RuntimeClass, or an empty string. Raises ApiError."""
         name = pod.spec.runtime_class_name
         return (await self._client.get(RuntimeClass, name)).handler if name else ""
 
-    async def service_variables(self, pod: Pod) -> dict[str, str]:
+    async def get_service_env_vars(self, pod: Pod) -> dict[str, str]:
         """Returns the pod's Service environment variables. Raises ApiError."""
         namespace, links = pod.metadata.namespace, pod.spec.enable_service_links is not False
         services = (await self._client.list(Service, namespace=namespace)).items if links else ()
@@ -156,9 +156,9 @@ class ContainerManager:
             selector = f"metadata.name={MASTER[1]}"
             master = await self._client.list(Service, namespace=MASTER[0], field_selector=selector)
             services = (*master.items, *services)
-        return service_variables(services, namespace, links=links)
+        return build_service_env_vars(services, namespace, links=links)
 
-    def container(
+    def build_container_config(
         self,
         pod: Pod,
         container: Container,
@@ -174,7 +174,7 @@ class ContainerManager:
         uid, username = (0, "") if image is None or not image.username else (None, image.username)
         if image is not None and image.uid is not None:
             uid = image.uid
-        if fault := non_root_fault(pod, container, uid, username):
+        if fault := verify_run_as_non_root(pod, container, uid, username):
             raise ValueError(fault)
         security = container_security_context(
             pod,
@@ -191,7 +191,7 @@ class ContainerManager:
         return replace(
             config,
             log_path=f"{container.name}/{config.attempt}.log",
-            mounts=(*config.mounts, *self._own_mounts(pod, container, config, ips)),
+            mounts=(*config.mounts, *self._create_managed_mounts(pod, container, config, ips)),
             labels={
                 "io.kubernetes.container.name": container.name,
                 "io.kubernetes.pod.name": pod.metadata.name,
@@ -205,28 +205,28 @@ class ContainerManager:
             linux=LinuxContainerConfig(limits, security),
         )
 
-    def _own_mounts(
+    def _create_managed_mounts(
         self, pod: Pod, container: Container, config: ContainerConfig, ips: tuple[str, ...]
     ) -> tuple[Mount, ...]:
         """Creates /etc/hosts and the termination message file, and returns their mounts."""
         mounts = []
         if all(mount.container_path != HOSTS for mount in config.mounts):
-            path = self.pod_folder(pod.metadata.uid) / "etc-hosts"
-            path.write_text(hosts_file(pod, ips, self._config.cluster_domain, _text(HOSTS)))
+            path = self.pod_directory(pod.metadata.uid) / "etc-hosts"
+            path.write_text(hosts_file(pod, ips, self._config.cluster_domain, _read_text_or_empty(HOSTS)))
             path.chmod(0o644)
             mounts.append(Mount(HOSTS, str(path)))
         if container.termination_message_path:
-            path = self._message_path(pod, container.name, config.attempt)
+            path = self._termination_message_path(pod, container.name, config.attempt)
             path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
             path.write_bytes(b"")
             path.chmod(0o666)
             mounts.append(Mount(container.termination_message_path, str(path)))
         return tuple(mounts)
 
-    def _message_path(self, pod: Pod, container: str, attempt: int) -> Path:
-        return self.pod_folder(pod.metadata.uid) / "containers" / container / str(attempt)
+    def _termination_message_path(self, pod: Pod, container: str, attempt: int) -> Path:
+        return self.pod_directory(pod.metadata.uid) / "containers" / container / str(attempt)
 
-    def with_messages(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
+    def add_termination_messages(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
         """Adds the termination messages of exited containers to the status. Containers whose postStart hook
         is still running (the IDs in ``hooked``) are reported as not yet running.
         """
@@ -236,7 +236,7 @@ class ContainerManager:
         for each in status.containers:
             found = each
             if each.state is ContainerState.EXITED:
-                path = self._message_path(pod, each.name, each.attempt)
+                path = self._termination_message_path(pod, each.name, each.attempt)
                 message = termination_message(path, policies.get(each.name, ""), each)
                 if message:
                     text = f"{each.message}: {message}" if each.message else message
@@ -258,12 +258,12 @@ class ContainerManager:
                 if self._limits.setdefault(key, known.resources or limits) != limits:
                     changed.append((known.id, key, limits))
         parent, whole = cgroup_parent(self._cgroup_root, pod), pod_resources(pod)
-        if not changed and not waiting and (not parent or self._groups.get(uid) == whole):
+        if not changed and not waiting and (not parent or self._pod_cgroup_limits.get(uid) == whole):
             return
         await self._check_memory(uid, {key[1]: limits.memory_limit_in_bytes for _, key, limits in changed})
-        if parent and self._groups.get(uid, whole) is not None:
+        if parent and self._pod_cgroup_limits.get(uid, whole) is not None:
             self._cgroups.create(parent, LinuxContainerResources(cpu_shares=whole.cpu_shares))
-            self._groups[uid] = None
+            self._pod_cgroup_limits[uid] = None
         for container_id, key, limits in changed:
             await self._runtime.update_container_resources(container_id, limits)
             self._limits[key] = limits
@@ -272,7 +272,7 @@ class ContainerManager:
                 if each.state is ContainerState.EXITED:  # its cgroup may exceed the pod's new limits
                     self._cgroups.remove(f"{parent}/{each.id}")
             self._cgroups.create(parent, whole)
-            self._groups[uid] = whole
+            self._pod_cgroup_limits[uid] = whole
 
     async def _check_memory(self, uid: str, limits: Mapping[str, int]) -> None:
         """Raises RuntimeServiceError if a container uses more memory than its new limit, because the kernel
@@ -291,17 +291,17 @@ class ContainerManager:
     async def remove(self, pod: Pod) -> None:
         """Removes the files, ports and cgroups of a terminated pod. Raises RuntimeServiceError or OSError."""
         uid = pod.metadata.uid
-        self._streams.forget(uid)
-        self._groups.pop(uid, None)
+        self._streams.close_pod_ports(uid)
+        self._pod_cgroup_limits.pop(uid, None)
         for container in all_containers(pod.spec):
             self._limits.pop((uid, container.name), None)
-        folders = self.pod_folder(uid), self.memory_folder(uid), self.log_directory(pod)
-        await self._run("sh", "-c", _REMOVE, "sh", *[str(each.absolute()) for each in folders])
+        folders = self.pod_directory(uid), self.memory_directory(uid), self.log_directory(pod)
+        await self._run("sh", "-c", _REMOVE_SCRIPT, "sh", *[str(each.absolute()) for each in folders])
         if parent := cgroup_parent(self._cgroup_root, pod):
             self._cgroups.remove(parent)
 
 
-def _text(path: str) -> str:
+def _read_text_or_empty(path: str) -> str:
     try:
         return Path(path).read_text(errors="replace")
     except OSError:

@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
-from kube.kubelet.container import ClaimError
+from kube.kubelet.container import ResourceClaimError
 
 
 async def check_devices(client: TypedClient, pod: Pod) -> None:
@@ -23,7 +23,7 @@ async def check_devices(client: TypedClient, pod: Pod) -> None:
     try:
         names = [claim_name(pod, each) for each in pod.spec.resource_claims]
     except NoClaimError as error:
-        raise ClaimError(str(error)) from None
+        raise ResourceClaimError(str(error)) from None
     if pod.status.extended_resource_claim_status is not None:
         names.append(pod.status.extended_resource_claim_status.resource_claim_name)
     for name in filter(None, names):
@@ -42,11 +42,11 @@ async def _check_claim(client: TypedClient, name: str, namespace: str) -> None:
     try:
         allocation = (await client.get(ResourceClaim, name, namespace=namespace)).status.allocation
     except ApiError as error:
-        raise ClaimError(f"fetch ResourceClaim {name}: {error}") from None
+        raise ResourceClaimError(f"fetch ResourceClaim {name}: {error}") from None
     if allocation is None:
-        raise ClaimError(f"ResourceClaim {name}: not allocated")
+        raise ResourceClaimError(f"ResourceClaim {name}: not allocated")
     if allocation.devices.results:
-        raise ClaimError(
+        raise ResourceClaimError(
             f"DRA driver {allocation.devices.results[0].driver} is not registered. This node can't run DRA drivers: "
             "remove the claim, or run the pod on a simulated node"
         )

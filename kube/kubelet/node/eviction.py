@@ -42,7 +42,7 @@ class Observation(msgspec.Struct, frozen=True):
     capacity: int
 
 
-class Starved(msgspec.Struct, frozen=True):
+class StarvedResource(msgspec.Struct, frozen=True):
     """A resource whose available amount is below its eviction threshold."""
 
     resource: str
@@ -51,7 +51,7 @@ class Starved(msgspec.Struct, frozen=True):
     available: int
 
 
-def refuse_under_pressure(pod: Pod, pressures: Collection[str]) -> Rejection | None:
+def check_node_pressure(pod: Pod, pressures: Collection[str]) -> Rejection | None:
     """Returns a rejection if the pod may not start under the node conditions in ``pressures``. Memory
     pressure alone rejects only BestEffort pods.
     """
@@ -64,53 +64,55 @@ def refuse_under_pressure(pod: Pod, pressures: Collection[str]) -> Rejection | N
     return Rejection("Evicted", f"The node had condition: [{' '.join(sorted(pressures))}]. ")
 
 
-def starved(observed: Mapping[str, Observation], thresholds: Mapping[str, str]) -> list[Starved]:
+def find_starved_resources(
+    observed: Mapping[str, Observation], thresholds: Mapping[str, str]
+) -> list[StarvedResource]:
     found = []
     for signal, (resource, condition) in _SIGNALS.items():
         if signal in observed and signal in thresholds:
-            seen, limit = observed[signal], _amount(thresholds[signal], observed[signal].capacity)
+            seen, limit = observed[signal], _resolve_threshold(thresholds[signal], observed[signal].capacity)
             if seen.available < limit:
-                found.append(Starved(resource, condition, limit, seen.available))
+                found.append(StarvedResource(resource, condition, limit, seen.available))
     return found
 
 
-def _amount(threshold: str, capacity: int) -> int:
+def _resolve_threshold(threshold: str, capacity: int) -> int:
     if threshold.endswith("%"):
         return int(capacity * float(threshold[:-1]) / 100)
     return parse_quantity(Quantity(threshold)) // 10**9
 
 
-def ranked(pods: Iterable[Pod], usage: Mapping[str, int], resource: str) -> list[Pod]:
+def rank_for_eviction(pods: Iterable[Pod], usage: Mapping[str, int], resource: str) -> list[Pod]:
     """Sorts pods into eviction order: first by whether usage exceeds requests, then by lowest priority, then
     by the most usage above requests. ``usage`` maps each pod UID to its usage of the resource.
     """
 
-    def key(pod: Pod) -> tuple[bool, int, int]:
+    def eviction_sort_key(pod: Pod) -> tuple[bool, int, int]:
         above = usage.get(pod.metadata.uid, 0) - pod_requests(pod).get(resource, 0) // 10**9
         return above <= 0, pod.spec.priority or 0, -above
 
-    return sorted(pods, key=key)
+    return sorted(pods, key=eviction_sort_key)
 
 
-def eviction_message(found: Starved, pod: Pod, usage: Mapping[str, int]) -> str:
+def eviction_message(found: StarvedResource, pod: Pod, usage: Mapping[str, int]) -> str:
     """Builds the eviction message. ``usage`` maps each container name to the bytes that it uses."""
     style = Format.BINARY_SI if found.resource in (MEMORY, STORAGE) else Format.DECIMAL_SI
     text = (
-        f"The node was low on resource: {found.resource}. Threshold quantity: {_text(found.threshold, style)}, "
-        f"available: {_text(found.available, style)}. "
+        f"The node was low on resource: {found.resource}. Threshold quantity: {_format_amount(found.threshold, style)}, "
+        f"available: {_format_amount(found.available, style)}. "
     )
     for container in (*pod.spec.containers, *pod.spec.init_containers):
         request = container.resources.requests.get(found.resource, Quantity("0"))
         used = usage.get(container.name, 0)
         if used * 10**9 > parse_quantity(request):
             text += (
-                f"Container {container.name} was using {_text(used, style)}, request is {request}, "
+                f"Container {container.name} was using {_format_amount(used, style)}, request is {request}, "
                 f"has larger consumption of {found.resource}. "
             )
     return text
 
 
-def disrupted_status(status: PodStatus, message: str, generation: int, now: float) -> PodStatus:
+def add_disruption_condition(status: PodStatus, message: str, generation: int, now: float) -> PodStatus:
     """Adds the DisruptionTarget condition to the status of a pod that is evicted for node pressure or
     preempted by a critical pod.
     """
@@ -124,7 +126,7 @@ def disrupted_status(status: PodStatus, message: str, generation: int, now: floa
     return with_condition(status, condition, from_seconds(now))
 
 
-def _text(amount: int, style: Format) -> str:
+def _format_amount(amount: int, style: Format) -> str:
     """Formats an amount as ``1234Ki`` for bytes, or as ``1234`` for counts."""
     if style is Format.BINARY_SI:
         amount = amount // 1024 * 1024

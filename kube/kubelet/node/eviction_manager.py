@@ -25,17 +25,17 @@ from kube.kubelet.node.eviction import (
     MEMORY,
     STORAGE,
     Observation,
-    Starved,
+    StarvedResource,
     eviction_message,
-    ranked,
-    starved,
+    find_starved_resources,
+    rank_for_eviction,
 )
-from kube.kubelet.node.machine_info import memory, processes
+from kube.kubelet.node.machine_info import read_meminfo, read_pid_usage
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.node.storage_limits import PodStorage, has_storage_limits, storage_fault
+from kube.kubelet.node.storage_limits import PodStorage, check_storage_limits, has_storage_limits
 
 PERIOD: Final = 10.0
-TRANSITION: Final = 300.0
+PRESSURE_TRANSITION_PERIOD: Final = 300.0
 """How long a node condition remains set after the pressure has ended, in seconds."""
 
 
@@ -53,7 +53,7 @@ class EvictionManager:
         self._host = host
         self._manager = manager
         self._free_images = free_images
-        self._seen: dict[str, float] = {}
+        self._last_observed: dict[str, float] = {}
         """When each condition was last observed."""
 
     def start(self) -> None:
@@ -64,30 +64,32 @@ class EvictionManager:
             await self.synchronize()
         except (RuntimeServiceError, OSError) as error:
             self._host.log.warning("failed to measure node pressure", error=str(error))
-        self._host.after(PERIOD, self.start)
+        self._host.call_later(PERIOD, self.start)
 
     async def synchronize(self) -> None:
         """Updates the pressure conditions and evicts pods if necessary. Raises RuntimeServiceError or OSError."""
         state, now = self._state, self._state.clock.now()
-        found = await self._starved()
-        self._seen |= {each.condition: now for each in found}
-        state.pressures = frozenset(name for name, seen in self._seen.items() if now - seen < TRANSITION)
-        if await self._enforce_limits() or not found:
+        found = await self._find_starved_resources()
+        self._last_observed |= {each.condition: now for each in found}
+        state.pressures = frozenset(
+            name for name, seen in self._last_observed.items() if now - seen < PRESSURE_TRANSITION_PERIOD
+        )
+        if await self._enforce_storage_limits() or not found:
             return
         about, worst = events.node_reference(state.node), found[0]
-        state.warn(about, events.EVICTION_THRESHOLD_MET, f"Attempting to reclaim {worst.resource}")
+        state.record_warning(about, events.EVICTION_THRESHOLD_MET, f"Attempting to reclaim {worst.resource}")
         if worst.resource in (STORAGE, INODES):
-            await self._reclaim()
-            if not await self._starved():
+            await self._reclaim_disk_space()
+            if not await self._find_starved_resources():
                 return
-        stats = await self._stats()
+        stats = await self._get_pod_stats()
         pods = [pod for pod in self._host.pods() if pod.metadata.uid in stats and not is_critical(pod)]
-        usage = {pod.metadata.uid: await self._usage(pod, stats, worst.resource) for pod in pods}
+        usage = {pod.metadata.uid: await self._measure_pod_usage(pod, stats, worst.resource) for pod in pods}
         totals = {uid: sum(each.values()) for uid, each in usage.items()}
-        for pod in ranked(pods, totals, worst.resource)[:1]:
-            self._end(pod, eviction_message(worst, pod, usage[pod.metadata.uid]), is_disruption=True)
+        for pod in rank_for_eviction(pods, totals, worst.resource)[:1]:
+            self._evict_pod(pod, eviction_message(worst, pod, usage[pod.metadata.uid]), is_disruption=True)
 
-    async def _reclaim(self) -> None:
+    async def _reclaim_disk_space(self) -> None:
         """Removes the sandboxes and files of terminated pods, then unused images. Raises RuntimeServiceError
         or OSError.
         """
@@ -100,40 +102,42 @@ class EvictionManager:
                 await self._manager.remove(pod)
         await self._free_images()
 
-    async def _starved(self) -> list[Starved]:
+    async def _find_starved_resources(self) -> list[StarvedResource]:
         thresholds = {**DEFAULT_EVICTION_HARD, **self._state.config.eviction_hard}
-        return starved(await self._observe(), thresholds)
+        return find_starved_resources(await self._observe_signals(), thresholds)
 
-    async def _observe(self) -> dict[str, Observation]:
-        amounts, (running, most) = memory(), processes()
+    async def _observe_signals(self) -> dict[str, Observation]:
+        amounts, (running, most) = read_meminfo(), read_pid_usage()
         found = {
             "memory.available": Observation(amounts["MemAvailable"], amounts["MemTotal"]),
             "pid.available": Observation(most - running, most),
-            **_filesystem("nodefs", self._manager.root),
+            **_observe_filesystem("nodefs", self._manager.root),
         }
         for each in (await self._state.images.image_fs_info()).image_filesystems[:1]:
-            found |= _filesystem("imagefs", Path(each.mountpoint))
+            found |= _observe_filesystem("imagefs", Path(each.mountpoint))
         return found
 
-    async def _enforce_limits(self) -> bool:
+    async def _enforce_storage_limits(self) -> bool:
         """Evicts pods that exceed their ephemeral storage limits, and returns whether it evicted any."""
         limited = [pod for pod in self._host.pods() if has_storage_limits(pod) and not is_critical(pod)]
-        stats, ended = await self._stats() if limited else {}, False
+        stats, ended = await self._get_pod_stats() if limited else {}, False
         for pod in limited:
             if pod.metadata.uid in stats and (
-                fault := storage_fault(pod, await self._storage(pod, stats[pod.metadata.uid]))
+                fault := check_storage_limits(
+                    pod, await self._measure_pod_storage(pod, stats[pod.metadata.uid])
+                )
             ):
-                self._end(pod, fault)
+                self._evict_pod(pod, fault)
                 ended = True
         return ended
 
-    async def _stats(self) -> dict[str, PodSandboxStats]:
+    async def _get_pod_stats(self) -> dict[str, PodSandboxStats]:
         """Returns the stats of pods that have running containers, keyed by pod UID."""
         return {
             each.uid: each for each in await self._state.runtime.list_pod_sandbox_stats() if each.containers
         }
 
-    async def _usage(
+    async def _measure_pod_usage(
         self, pod: Pod, stats: Mapping[str, PodSandboxStats], resource: str
     ) -> Mapping[str, int]:
         """Returns the pod's usage of a resource per container. Disk usage also has an entry for each volume."""
@@ -142,13 +146,13 @@ class EvictionManager:
             return {each.name: each.memory.working_set_bytes or 0 for each in own.containers if each.memory}
         if resource != STORAGE:
             return {}
-        storage = await self._storage(pod, own)
+        storage = await self._measure_pod_storage(pod, own)
         return {**{f"volume {name}": size for name, size in storage.volumes.items()}, **storage.containers}
 
-    async def _storage(self, pod: Pod, stats: PodSandboxStats) -> PodStorage:
+    async def _measure_pod_storage(self, pod: Pod, stats: PodSandboxStats) -> PodStorage:
         manager = self._manager
         volumes = {
-            each.name: manager.pod_folder(pod.metadata.uid) / "volumes" / each.name
+            each.name: manager.pod_directory(pod.metadata.uid) / "volumes" / each.name
             for each in pod.spec.volumes
             if each.empty_dir is not None and each.empty_dir.medium != "Memory"
         }
@@ -164,12 +168,12 @@ class EvictionManager:
             {name: used[path] + written.get(name, 0) for name, path in logs.items()},
         )
 
-    def _end(self, pod: Pod, message: str, *, is_disruption: bool = False) -> None:
-        self._state.warn(events.reference(pod), events.EVICTED, message)
+    def _evict_pod(self, pod: Pod, message: str, *, is_disruption: bool = False) -> None:
+        self._state.record_warning(events.pod_reference(pod), events.EVICTED, message)
         self._host.evict(pod, events.EVICTED, message, message if is_disruption else "")
 
 
-def _filesystem(name: str, path: Path) -> dict[str, Observation]:
+def _observe_filesystem(name: str, path: Path) -> dict[str, Observation]:
     observed: dict[str, Observation] = {}
     if sys.platform != "win32":
         found = os.statvfs(path)

@@ -16,7 +16,7 @@ from kube.api.types.core_v1 import Node
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError, ignoring
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.typed import TypedClient
 from kube.cri.interface import Image, RuntimeServiceError
 from kube.kubelet import events
@@ -25,18 +25,18 @@ from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.status import (
     LEASE_NAMESPACE,
+    has_status_changed,
     initial_node,
-    is_changed,
     new_lease,
     node_status,
-    reconciled,
-    renewed_lease,
+    reconcile_node,
+    renew_lease,
 )
 from kube.kubelet.objects.watch import ObjectWatch
 
 RETRY: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
-TURN: Final = 0.0251327
+ALIGNMENT_FRACTION: Final = 0.0251327
 """Heartbeats are aligned to this fraction of their interval, so that the store can batch the writes of many
 nodes. The value is deliberately not round, so that in a simulation heartbeats don't coincide with other work
 and reorder it.
@@ -48,19 +48,26 @@ class Heartbeat:
     """Registers the Node and renews its Lease and status. Calls ``changed`` when the Node changes."""
 
     def __init__(
-        self, state: NodeState, client: TypedClient, host: Host, chance: Chance, changed: Callable[[], None]
+        self,
+        state: NodeState,
+        client: TypedClient,
+        host: Host,
+        chance: SeededRandom,
+        changed: Callable[[], None],
     ) -> None:
         self._state = state
         self._client = client
         self._host = host
-        self._chance = chance
+        self._rng = chance
         self._changed = changed
-        self._watch = ObjectWatch(client, Node, state.config.node_name, self._seen, host=host, chance=chance)
+        self._watch = ObjectWatch(
+            client, Node, state.config.node_name, self._on_node_event, host=host, chance=chance
+        )
         self._lease: Lease | None = None
         self._timers = host.timers
         self._interval = state.config.lease_renew_interval
-        self._period = TURN * self._interval
-        self._first = 0.0
+        self._period = ALIGNMENT_FRACTION * self._interval
+        self._first_heartbeat_time = 0.0
         """The randomly chosen time of the first heartbeat. Later heartbeats follow at multiples of the interval."""
         self._pause: asyncio.Future[float] | None = None
         """The current or most recent wait between two heartbeats."""
@@ -72,7 +79,7 @@ class Heartbeat:
         self._outdated = False
         """Another component has written the Node since its status was computed."""
         self._deleted = False
-        self._complaint = ""
+        self._last_error = ""
 
     # Registration
 
@@ -80,12 +87,12 @@ class Heartbeat:
         """Registers the Node, retrying until it exists in the API server and its latest version is cached."""
         for attempts in count():
             try:
-                self._state.see(await self._try_register())
+                self._state.observe_node(await self._try_register())
             except ApiError as error:
-                self._complain("node not registered", error)
+                self._log_error_once("node not registered", error)
             else:
                 return
-            await self._state.clock.sleep(RETRY.delay(attempts, self._chance))
+            await self._state.clock.sleep(RETRY.delay(attempts, self._rng))
 
     async def _try_register(self) -> Node:
         """Create the Node, or update an existing one with its name. Raises ApiError."""
@@ -94,7 +101,7 @@ class Heartbeat:
         now = self._reported = state.clock.now()
         first, state.first_range = state.first_range, ""
         if not first:
-            state.connect(config.pod_cidr)
+            state.set_pod_cidr(config.pod_cidr)
         new = initial_node(
             config, state.runtime_version, now, "" if first else state.network_error, first or config.pod_cidr
         )
@@ -103,32 +110,32 @@ class Heartbeat:
             with ignoring(errors.is_already_exists):
                 node = await client.create(new, field_manager="kubelet")  # see KwokController
         if node is not None:
-            state.connect(first)
+            state.set_pod_cidr(first)
         else:
             node = await client.get(Node, config.node_name)
-            wanted = reconciled(node, config)
+            wanted = reconcile_node(node, config)
             if wanted is not node:
                 node = await client.update(wanted)
-            state.connect(",".join(node.spec.pod_cidrs))
+            state.set_pod_cidr(",".join(node.spec.pod_cidrs))
             status = node_status(
                 node, config, state.runtime_version, (), now, network_error=state.network_error
             )
             node = await client.update_status(replace(node, status=status))
-        state.note(events.node_reference(node), events.STARTING_KUBELET, "Starting kubelet.")
+        state.record_event(events.node_reference(node), events.STARTING_KUBELET, "Starting kubelet.")
         return node
 
     # Watching the Node
 
     def start(self) -> None:
         self._watch.start()
-        self._first = self._state.clock.monotonic() + self._interval * self._chance.random()
-        self._pause = self._timers.turn(self._first, self._period)
+        self._first_heartbeat_time = self._state.clock.monotonic() + self._interval * self._rng.random()
+        self._pause = self._timers.wait_coalesced(self._first_heartbeat_time, self._period)
         self._host.start(self._run(self._pause), name="heartbeat")
 
     def stop(self) -> None:
         self._watch.stop()
 
-    def _seen(self, node: Node | None) -> None:
+    def _on_node_event(self, node: Node | None) -> None:
         if self._host.stopping:
             return
         if node is None:
@@ -136,13 +143,13 @@ class Heartbeat:
             self._host.log.warning("node deleted", node=self._state.config.node_name)
             return
         self._deleted = False
-        if self._state.see(node):
+        if self._state.observe_node(node):
             self._outdated = True
             self._changed()
 
     # Heartbeats
 
-    def beat_now(self) -> None:
+    def send_now(self) -> None:
         """Send a heartbeat now, because the status has changed."""
         self._outdated = True
         if self._pause is not None and not self._pause.done():
@@ -155,32 +162,32 @@ class Heartbeat:
         while True:
             now = await pause
             try:
-                await self._beat()
+                await self._send_heartbeat()
             except (ApiError, RuntimeServiceError) as error:
-                self._complain("failed to send heartbeat", error)
+                self._log_error_once("failed to send heartbeat", error)
                 self._lease = None
-                again = RETRY.delay(self._failures, self._chance)
+                again = RETRY.delay(self._failures, self._rng)
                 next_ = self._state.clock.monotonic() + min(again, self._interval)
                 self._failures += 1
             else:
-                self._complaint = ""
+                self._last_error = ""
                 self._failures = 0
                 if isinstance(self._state.config, SteadyNodeConfig):
-                    now = max(now, await self._rest())
-                next_ = now + self._interval - (now - self._first) % self._interval
-            self._pause = pause = self._timers.turn(next_, self._period)
+                    now = max(now, await self._wait_for_status_change())
+                next_ = now + self._interval - (now - self._first_heartbeat_time) % self._interval
+            self._pause = pause = self._timers.wait_coalesced(next_, self._period)
 
-    async def _rest(self) -> float:
+    async def _wait_for_status_change(self) -> float:
         """Skips heartbeats until the status may have changed. Returns the current time, rounded down to the
         heartbeat alignment period.
         """
         state = self._state
         # Pulling an image again, as every pod with a ``latest`` tag does, does not change the status.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
-            await state.next_change()
+            await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period
 
-    async def _beat(self) -> None:
+    async def _send_heartbeat(self) -> None:
         """Renew the lease, and write the status if it is due. Raises ApiError, RuntimeServiceError."""
         state = self._state
         if state.network_error:
@@ -192,15 +199,15 @@ class Heartbeat:
         now, lease, config = state.clock.now(), self._lease, state.config
         try:
             if lease is None:
-                self._lease = await self._take_lease(now)
+                self._lease = await self._ensure_lease(now)
             else:
-                self._lease = await self._client.update(renewed_lease(lease, config, now))
+                self._lease = await self._client.update(renew_lease(lease, config, now))
         except ApiError:
-            await self._report(now)  # a node whose Lease is rejected must still become Ready
+            await self._update_status_if_needed(now)  # a node whose Lease is rejected must still become Ready
             raise
-        await self._report(now)
+        await self._update_status_if_needed(now)
 
-    async def _report(self, now: float) -> None:
+    async def _update_status_if_needed(self, now: float) -> None:
         """Write the status if it has changed or is due. Raises ApiError, RuntimeServiceError."""
         state, config = self._state, self._state.config
         images = await state.images.list_images()
@@ -215,15 +222,15 @@ class Heartbeat:
         node: Node | None = None
         with ignoring(errors.is_not_found):
             node = await self._client.get(Node, self._state.config.node_name)
-        self._seen(node)
+        self._on_node_event(node)
 
-    async def _take_lease(self, now: float) -> Lease:
+    async def _ensure_lease(self, now: float) -> Lease:
         """Create the lease, or renew one that exists. Raises ApiError."""
         config = self._state.config
         with ignoring(errors.is_already_exists):
             return await self._client.create(new_lease(config, self._state.node, now))
         lease = await self._client.get(Lease, config.node_name, namespace=LEASE_NAMESPACE)
-        return await self._client.update(renewed_lease(lease, config, now))
+        return await self._client.update(renew_lease(lease, config, now))
 
     async def _post_status(self, images: tuple[Image, ...], now: float, *, due: bool) -> None:
         """Writes the status with the current images and pressure conditions. Raises ApiError."""
@@ -251,21 +258,21 @@ class Heartbeat:
                 network_error=state.network_error,
                 pressures=state.pressures,
             )
-            if not due and not is_changed(node.status, status):
+            if not due and not has_status_changed(node.status, status):
                 return
             try:
                 written = await self._client.update_status(replace(node, status=status))
             except ApiError as error:
                 if not errors.is_conflict(error) or tries == STATUS_TRIES:
                     raise
-                state.see(await self._client.get(Node, state.config.node_name))
+                state.observe_node(await self._client.get(Node, state.config.node_name))
             else:
                 self._reported = now
-                state.see(written)
+                state.observe_node(written)
                 return
 
-    def _complain(self, what: str, error: Exception) -> None:
+    def _log_error_once(self, what: str, error: Exception) -> None:
         """Log an error, unless it repeats the previous one."""
-        if str(error) != self._complaint:
-            self._complaint = str(error)
+        if str(error) != self._last_error:
+            self._last_error = str(error)
             self._host.log.warning(what, node=self._state.config.node_name, error=str(error))

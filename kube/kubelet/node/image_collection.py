@@ -11,39 +11,39 @@ from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 
 
-class ImageCollection:
+class ImageGCManager:
     def __init__(self, state: NodeState, host: Host) -> None:
         self._state = state
         self._host = host
-        self._gc = ImageGC(state.images, ImageGCPolicy(), state.clock, _space)
+        self._gc = ImageGC(state.images, ImageGCPolicy(), state.clock, _get_disk_space)
         self._has_failed = False
 
     def start(self) -> None:
-        self._host.start(self._collect(), "collect images")
+        self._host.start(self._collect_garbage(), "collect images")
 
-    async def _collect(self) -> None:
+    async def _collect_garbage(self) -> None:
         """Runs image garbage collection. The first failure may just mean that the runtime is starting, so
         only repeated failures emit ImageGCFailed.
         """
         about = events.node_reference(self._state.node)
         try:
-            await self._gc.collect(await self._in_use())
+            await self._gc.collect(await self._list_images_in_use())
         except (ImageGCError, RuntimeServiceError, OSError) as error:
             self._host.log.warning("image garbage collection failed", error=str(error))
             if isinstance(error, ImageGCError):
-                self._state.warn(about, error.reason, str(error))
+                self._state.record_warning(about, error.reason, str(error))
             if self._has_failed:
-                self._state.warn(about, events.IMAGE_GC_FAILED, str(error))
+                self._state.record_warning(about, events.IMAGE_GC_FAILED, str(error))
             self._has_failed = True
         else:
             self._has_failed = False
-        self._host.after(PERIOD, self.start)
+        self._host.call_later(PERIOD, self.start)
 
-    async def free(self) -> None:
+    async def delete_unused_images(self) -> None:
         """Remove all unused images, because the disk is full. Raises RuntimeServiceError."""
-        await self._gc.free(inf, await self._in_use())
+        await self._gc.free_space(inf, await self._list_images_in_use())
 
-    async def _in_use(self) -> set[str]:
+    async def _list_images_in_use(self) -> set[str]:
         """Returns the images of all containers, including exited containers."""
         runtime, found = self._state.runtime, set()
         for uid in await runtime.list_pod_sandboxes():
@@ -53,6 +53,6 @@ class ImageCollection:
         return found
 
 
-def _space(path: str) -> DiskSpace:
+def _get_disk_space(path: str) -> DiskSpace:
     usage = shutil.disk_usage(path)
     return DiskSpace(usage.total, usage.free)

@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Pod, PodStatus
 from kube.apimachinery.time import to_seconds
 from kube.base.metrics import Metrics
 from kube.cri.interface import RuntimeServiceError
-from kube.kubelet.container import api_status
+from kube.kubelet.container import find_container_status
 
 _START_BUCKETS: Final = (
     *(0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800),
@@ -55,19 +55,19 @@ class LifecycleMetrics:
             buckets=_START_BUCKETS,
         ).child()
 
-    def start(self, type_: str) -> None:
+    def record_container_start(self, type_: str) -> None:
         """Counts a container start. ``type_`` is a kubelet ``ContainerType``."""
         self._started.child(_TYPES[type_]).inc()
 
     @contextmanager
-    def counting_failure(self, type_: str, code: str) -> Iterator[None]:
+    def count_start_failures(self, type_: str, code: str) -> Iterator[None]:
         try:
             yield
         except RuntimeServiceError:
             self._failed.child(_TYPES[type_], code).inc()
             raise
 
-    def changed(self, pod: Pod, old: PodStatus, new: PodStatus, now: float) -> None:
+    def record_status_change(self, pod: Pod, old: PodStatus, new: PodStatus, now: float) -> None:
         """Updates the metrics when a pod's status changes."""
         if new.phase == "Running" != old.phase and new.start_time and pod.metadata.creation_timestamp:
             self._seconds.observe(now - to_seconds(new.start_time))
@@ -75,6 +75,6 @@ class LifecycleMetrics:
         for type_ in ("init_container", "container", "ephemeral_container"):
             before = getattr(old, f"{type_}_statuses")
             for each in getattr(new, f"{type_}_statuses"):
-                ended, known = each.state.terminated, api_status(before, each.name)
+                ended, known = each.state.terminated, find_container_status(before, each.name)
                 if ended is not None and (known is None or known.state.terminated is None):
                     self._terminated.child(type_, str(ended.exit_code), ended.reason).inc()

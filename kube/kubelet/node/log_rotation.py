@@ -20,7 +20,7 @@ MAX_FILES: Final = 5
 """The maximum number of log files per container, including the active file."""
 
 
-class LogRotation:
+class LogRotator:
     def __init__(self, state: NodeState, host: Host, *, max_size: int = MAX_SIZE) -> None:
         self._state = state
         self._host = host
@@ -34,7 +34,7 @@ class LogRotation:
             await self.rotate()
         except (RuntimeServiceError, OSError) as error:
             self._host.log.warning("logs could not be rotated", error=str(error))
-        self._host.after(PERIOD, self.start)
+        self._host.call_later(PERIOD, self.start)
 
     async def rotate(self) -> None:
         """Rotates every container log that has reached the maximum size. Raises RuntimeServiceError or OSError."""
@@ -43,8 +43,8 @@ class LogRotation:
             for container in (await runtime.pod_status(uid)).containers:
                 log = Path(container.log_path)
                 is_written = container.state is ContainerState.RUNNING and container.log_path
-                if is_written and _size(log) >= self._max_size:
-                    await asyncio.to_thread(_tidy, log)
+                if is_written and _file_size(log) >= self._max_size:
+                    await asyncio.to_thread(_compress_and_prune_logs, log)
                     moment = datetime.fromtimestamp(self._state.clock.now(), UTC).strftime("%Y%m%d-%H%M%S")
                     rotated = log.rename(f"{log}.{moment}")  # noqa: ASYNC240  # one short system call
                     try:
@@ -54,11 +54,11 @@ class LogRotation:
                         raise
 
 
-def _size(path: Path) -> int:
+def _file_size(path: Path) -> int:
     return path.stat().st_size if path.exists() else 0
 
 
-def _tidy(log: Path) -> None:
+def _compress_and_prune_logs(log: Path) -> None:
     """Compresses rotated logs and deletes the oldest, leaving room for the active log and the log about to be
     rotated.
     """

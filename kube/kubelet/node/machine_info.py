@@ -17,11 +17,11 @@ from kube.kubelet.config import KubeletConfig
 _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
 
 
-def described(config: KubeletConfig, root: Path, node_ip: str = "") -> KubeletConfig:
+def add_machine_info(config: KubeletConfig, root: Path, node_ip: str = "") -> KubeletConfig:
     """Returns the configuration with defaults filled in from this host. ``root`` is the node's directory."""
     return replace(
         config,
-        capacity={**_capacity(root), **config.capacity},
+        capacity={**_detect_capacity(root), **config.capacity},
         architecture=_ARCHITECTURES.get(platform.machine(), platform.machine()),
         kernel_version=config.kernel_version or platform.release(),
         os_image=config.os_image or _os_name(),
@@ -29,21 +29,21 @@ def described(config: KubeletConfig, root: Path, node_ip: str = "") -> KubeletCo
     )
 
 
-def _capacity(root: Path) -> Mapping[str, str]:
+def _detect_capacity(root: Path) -> Mapping[str, str]:
     return {
         "cpu": str(os.cpu_count() or 1),
-        "memory": f"{memory()['MemTotal'] // 1024}Ki",
+        "memory": f"{read_meminfo()['MemTotal'] // 1024}Ki",
         "ephemeral-storage": str(shutil.disk_usage(root).total),
     }
 
 
-def memory() -> dict[str, int]:
+def read_meminfo() -> dict[str, int]:
     """Returns the values in /proc/meminfo, in bytes."""
     lines = [line.split() for line in Path("/proc/meminfo").read_text().splitlines()]
     return {words[0].rstrip(":"): int(words[1]) * 1024 for words in lines}
 
 
-def processes() -> tuple[int, int]:
+def read_pid_usage() -> tuple[int, int]:
     """Returns the current number of processes and threads, and the system limit."""
     running = Path("/proc/loadavg").read_text().split()[3].partition("/")[2]
     limits = [int(Path("/proc/sys/kernel", name).read_text()) for name in ("pid_max", "threads-max")]

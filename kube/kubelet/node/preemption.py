@@ -11,7 +11,7 @@ from kube.api.helpers.qos import pod_qos
 from kube.api.helpers.resources import Amounts, pod_requests
 from kube.api.types.core_v1 import Pod
 from kube.kubelet.containers.linux_resources import is_critical
-from kube.kubelet.node.admission import unit_of
+from kube.kubelet.node.admission import resource_unit
 
 MESSAGE: Final = "Preempted in order to admit critical pod"
 DISRUPTION: Final = "Pod was preempted by Kubelet to accommodate a critical pod."
@@ -27,22 +27,24 @@ class NoVictimsError(Exception):
     """Raised when preempting all other pods would still not free enough resources."""
 
 
-def victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Pod]:
+def select_victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Pod]:
     """Returns the pods to preempt in order to free the amounts in ``lacking``. Raises NoVictimsError."""
     classes: dict[str, list[Pod]] = {name: [] for name in _CLASSES}
     for other in others:
         if _is_preemptable(pod, other):
             classes[pod_qos(other)].append(other)
     best_effort, burstable, guaranteed = classes.values()
-    if missing := _without(lacking, (*best_effort, *burstable, *guaranteed)):
+    if missing := _remaining_shortfall(lacking, (*best_effort, *burstable, *guaranteed)):
         shown = "".join(
-            f"(res: {name}, q: {-(-amount // unit_of(name))}), " for name, amount in missing.items()
+            f"(res: {name}, q: {-(-amount // resource_unit(name))}), " for name, amount in missing.items()
         )
         raise NoVictimsError(f"no set of running pods found to reclaim resources: [{shown}]")
-    of_guaranteed = _nearest(guaranteed, _without(lacking, (*best_effort, *burstable)))
-    of_burstable = _nearest(burstable, _without(lacking, (*best_effort, *of_guaranteed)))
+    of_guaranteed = _select_by_distance(guaranteed, _remaining_shortfall(lacking, (*best_effort, *burstable)))
+    of_burstable = _select_by_distance(
+        burstable, _remaining_shortfall(lacking, (*best_effort, *of_guaranteed))
+    )
     return [
-        *_nearest(best_effort, _without(lacking, (*of_burstable, *of_guaranteed))),
+        *_select_by_distance(best_effort, _remaining_shortfall(lacking, (*of_burstable, *of_guaranteed))),
         *of_burstable,
         *of_guaranteed,
     ]
@@ -52,30 +54,36 @@ def _is_preemptable(pod: Pod, other: Pod) -> bool:
     return not is_critical(other) or (pod.spec.priority or 0) > (other.spec.priority or 0)
 
 
-def _request(pod: Pod, name: str) -> int:
-    return unit_of(name) if name == "pods" else pod_requests(pod).get(name, 0)
+def _requested_amount(pod: Pod, name: str) -> int:
+    return resource_unit(name) if name == "pods" else pod_requests(pod).get(name, 0)
 
 
-def _without(lacking: Amounts, pods: Iterable[Pod]) -> Amounts:
+def _remaining_shortfall(lacking: Amounts, pods: Iterable[Pod]) -> Amounts:
     """Returns the resources that would still be lacking after ``pods`` have terminated."""
     gone = tuple(pods)
-    left = {name: amount - sum(_request(pod, name) for pod in gone) for name, amount in lacking.items()}
+    left = {
+        name: amount - sum(_requested_amount(pod, name) for pod in gone) for name, amount in lacking.items()
+    }
     return {name: amount for name, amount in left.items() if amount > 0}
 
 
-def _nearest(pods: Iterable[Pod], lacking: Amounts) -> list[Pod]:
+def _select_by_distance(pods: Iterable[Pod], lacking: Amounts) -> list[Pod]:
     """Greedily selects pods until enough is freed. Each step picks the pod that leaves the least to free, and
     the smallest pod on a tie.
     """
     left, chosen = list(pods), []
 
-    def key(pod: Pod) -> tuple[float, int, int]:
-        rest = ((amount - _request(pod, name)) / amount for name, amount in lacking.items())
-        return sum(max(each, 0.0) ** 2 for each in rest), _request(pod, "memory"), _request(pod, "cpu")
+    def distance_key(pod: Pod) -> tuple[float, int, int]:
+        rest = ((amount - _requested_amount(pod, name)) / amount for name, amount in lacking.items())
+        return (
+            sum(max(each, 0.0) ** 2 for each in rest),
+            _requested_amount(pod, "memory"),
+            _requested_amount(pod, "cpu"),
+        )
 
     while lacking:
-        best = min(left, key=key)
+        best = min(left, key=distance_key)
         left.remove(best)
         chosen.append(best)
-        lacking = _without(lacking, (best,))
+        lacking = _remaining_shortfall(lacking, (best,))
     return chosen

@@ -25,10 +25,10 @@ from kube.cri.interface import (
 from kube.cri.linux import DEFAULT_POD, HOST_NETWORK, LinuxContainerConfig
 from kube.cri.simulated.images import SimulatedImages
 from kube.kubelet.container import all_containers
-from kube.kubelet.containers.downward import PodFacts, field_value
+from kube.kubelet.containers.downward import PodRuntimeInfo, resolve_field_ref
 from kube.kubelet.containers.linux_resources import container_resources
 from kube.kubelet.containers.prober import Prober
-from kube.kubelet.host import Background, WorkerHost
+from kube.kubelet.host import BackgroundRunner, WorkerHost
 
 _UNMEASURED: Final = nullcontext()
 
@@ -69,7 +69,7 @@ class RuntimeHelper:
             hostname=pod.spec.hostname or metadata.name,
             labels=metadata.labels,
             annotations=script,
-            container_names=_names(pod) if script else (),
+            container_names=_container_names(pod) if script else (),
             linux=HOST_NETWORK if pod.spec.host_network else DEFAULT_POD,
         )
 
@@ -79,12 +79,12 @@ class RuntimeHelper:
         """
         return status
 
-    def rescript(self, pod: Pod) -> bool:
+    def update_script(self, pod: Pod) -> bool:
         """Passes updated annotations to a runtime that reads them, and returns whether they affect the
         runtime. Raises ValueError.
         """
-        rescript = getattr(self._runtime, "rescript", None)  # CRI has no such call
-        return rescript is not None and rescript(pod.metadata.uid, self._script(pod), _names(pod))
+        apply = getattr(self._runtime, "apply_annotations", None)  # CRI has no such call
+        return apply is not None and apply(pod.metadata.uid, self._script(pod), _container_names(pod))
 
     async def resize(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
         """Applies the pod's current limits to its running containers, except the IDs in ``restarting``."""
@@ -98,7 +98,7 @@ class RuntimeHelper:
     async def restore_limits(self, pod: Pod, status: PodStatus) -> None:
         """Finishes a resize that a previous kubelet process started."""
 
-    def ended(self, pod: Pod) -> None:
+    def on_pod_terminated(self, pod: Pod) -> None:
         """Called when all of the pod's containers have exited and will not restart."""
 
     async def remove(self, pod: Pod) -> None:
@@ -107,7 +107,7 @@ class RuntimeHelper:
     # Containers
 
     def pulls_instantly(self, spec: ImageSpec) -> bool:
-        return isinstance(self._images, SimulatedImages) and self._images.is_instant(spec)
+        return isinstance(self._images, SimulatedImages) and self._images.is_pull_instant(spec)
 
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await self._images.pull_image(spec)
@@ -118,12 +118,12 @@ class RuntimeHelper:
         """Adds environment variables, mounts and limits to a config that has only the image and command.
         Raises VolumeError.
         """
-        if not _is_special(container, self._script(pod)):
+        if not _needs_full_config(container, self._script(pod)):
             return config
         return replace(
             config,
             linux=LinuxContainerConfig(container_resources(pod, container, 0)),
-            envs=tuple(simulated_variables(pod, container)),
+            envs=tuple(simulated_env_vars(pod, container)),
             mounts=tuple(simulated_mounts(pod, container)),
         )
 
@@ -148,7 +148,7 @@ class RuntimeHelper:
         return 0.0
 
     async def probe(
-        self, prober: Prober, run: Callable[[], Coroutine[Any, Any, bool]], background: Background
+        self, prober: Prober, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
     ) -> None:
         """Runs a probe, either inline or in the background. ``run`` records the result and returns whether
         the probe succeeded.
@@ -157,7 +157,7 @@ class RuntimeHelper:
 
     # Files
 
-    def has_files(self) -> bool:
+    def supports_volume_files(self) -> bool:
         """Returns whether containers can have volumes that expose their pod's labels and annotations as files."""
         return False
 
@@ -173,18 +173,18 @@ class RuntimeHelper:
 
     # Metrics
 
-    def measure_pass(self, pod: Pod) -> AbstractContextManager[None]:
+    def measure_sync(self, pod: Pod) -> AbstractContextManager[None]:
         return _UNMEASURED
 
-    def count_status(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
+    def record_status_change(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
         """Updates the metrics when the pod worker writes a new status."""
 
 
-def _names(pod: Pod) -> tuple[str, ...]:
+def _container_names(pod: Pod) -> tuple[str, ...]:
     return tuple(each.name for each in all_containers(pod.spec))
 
 
-def _is_special(container: Container, script: Mapping[str, str]) -> bool:
+def _needs_full_config(container: Container, script: Mapping[str, str]) -> bool:
     """Returns whether a simulated container needs more than its image, command and literal environment variables."""
     return (
         (bool(script) and "memory" in container.resources.limits)
@@ -193,15 +193,15 @@ def _is_special(container: Container, script: Mapping[str, str]) -> bool:
     )
 
 
-def simulated_variables(pod: Pod, container: Container) -> Iterator[tuple[str, str]]:
+def simulated_env_vars(pod: Pod, container: Container) -> Iterator[tuple[str, str]]:
     """Yields the environment variables that have a literal value or refer to a known pod field."""
-    facts = PodFacts(pod, (), "", {})
+    facts = PodRuntimeInfo(pod, (), "", {})
     for each in container.env:
         if each.value_from is None:
             yield each.name, each.value
         elif each.value_from.field_ref is not None:
             with suppress(ValueError):
-                yield each.name, field_value(facts, each.value_from.field_ref)
+                yield each.name, resolve_field_ref(facts, each.value_from.field_ref)
 
 
 def simulated_mounts(pod: Pod, container: Container) -> Iterator[Mount]:

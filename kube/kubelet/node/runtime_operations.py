@@ -14,7 +14,7 @@ _BUCKETS: Final = tuple(round(0.005 * 2.5**exponent, 9) for exponent in range(14
 _NAMES: Final = {"pod_status": "podsandbox_status", "update_container_resources": "update_container"}
 
 
-class RuntimeOperations:
+class RuntimeMetrics:
     def __init__(self, stopwatch: Callable[[], float]) -> None:
         self.metrics = Metrics()
         self.lifecycle = LifecycleMetrics(self.metrics)
@@ -27,14 +27,14 @@ class RuntimeOperations:
         )
 
     @contextmanager
-    def worker_pass(self, kind: str) -> Iterator[None]:
+    def measure_pod_sync(self, kind: str) -> Iterator[None]:
         """Times the enclosed block as one pod worker sync."""
         began = self._stopwatch()
         yield
         self.lifecycle.passes.child(kind).observe(self._stopwatch() - began)
 
     @contextmanager
-    def measured(self, method: str) -> Iterator[None]:
+    def measure_call(self, method: str) -> Iterator[None]:
         """Counts and times the enclosed block as a call to ``method`` of ``RuntimeService`` or ``ImageService``."""
         name = method.replace("pod_sandboxes", "podsandbox").replace("pod_sandbox", "podsandbox")
         name = _NAMES.get(method, name)

@@ -12,28 +12,28 @@ from kube.base.clock import Clock
 from kube.client.events import NORMAL, WARNING, EventRecorder
 from kube.client.typed import TypedClient
 from kube.cri.interface import ImageService, PodStatus, RuntimeService, RuntimeServiceError
-from kube.kubelet.backoff import RESTARTS_FORGOTTEN, Backoff
+from kube.kubelet.backoff import RESTART_BACKOFF_RESET, Backoff
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
-from kube.kubelet.node.admission import Rejection, Usage, admit
-from kube.kubelet.node.eviction import refuse_under_pressure
+from kube.kubelet.node.admission import Rejection, Usage, check_admission
+from kube.kubelet.node.eviction import check_node_pressure
 from kube.kubelet.node.runtime_helper import RuntimeHelper
-from kube.kubelet.node.sysctls import refuse_sysctls
+from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import ObjectManager
 
 NO_NODE: Final = Node()
 NO_POD_CIDR: Final = "the node has no pod CIDR"
-Declare = Callable[[Pod, Node, str], Mapping[str, float]]
+UsageProvider = Callable[[Pod, Node, str], Mapping[str, float]]
 """Returns a container's usage of each resource, in cores or bytes."""
 
 
 class DeclaredUsage(Struct):
     """The resource usage that API objects declare for simulated containers. All simulated nodes share one instance."""
 
-    of: Declare | None = None
+    of: UsageProvider | None = None
 
 
-class Scripts(Protocol):
+class ScriptProvider(Protocol):
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control the pod's simulated containers."""
 
@@ -55,7 +55,7 @@ class NodeState:
         clock: Clock,
         helper: "Callable[[NodeState], RuntimeHelper] | None" = None,
         registrar: TypedClient | None = None,
-        simulation: Scripts | None = None,
+        simulation: ScriptProvider | None = None,
         declared: DeclaredUsage | None = None,
         first_range: str = "",
     ) -> None:
@@ -97,34 +97,37 @@ class NodeState:
         self._image_backoffs: dict[str, Backoff] = {}
         self.helper = RuntimeHelper(runtime, images, self.script) if helper is None else helper(self)
 
-    def begin(self, objects: ObjectManager) -> None:
+    def on_kubelet_start(self, objects: ObjectManager) -> None:
         """Resets the resource accounting when a kubelet starts."""
         self.objects = objects
         self.usage = Usage()
 
-    def note(self, about: ObjectReference, reason: str, message: str) -> None:
+    def record_event(self, about: ObjectReference, reason: str, message: str) -> None:
         self.recorder.event(about, NORMAL, reason, message)
 
-    def warn(self, about: ObjectReference, reason: str, message: str) -> None:
+    def record_warning(self, about: ObjectReference, reason: str, message: str) -> None:
         self.recorder.event(about, WARNING, reason, message)
 
-    def see(self, node: Node) -> bool:
+    def observe_node(self, node: Node) -> bool:
         """Caches the Node if it is newer than the cached version, and returns whether it was newer.
 
         Versions can arrive out of order, because they come both from write responses and from the watch.
         """
-        if _revision(node) <= _revision(self.node) and node.metadata.uid == self.node.metadata.uid:
+        if (
+            _resource_version(node) <= _resource_version(self.node)
+            and node.metadata.uid == self.node.metadata.uid
+        ):
             return False
         self.node = node
-        self.changed()
+        self.notify_changed()
         return True
 
-    def changed(self) -> None:
+    def notify_changed(self) -> None:
         """Report that the Node or the images of the node have changed."""
         if self._change is not None:
             self._change.set()
 
-    async def next_change(self) -> None:
+    async def wait_for_change(self) -> None:
         self._change = asyncio.Event()
         await self._change.wait()
 
@@ -132,10 +135,10 @@ class NodeState:
         """Returns a rejection, or None if the pod may run on this node; the caller then adds the pod to the usage."""
         refusal, context = None, pod.spec.security_context
         if self.pressures:
-            refusal = refuse_under_pressure(pod, self.pressures)
+            refusal = check_node_pressure(pod, self.pressures)
         if refusal is None and context is not None and context.sysctls:
-            refusal = refuse_sysctls(pod, self.config.allowed_unsafe_sysctls)
-        return refusal or admit(pod, self.node, self.usage, is_room_made=is_room_made)
+            refusal = check_sysctls(pod, self.config.allowed_unsafe_sysctls)
+        return refusal or check_admission(pod, self.node, self.usage, is_room_made=is_room_made)
 
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control the pod's simulated containers."""
@@ -150,7 +153,7 @@ class NodeState:
         sandbox = status.sandbox
         return sandbox.ips[0] if sandbox is not None and sandbox.ips else self.config.node_ip
 
-    def connect(self, pod_cidr: str) -> bool:
+    def set_pod_cidr(self, pod_cidr: str) -> bool:
         """Passes the pod CIDR to the runtime, and returns whether the network became ready as a result."""
         if not pod_cidr or not self.network_error:
             return False
@@ -169,7 +172,7 @@ class NodeState:
             backoff = self._container_backoffs[uid] = Backoff(
                 self.config.container_backoff_initial,
                 self.config.container_backoff_max,
-                forgotten=RESTARTS_FORGOTTEN,
+                forgotten=RESTART_BACKOFF_RESET,
             )
         return backoff
 
@@ -177,31 +180,31 @@ class NodeState:
         """Returns the back-off for a pod's image pulls, keyed by image."""
         return self._image_backoffs.setdefault(uid, Backoff())
 
-    def held(self) -> set[str]:
+    def pods_with_backoff(self) -> set[str]:
         """Returns the UIDs of the pods that have back-off state."""
         return {*self._container_backoffs, *self._image_backoffs}
 
-    def defer(self, pod: Pod) -> None:
+    def defer_pod(self, pod: Pod) -> None:
         """Queue the pod until the node has room. If it is queued already, it keeps its place."""
         rank = -(pod.spec.priority or 0), pod_qos(pod) != GUARANTEED
         self.deferred[pod.metadata.uid] = rank
 
-    def next_for_room(self) -> list[str]:
+    def deferred_pod_uids(self) -> list[str]:
         """Returns the UIDs of the pods that are waiting for free resources, highest priority first."""
         return sorted(self.deferred, key=self.deferred.__getitem__)
 
-    def release(self, uid: str) -> None:
+    def release_pod(self, uid: str) -> None:
         """Frees the resources of a terminated pod and cancels its object watches."""
         self.usage.remove(uid)
         self.deferred.pop(uid, None)
-        self.objects.forget(uid)
+        self.objects.forget_pod(uid)
 
-    def forget(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         """Drops all state of a deleted pod."""
-        self.release(uid)
+        self.release_pod(uid)
         self._container_backoffs.pop(uid, None)
         self._image_backoffs.pop(uid, None)
 
 
-def _revision(node: Node) -> int:
+def _resource_version(node: Node) -> int:
     return int(node.metadata.resource_version or 0)

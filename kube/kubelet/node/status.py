@@ -60,18 +60,18 @@ that tools can compare it.
 """
 
 _ANNOTATIONS: Final[Mapping[str, str]] = {ATTACH_DETACH_ANNOTATION: "true"}
-_OF_NEW: Final[Mapping[str, str]] = {**_ANNOTATIONS, TTL_ANNOTATION: "0"}
+_NEW_NODE_ANNOTATIONS: Final[Mapping[str, str]] = {**_ANNOTATIONS, TTL_ANNOTATION: "0"}
 """The annotations of a new Node. Including the TTL annotation saves the ``ttl`` controller a write."""
 
-Verdict = tuple[str, str, str]
+ConditionState = tuple[str, str, str]
 """A condition's (status, reason, message)."""
 
-_WITHOUT_PRESSURE: Final[dict[str, Verdict]] = {
+_WITHOUT_PRESSURE: Final[dict[str, ConditionState]] = {
     MEMORY_PRESSURE: ("False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
     DISK_PRESSURE: ("False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
     PID_PRESSURE: ("False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
 }
-_UNDER_PRESSURE: Final[Mapping[str, Verdict]] = {
+_UNDER_PRESSURE: Final[Mapping[str, ConditionState]] = {
     MEMORY_PRESSURE: ("True", "KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
     DISK_PRESSURE: ("True", "KubeletHasDiskPressure", "kubelet has disk pressure"),
     PID_PRESSURE: ("True", "KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
@@ -84,7 +84,7 @@ _DECLARED_FEATURES: Final = (
     "RestartAllContainersOnContainerExits",
 )
 """The features that the kubelet declares (KEP-5328)."""
-_READY: Final[Verdict] = ("True", "KubeletReady", "kubelet is posting ready status")
+_READY: Final[ConditionState] = ("True", "KubeletReady", "kubelet is posting ready status")
 
 
 def default_labels(config: KubeletConfig) -> dict[str, str]:
@@ -108,7 +108,9 @@ def initial_node(
         taints = (*taints, Taint(key=UNSCHEDULABLE, effect="NoSchedule"))
     node = Node(
         metadata=ObjectMeta(
-            name=config.node_name, labels=default_labels(config), annotations=_annotations(config, _OF_NEW)
+            name=config.node_name,
+            labels=default_labels(config),
+            annotations=_node_annotations(config, _NEW_NODE_ANNOTATIONS),
         ),
         spec=NodeSpec(
             pod_cidr=pod_cidr,
@@ -122,12 +124,12 @@ def initial_node(
     )
 
 
-def reconciled(node: Node, config: KubeletConfig) -> Node:
+def reconcile_node(node: Node, config: KubeletConfig) -> Node:
     """Returns the existing Node with the required labels, annotations and pod CIDR. Returns ``node`` itself
     if nothing changes.
     """
     labels = {**node.metadata.labels, **default_labels(config)}
-    annotations = {**node.metadata.annotations, **_annotations(config)}
+    annotations = {**node.metadata.annotations, **_node_annotations(config)}
     spec = node.spec
     if config.pod_cidr and not spec.pod_cidr:
         spec = replace(spec, pod_cidr=config.pod_cidr, pod_cidrs=(config.pod_cidr,))
@@ -153,16 +155,16 @@ def node_status(
     ``runtime_error`` says why pods can't run and ``network_error`` why they can't get an IP address; both are
     empty if there is no error. ``pressures`` holds the active pressure conditions.
     """
-    capacity, allocatable = _resources(node.status.capacity, config)
+    capacity, allocatable = _capacity_and_allocatable(node.status.capacity, config)
     status = replace(
         node.status,
         capacity=capacity,
         allocatable=allocatable,
-        conditions=_conditions(node, now, (runtime_error, network_error), pressures),
-        addresses=_addresses(config),
+        conditions=_build_conditions(node, now, (runtime_error, network_error), pressures),
+        addresses=_node_addresses(config),
         daemon_endpoints=_daemon_endpoints(config.port),
         node_info=_node_info(config, runtime_version),
-        images=_images(images, config.node_status_max_images),
+        images=_largest_images(images, config.node_status_max_images),
         runtime_handlers=tuple(
             NodeRuntimeHandler(
                 name=each.name,
@@ -176,10 +178,10 @@ def node_status(
         features=_FEATURES if config.runtime_handlers else None,
         declared_features=_DECLARED_FEATURES,
     )
-    return status if config.described is None else _as_described(status, config.described)
+    return status if config.described is None else _apply_status_overrides(status, config.described)
 
 
-def _as_described(status: NodeStatus, described: NodeStatus) -> NodeStatus:
+def _apply_status_overrides(status: NodeStatus, described: NodeStatus) -> NodeStatus:
     info = {field: value for field, value in asdict(described.node_info).items() if value}
     return replace(
         status,
@@ -189,17 +191,17 @@ def _as_described(status: NodeStatus, described: NodeStatus) -> NodeStatus:
     )
 
 
-def is_changed(old: NodeStatus, new: NodeStatus) -> bool:
+def has_status_changed(old: NodeStatus, new: NodeStatus) -> bool:
     """Whether anything except the heartbeat times differs."""
-    return _timeless(old) != _timeless(new)
+    return _clear_heartbeat_times(old) != _clear_heartbeat_times(new)
 
 
-def _timeless(status: NodeStatus) -> NodeStatus:
+def _clear_heartbeat_times(status: NodeStatus) -> NodeStatus:
     conditions = tuple(replace(each, last_heartbeat_time=None) for each in status.conditions)
     return replace(status, conditions=conditions)
 
 
-def _conditions(
+def _build_conditions(
     node: Node, now: float, errors: tuple[str, str], pressures: Collection[str]
 ) -> tuple[NodeCondition, ...]:
     """Returns the conditions set by other components, followed by the kubelet's four conditions with Ready last."""
@@ -214,10 +216,10 @@ def _conditions(
         ready = "False", "KubeletNotReady", text
     own[NODE_READY] = ready
     foreign = [each for each in node.status.conditions if each.type not in own]
-    return (*foreign, *(_condition(node, type_, verdict, now) for type_, verdict in own.items()))
+    return (*foreign, *(_build_condition(node, type_, verdict, now) for type_, verdict in own.items()))
 
 
-def _condition(node: Node, type_: str, verdict: Verdict, now: float) -> NodeCondition:
+def _build_condition(node: Node, type_: str, verdict: ConditionState, now: float) -> NodeCondition:
     moment = from_seconds(now)
     status, reason, message = verdict
     old = find_condition(node.status.conditions, type_)
@@ -233,11 +235,11 @@ def _condition(node: Node, type_: str, verdict: Verdict, now: float) -> NodeCond
 
 
 @memoize(256)
-def _parsed(items: tuple[tuple[str, str], ...]) -> Mapping[str, Quantity]:
+def _parse_quantities(items: tuple[tuple[str, str], ...]) -> Mapping[str, Quantity]:
     return {name: Quantity(amount) for name, amount in items}
 
 
-def _resources(
+def _capacity_and_allocatable(
     current: Mapping[str, Quantity], config: KubeletConfig
 ) -> tuple[Mapping[str, Quantity], Mapping[str, Quantity]]:
     """Returns capacity and allocatable, including resources that other components added to the Node's
@@ -247,28 +249,28 @@ def _resources(
     """
     own = {**DEFAULT_CAPACITY, **config.capacity}
     added = {name: amount for name, amount in current.items() if name not in own}
-    capacity = _parsed(tuple(sorted({**own, **added}.items())))
+    capacity = _parse_quantities(tuple(sorted({**own, **added}.items())))
     if not config.reserved:
         return capacity, capacity
-    reserved = _parsed(tuple(sorted(config.reserved.items())))
+    reserved = _parse_quantities(tuple(sorted(config.reserved.items())))
     allocatable = {
-        name: _less(amount, reserved[name]) if name in reserved else amount
+        name: _subtract_reserved(amount, reserved[name]) if name in reserved else amount
         for name, amount in capacity.items()
     }
     return capacity, allocatable
 
 
-def _less(amount: Quantity, reserved: Quantity) -> Quantity:
+def _subtract_reserved(amount: Quantity, reserved: Quantity) -> Quantity:
     left = quantity.sub(amount, reserved)
     return Quantity("0") if quantity.parse_quantity(left) < 0 else left
 
 
-def _annotations(config: KubeletConfig, common: Mapping[str, str] = _ANNOTATIONS) -> Mapping[str, str]:
+def _node_annotations(config: KubeletConfig, common: Mapping[str, str] = _ANNOTATIONS) -> Mapping[str, str]:
     """Returns the Node's annotations. Nodes without configured annotations share one mapping."""
     return {**common, **config.annotations} if config.annotations else common
 
 
-def _addresses(config: KubeletConfig) -> tuple[NodeAddress, ...]:
+def _node_addresses(config: KubeletConfig) -> tuple[NodeAddress, ...]:
     external = (NodeAddress(type="ExternalIP", address=config.external_ip),) if config.external_ip else ()
     return (
         NodeAddress(type="InternalIP", address=config.node_ip),
@@ -287,8 +289,8 @@ def _node_info(config: KubeletConfig, runtime_version: str) -> NodeSystemInfo:
     digest = sha256(config.node_name.encode()).hexdigest()
     return NodeSystemInfo(
         machine_id=digest[:32],
-        system_uuid=_uuid(digest[:32]),
-        boot_id=_uuid(digest[32:]),
+        system_uuid=_format_uuid(digest[:32]),
+        boot_id=_format_uuid(digest[32:]),
         kernel_version=config.kernel_version or f"{KERNEL}-{config.architecture}",
         os_image=config.os_image or runtime_version,
         container_runtime_version=runtime_version,
@@ -298,11 +300,11 @@ def _node_info(config: KubeletConfig, runtime_version: str) -> NodeSystemInfo:
     )
 
 
-def _uuid(digits: str) -> str:
+def _format_uuid(digits: str) -> str:
     return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:32]}"
 
 
-def _images(images: tuple[Image, ...], most: int) -> tuple[ContainerImage, ...]:
+def _largest_images(images: tuple[Image, ...], most: int) -> tuple[ContainerImage, ...]:
     """Returns up to ``most`` images, largest first. A value of -1 means no limit."""
     ordered = sorted(images, key=lambda image: -image.size)
     chosen = ordered if most < 0 else ordered[:most]
@@ -325,10 +327,10 @@ def new_lease(config: KubeletConfig, node: Node | None, now: float) -> Lease:
     lease = Lease(
         metadata=ObjectMeta(name=config.node_name, namespace=LEASE_NAMESPACE, owner_references=owners)
     )
-    return renewed_lease(lease, config, now)
+    return renew_lease(lease, config, now)
 
 
-def renewed_lease(lease: Lease, config: KubeletConfig, now: float) -> Lease:
+def renew_lease(lease: Lease, config: KubeletConfig, now: float) -> Lease:
     spec = replace(
         lease.spec if lease.spec.holder_identity else LeaseSpec(),
         holder_identity=config.node_name,

@@ -31,7 +31,7 @@ def has_storage_limits(pod: Pod) -> bool:
     return sized or _STORAGE in container_limits(pod.spec)
 
 
-def storage_fault(pod: Pod, used: PodStorage) -> str:
+def check_storage_limits(pod: Pod, used: PodStorage) -> str:
     """Returns an eviction message if the pod exceeds a storage limit, or an empty string."""
     for volume in pod.spec.volumes:
         limit = None if volume.empty_dir is None else volume.empty_dir.size_limit

@@ -27,24 +27,24 @@ _SAFE: Final = (
 )
 
 
-def refuse_sysctls(pod: Pod, unsafe: Iterable[str]) -> Rejection | None:
+def check_sysctls(pod: Pod, unsafe: Iterable[str]) -> Rejection | None:
     """Returns a rejection if the pod sets a forbidden sysctl. ``unsafe`` lists the node's allowed unsafe
     sysctls, which may end with ``*``.
     """
     context = pod.spec.security_context
     for sysctl in () if context is None else context.sysctls:
-        if fault := _fault(dotted(sysctl.name), pod.spec, (*_SAFE, *unsafe)):
+        if fault := _validate_sysctl(normalize_sysctl_name(sysctl.name), pod.spec, (*_SAFE, *unsafe)):
             return Rejection("SysctlForbidden", f"forbidden sysctl: {fault}")
     return None
 
 
-def dotted(name: str) -> str:
+def normalize_sysctl_name(name: str) -> str:
     """Converts a sysctl name to dot-separated form. In the slash-separated form, segments may contain dots."""
     has_slashes = "/" in name and "." not in name.partition("/")[0]
     return name.translate(str.maketrans("/.", "./")) if has_slashes else name
 
 
-def _fault(name: str, spec: PodSpec, allowed: Iterable[str]) -> str:
+def _validate_sysctl(name: str, spec: PodSpec, allowed: Iterable[str]) -> str:
     if not any(name == each or (each.endswith("*") and name.startswith(each[:-1])) for each in allowed):
         return f'"{name}" not allowlisted'
     of_network = name.startswith("net.")

@@ -17,7 +17,7 @@ async def read_data(
     return found.data if isinstance(found, Secret) else {}
 
 
-async def read_variables(
+async def read_string_data(
     reader: ObjectReader, kind: type[ConfigMap | Secret], name: str, pod: Pod
 ) -> Mapping[str, str]:
     """Returns the object's data as strings, without a ConfigMap's binaryData. A missing object gives an empty

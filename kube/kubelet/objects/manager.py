@@ -12,7 +12,7 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ignoring
 from kube.base.cache import LruCache
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.client.typed import TypedClient
 from kube.kubelet.host import Host
@@ -56,7 +56,7 @@ class ObjectReader:
         return None
 
 
-class _Wait(NamedTuple):
+class _ObjectWaiters(NamedTuple):
     """The pods that are waiting for one object to change. ``seen`` is the resource version they saw, or empty
     if the object was missing. ``pods`` maps each pod UID to whether a deletion counts as a change.
     """
@@ -76,17 +76,17 @@ class ObjectManager:
         client: TypedClient,
         reader: ObjectReader,
         host: Host,
-        chance: Chance,
+        chance: SeededRandom,
         changed: Callable[[str], None],
     ) -> None:
         self.reader = reader
         self._client = client
         self._host = host
-        self._chance = chance
+        self._rng = chance
         self._on_change = changed
-        self._waits: dict[Key, _Wait] = {}
+        self._waits: dict[Key, _ObjectWaiters] = {}
 
-    def wait(
+    def notify_on_change(
         self,
         reference: Reference,
         namespace: str,
@@ -107,35 +107,37 @@ class ObjectManager:
                 self._client,
                 reference.kind,
                 reference.name,
-                lambda found: self._changed(key, found),
+                lambda found: self._on_object_event(key, found),
                 host=self._host,
-                chance=self._chance,
+                chance=self._rng,
                 namespace=namespace,
             )
-            wait = self._waits[key] = _Wait("" if seen is None else seen.metadata.resource_version, watch, {})
+            wait = self._waits[key] = _ObjectWaiters(
+                "" if seen is None else seen.metadata.resource_version, watch, {}
+            )
             watch.start()
         wait.pods[uid] = deletion or wait.pods.get(uid, False)
 
-    def _changed(self, key: Key, found: Referable | None) -> None:
+    def _on_object_event(self, key: Key, found: Referable | None) -> None:
         wait = self._waits.get(key)
         if wait is None:
             return
         if any(wait.pods.values()) if found is None else found.metadata.resource_version != wait.seen:
-            self._end(key)
+            self._stop_watch(key)
             for uid in wait.pods:
                 self._on_change(uid)
 
-    def forget(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         """Cancels all of a pod's waits."""
         for key, wait in tuple(self._waits.items()):
             if uid in wait.pods:
                 del wait.pods[uid]
                 if not wait.pods:
-                    self._end(key)
+                    self._stop_watch(key)
 
     def close(self) -> None:
         for key in tuple(self._waits):
-            self._end(key)
+            self._stop_watch(key)
 
-    def _end(self, key: Key) -> None:
+    def _stop_watch(self, key: Key) -> None:
         self._waits.pop(key).watch.stop()

@@ -33,7 +33,7 @@ class Reference(msgspec.Struct, frozen=True):
     optional: bool = False
 
 
-def of_variables(container: Container) -> Iterator[Reference]:
+def env_references(container: Container) -> Iterator[Reference]:
     """Yields the objects that a container's environment refers to, in resolution order. The caller reports
     the first that is missing.
     """
@@ -52,22 +52,24 @@ def of_variables(container: Container) -> Iterator[Reference]:
             yield Reference(Secret, secret.name, (secret.key,), bool(secret.optional))
 
 
-def of_volume(volume: Volume) -> Iterator[Reference]:
+def volume_references(volume: Volume) -> Iterator[Reference]:
     if volume.projected is not None:
         for source in volume.projected.sources:
             if (projected := source.config_map) is not None:
-                yield Reference(ConfigMap, projected.name, _keys(projected.items), bool(projected.optional))
+                yield Reference(
+                    ConfigMap, projected.name, _item_keys(projected.items), bool(projected.optional)
+                )
             elif (secret := source.secret) is not None:
-                yield Reference(Secret, secret.name, _keys(secret.items), bool(secret.optional))
+                yield Reference(Secret, secret.name, _item_keys(secret.items), bool(secret.optional))
     elif (config := volume.config_map) is not None:
-        yield Reference(ConfigMap, config.name, _keys(config.items), bool(config.optional))
+        yield Reference(ConfigMap, config.name, _item_keys(config.items), bool(config.optional))
     elif (mounted := volume.secret) is not None:
-        yield Reference(Secret, mounted.secret_name, _keys(mounted.items), bool(mounted.optional))
+        yield Reference(Secret, mounted.secret_name, _item_keys(mounted.items), bool(mounted.optional))
     elif volume.persistent_volume_claim is not None:
         yield Reference(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name)
 
 
-def _keys(items: Sequence[KeyToPath]) -> tuple[str, ...]:
+def _item_keys(items: Sequence[KeyToPath]) -> tuple[str, ...]:
     return tuple(item.key for item in items) if items else ()
 
 
@@ -81,7 +83,7 @@ def is_mounted(pod: Pod, volume: str) -> bool:
     return False
 
 
-def missing_key(reference: Reference, found: Referable, *, binary: bool) -> str:
+def find_missing_key(reference: Reference, found: Referable, *, binary: bool) -> str:
     """Returns the first required key that the object lacks, or an empty string. If ``binary`` is true, keys
     in binaryData count too.
     """
@@ -95,28 +97,28 @@ def missing_key(reference: Reference, found: Referable, *, binary: bool) -> str:
     return ""
 
 
-def not_found(reference: Reference) -> str:
+def not_found_message(reference: Reference) -> str:
     return f'{reference.kind.__name__.lower()} "{reference.name}" not found'
 
 
-def no_key_for_variable(reference: Reference, namespace: str, key: str) -> str:
+def missing_env_key_message(reference: Reference, namespace: str, key: str) -> str:
     return f"couldn't find key {key} in {reference.kind.__name__} {namespace}/{reference.name}"
 
 
-def no_key_for_volume(reference: Reference, key: str) -> str:
+def missing_volume_key_message(reference: Reference, key: str) -> str:
     if reference.kind is ConfigMap:
         return f"configmap references non-existent config key: {key}"
     return f"references non-existent secret key: {key}"
 
 
-def mount_failed(volume: str, faults: Sequence[str]) -> str:
+def mount_failed_message(volume: str, faults: Sequence[str]) -> str:
     """Returns the FailedMount event message for a volume with missing sources."""
     distinct = tuple(dict.fromkeys(faults))
     text = distinct[0] if len(distinct) == 1 else f"[{', '.join(distinct)}]"
     return f'MountVolume.SetUp failed for volume "{volume}" : {text}'
 
 
-def claim_failed(volume: str, namespace: str, claim: str) -> str:
+def missing_pvc_message(volume: str, namespace: str, claim: str) -> str:
     """Returns the FailedMount event message for a volume whose PVC is missing."""
     return (
         f"Unable to attach or mount volumes: unmounted volumes=[{volume}], unattached volumes=[], "

@@ -10,7 +10,7 @@ from typing import Final, Generic, TypeVar
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import DELETED, AnyWatchEvent
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.interface import Options, Request, WatchHandle
 from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
@@ -38,14 +38,14 @@ class ObjectWatch(Generic[T]):
         seen: Callable[[T | None], None],
         *,
         host: Host,
-        chance: Chance,
+        chance: SeededRandom,
         namespace: str = "",
     ) -> None:
         self._client = client
         self._request = (client.resource(kind), namespace, f"metadata.name={name}")
         self._host = host
-        self._chance = chance
-        self._seen = seen
+        self._rng = chance
+        self._on_event = seen
         self._attempts = 0
         self._handle: WatchHandle | None = None
         self._stopped = False
@@ -79,12 +79,12 @@ class ObjectWatch(Generic[T]):
         for event in events:
             if self._stopped:
                 break
-            self._seen(None if event.type == DELETED else event.object)
+            self._on_event(None if event.type == DELETED else event.object)
         return not self._stopped
 
     def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the watch restarts after any error
         if self._stopped or self._host.stopping:
             return
-        delay = RETRY.delay(self._attempts, self._chance)
+        delay = RETRY.delay(self._attempts, self._rng)
         self._attempts += 1
-        self._host.after(delay, self.start)
+        self._host.call_later(delay, self.start)

@@ -23,7 +23,7 @@ ContainerType = Literal["init", "sidecar", "regular", "ephemeral"]
 HEALTHY: Final = Health()
 
 
-class Start(Struct, frozen=True):
+class StartAction(Struct, frozen=True):
     """An action that starts a container. ``after`` is the status of its previous, exited instance."""
 
     container: Container
@@ -31,7 +31,7 @@ class Start(Struct, frozen=True):
     after: ContainerStatus | None = None
 
 
-class Kill(Struct, frozen=True):
+class KillAction(Struct, frozen=True):
     """An action that stops a running container; a later step restarts it if necessary. If ``grace`` is None,
     the pod's grace period applies.
 
@@ -49,13 +49,14 @@ class PodActions(Struct, frozen=True):
     """The actions for one sync step. ``finished`` means that no container will run again, so any running
     sidecars must be stopped.
 
-    ``reset`` means that all containers must be removed in ``reset_order`` and restarted in the same sandbox.
+    ``reset`` means that all containers must be removed in ``container_removal_order`` and restarted in the
+    same sandbox.
     """
 
     create_sandbox: bool = False
     attempt: int = 0
-    start: tuple[Start, ...] = ()
-    kill: tuple[Kill, ...] = ()
+    start: tuple[StartAction, ...] = ()
+    kill: tuple[KillAction, ...] = ()
     finished: bool = False
     reset: bool = False
 
@@ -86,23 +87,23 @@ def compute_pod_actions(
     sandbox = status.sandbox
     if sandbox is None or sandbox.state is not SandboxState.READY:
         attempt = 0 if sandbox is None else sandbox.attempt + 1
-        if attempt and not _anything_left(spec, status):
+        if attempt and not _has_containers_to_run(spec, status):
             return FINISHED
-        first = _first(spec, status)
+        first = _initial_start_actions(spec, status)
         return PodActions(create_sandbox=True, attempt=attempt, start=first)
     for container in all_containers(spec):
-        if container.restart_policy_rules and _resets(container, status.find(container.name)):
+        if container.restart_policy_rules and _triggers_restart_all(container, status.find(container.name)):
             return RESET
-    steps = _Steps(spec, status, health, under_way, replaced, resized)
+    steps = _ActionPlanner(spec, status, health, under_way, replaced, resized)
     if spec.ephemeral_containers:
-        steps.ephemeral()
+        steps.plan_ephemeral_containers()
     initialized = any(status.find(container.name) is not None for container in spec.containers)
-    if not spec.init_containers or steps.init(initialized=initialized):
-        steps.regular()
-    return steps.result()
+    if not spec.init_containers or steps.plan_init_containers(initialized=initialized):
+        steps.plan_regular_containers()
+    return steps.to_pod_actions()
 
 
-def _resets(container: Container, known: ContainerStatus | None) -> bool:
+def _triggers_restart_all(container: Container, known: ContainerStatus | None) -> bool:
     return (
         known is not None
         and known.state is ContainerState.EXITED
@@ -110,7 +111,7 @@ def _resets(container: Container, known: ContainerStatus | None) -> bool:
     )
 
 
-def reset_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
+def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
     """Returns all containers in the order in which RestartAllContainers removes them. The containers that
     triggered the restart come last, so a kubelet that restarts midway still finds them and continues.
     """
@@ -119,23 +120,23 @@ def reset_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
     for container in (*spec.containers, *spec.init_containers):
         for known in status.containers:
             if known.name == container.name:
-                (causes if _resets(container, known) else others).append(known)
+                (causes if _triggers_restart_all(container, known) else others).append(known)
     return others + causes
 
 
-def _first(spec: PodSpec, status: PodStatus) -> tuple[Start, ...]:
+def _initial_start_actions(spec: PodSpec, status: PodStatus) -> tuple[StartAction, ...]:
     """Returns the containers to start along with a new sandbox. If the pod already has containers, they are
     handled in the next step.
     """
     if status.containers:
         return ()
     if not spec.init_containers:
-        return tuple(Start(container, "regular") for container in spec.containers)
+        return tuple(StartAction(container, "regular") for container in spec.containers)
     first = spec.init_containers[0]
-    return (Start(first, "sidecar" if is_sidecar(first) else "init"),)
+    return (StartAction(first, "sidecar" if is_sidecar(first) else "init"),)
 
 
-def _anything_left(spec: PodSpec, status: PodStatus) -> bool:
+def _has_containers_to_run(spec: PodSpec, status: PodStatus) -> bool:
     """Returns whether any container still needs to run in a new sandbox."""
     for container in spec.containers:
         known = status.find(container.name)
@@ -146,30 +147,30 @@ def _anything_left(spec: PodSpec, status: PodStatus) -> bool:
     return False
 
 
-class _Steps(Struct):
+class _ActionPlanner(Struct):
     spec: PodSpec
     status: PodStatus
     health: Mapping[str, Health]
     under_way: Mapping[str, object]
     replaced: Mapping[str, str]
     resized: Collection[str]
-    start: list[Start] = []
-    kill: list[Kill] = []
+    start: list[StartAction] = []
+    kill: list[KillAction] = []
     finished: bool = False
 
-    def result(self) -> PodActions:
+    def to_pod_actions(self) -> PodActions:
         if self.finished:
             return FINISHED
         if not self.start and not self.kill:
             return NOTHING
         return PodActions(start=tuple(self.start), kill=tuple(self.kill))
 
-    def ephemeral(self) -> None:
+    def plan_ephemeral_containers(self) -> None:
         for container in ephemeral_containers(self.spec):
             if self.status.find(container.name) is None:
-                self.start.append(Start(container, "ephemeral"))
+                self.start.append(StartAction(container, "ephemeral"))
 
-    def init(self, *, initialized: bool) -> bool:
+    def plan_init_containers(self, *, initialized: bool) -> bool:
         """Plans the init containers in order, and returns whether the regular containers may run."""
         for container in self.spec.init_containers:
             sidecar = is_sidecar(container)
@@ -177,21 +178,21 @@ class _Steps(Struct):
                 continue
             known = self.status.find(container.name)
             if sidecar:
-                if not self._sidecar(container, known) and not initialized:
+                if not self._plan_sidecar(container, known) and not initialized:
                     return False
-            elif not self._ordinary(container, known):
+            elif not self._plan_init_container(container, known):
                 return False
         return True
 
-    def _sidecar(self, container: Container, known: ContainerStatus | None) -> bool:
+    def _plan_sidecar(self, container: Container, known: ContainerStatus | None) -> bool:
         """Plans a sidecar, and returns whether the containers after it may start."""
         if known is not None and known.state is ContainerState.RUNNING:
-            return self._check(container, known).started
+            return self._check_running_container(container, known).started
         if known is None or known.id not in self.under_way:
-            self.start.append(Start(container, "sidecar", _ended(known)))
+            self.start.append(StartAction(container, "sidecar", _status_if_exited(known)))
         return False
 
-    def _ordinary(self, container: Container, known: ContainerStatus | None) -> bool:
+    def _plan_init_container(self, container: Container, known: ContainerStatus | None) -> bool:
         """Plans an ordinary init container, and returns whether it has succeeded."""
         if known is not None and known.state is ContainerState.EXITED:
             if known.exit_code == 0:
@@ -201,47 +202,47 @@ class _Steps(Struct):
                 return False
         elif known is not None and (known.state is ContainerState.RUNNING or known.id in self.under_way):
             return False
-        self.start.append(Start(container, "init", _ended(known)))
+        self.start.append(StartAction(container, "init", _status_if_exited(known)))
         return False
 
-    def regular(self) -> None:
+    def plan_regular_containers(self) -> None:
         lives = False
         for container in self.spec.containers:
             known = self.status.find(container.name)
             if known is None:
-                self.start.append(Start(container, "regular"))
+                self.start.append(StartAction(container, "regular"))
             elif known.state is ContainerState.RUNNING:
-                self._check(container, known)
+                self._check_running_container(container, known)
             elif known.state is ContainerState.EXITED:
                 again = self.replaced.get(known.name) == known.id
                 if not again and not should_restart(container, self.spec, known.exit_code):
                     continue
-                self.start.append(Start(container, "regular", known))
+                self.start.append(StartAction(container, "regular", known))
             elif known.id not in self.under_way:
-                self.start.append(Start(container, "regular"))
+                self.start.append(StartAction(container, "regular"))
             lives = True
         self.finished = not lives
 
-    def _check(self, container: Container, known: ContainerStatus) -> Health:
+    def _check_running_container(self, container: Container, known: ContainerStatus) -> Health:
         health = self.health.get(known.id, HEALTHY)
-        if is_changed(container, known):
+        if has_image_changed(container, known):
             message = f"Container {container.name} definition changed, will be restarted"
-            self.kill.append(Kill(known, message, replaced=True))
+            self.kill.append(KillAction(known, message, replaced=True))
         elif health.failed:
             again = should_restart(container, self.spec, KILLED)
             message = f"Container {container.name} {health.failed}{', will be restarted' if again else ''}"
-            self.kill.append(Kill(known, message, health.grace))
+            self.kill.append(KillAction(known, message, health.grace))
         elif known.id in self.resized:
             self.kill.append(
-                Kill(known, f"Container {container.name} resize requires restart", replaced=True)
+                KillAction(known, f"Container {container.name} resize requires restart", replaced=True)
             )
         return health
 
 
-def is_changed(container: Container, known: ContainerStatus) -> bool:
+def has_image_changed(container: Container, known: ContainerStatus) -> bool:
     """Returns whether the container's image changed. No other field update requires a restart."""
     return known.user_specified_image not in ("", container.image)
 
 
-def _ended(known: ContainerStatus | None) -> ContainerStatus | None:
+def _status_if_exited(known: ContainerStatus | None) -> ContainerStatus | None:
     return known if known is not None and known.state is ContainerState.EXITED else None

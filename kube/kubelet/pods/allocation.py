@@ -10,7 +10,14 @@ from kube.cri.interface import PodStatus, RuntimeServiceError
 from kube.kubelet import events
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.container_start import RETRY_SECONDS
-from kube.kubelet.pods.resize import DEFERRED, Resize, event_message, granted_before, sized, sizes
+from kube.kubelet.pods.resize import (
+    DEFERRED,
+    PodResize,
+    replace_resources,
+    resize_event_message,
+    resources_by_container,
+    restore_allocated_resources,
+)
 
 PENDING_SECONDS: Final = 180.0
 """The retry interval for a resize that does not fit on the node. The resize is also retried when another pod
@@ -18,7 +25,7 @@ terminates.
 """
 
 
-class Allocation:
+class PodAllocation:
     """The resources allocated to one pod. ``resize`` is the unfinished resize, if any. The ``status``
     arguments are the runtime's pod status.
     """
@@ -26,52 +33,54 @@ class Allocation:
     __slots__ = ("_node", "resize")
 
     def __init__(self, pod: Pod, node: NodeState) -> None:
-        granted = granted_before(pod)
-        self.resize: Resize | None = None if granted is None else Resize(granted)
+        granted = restore_allocated_resources(pod)
+        self.resize: PodResize | None = None if granted is None else PodResize(granted)
         self._node = node
 
-    def as_granted(self, pod: Pod) -> Pod:
+    def with_allocated_resources(self, pod: Pod) -> Pod:
         """Returns the pod with its resources replaced by the allocated resources."""
-        return pod if self.resize is None else sized(pod, self.resize.granted)
+        return pod if self.resize is None else replace_resources(pod, self.resize.granted)
 
-    def follow(self, old: Pod, new: Pod) -> None:
+    def detect_resize(self, old: Pod, new: Pod) -> None:
         """Starts a resize if the resources in a running pod's spec changed."""
         if self.resize is None and new.metadata.generation != old.metadata.generation:
-            granted = sizes(old)
-            if granted != sizes(new):
-                self.resize = Resize(granted)
+            granted = resources_by_container(old)
+            if granted != resources_by_container(new):
+                self.resize = PodResize(granted)
 
-    def grant(self, pod: Pod, status: PodStatus) -> Pod:
+    def admit_resize(self, pod: Pod, status: PodStatus) -> Pod:
         """Tries to admit a pending resize, and returns the pod with the resources that are now allocated."""
         resize, node = self.resize, self._node
         if resize is None:
             return pod
         uid, generation, now = pod.metadata.uid, pod.metadata.generation, node.clock.now()
-        if resize.granted == sizes(pod):
+        if resize.granted == resources_by_container(pod):
             node.deferred.pop(uid, None)
-            resize.withdraw()
+            resize.clear_pending()
             return pod
-        about = events.reference(pod)
+        about = events.pod_reference(pod)
         node.usage.remove(uid)
         refusal = node.admit(pod)
         if refusal is None:
             node.deferred.pop(uid, None)
-            resize.grant(pod, status, now)
-            node.note(about, events.RESIZE_STARTED, event_message("Pod resize started", pod, generation))
+            resize.mark_in_progress(pod, status, now)
+            node.record_event(
+                about, events.RESIZE_STARTED, resize_event_message("Pod resize started", pod, generation)
+            )
         else:
-            node.defer(pod)
-            if resize.defer(pod, refusal.message, now):
-                message = event_message(f"Pod resize {DEFERRED}", pod, generation, refusal.message)
-                node.warn(about, events.RESIZE_DEFERRED, message)
-        granted = sized(pod, resize.granted)
+            node.defer_pod(pod)
+            if resize.mark_deferred(pod, refusal.message, now):
+                message = resize_event_message(f"Pod resize {DEFERRED}", pod, generation, refusal.message)
+                node.record_warning(about, events.RESIZE_DEFERRED, message)
+        granted = replace_resources(pod, resize.granted)
         node.usage.add(granted)
         return granted
 
-    def restarting(self, pod: Pod, status: PodStatus) -> frozenset[str]:
+    def containers_to_restart(self, pod: Pod, status: PodStatus) -> frozenset[str]:
         """Returns the IDs of the containers that must restart to get their new resources."""
-        return frozenset() if self.resize is None else self.resize.restarting(pod, status)
+        return frozenset() if self.resize is None else self.resize.containers_to_restart(pod, status)
 
-    async def actuate(self, pod: Pod, status: PodStatus) -> float | None:
+    async def actuate_resize(self, pod: Pod, status: PodStatus) -> float | None:
         """Applies the pod's allocated resources to its containers, including after a kubelet restart. Returns
         the wall time at which to call this again, if any.
         """
@@ -80,16 +89,16 @@ class Allocation:
             if resize is None:
                 await node.helper.restore_limits(pod, status)
                 return None
-            waiting = resize.restarting(pod, status)
+            waiting = resize.containers_to_restart(pod, status)
             await node.helper.resize(pod, status, waiting)
         except (RuntimeServiceError, OSError) as error:
-            if resize is None or resize.fail(str(error), node.clock.now()):
-                message = event_message("Pod resize error", pod, pod.metadata.generation, str(error))
-                node.warn(events.reference(pod), events.RESIZE_ERROR, message)
+            if resize is None or resize.mark_failed(str(error), node.clock.now()):
+                message = resize_event_message("Pod resize error", pod, pod.metadata.generation, str(error))
+                node.record_warning(events.pod_reference(pod), events.RESIZE_ERROR, message)
             return node.clock.now() + RETRY_SECONDS
-        if (generation := resize.settle(waiting)) is not None:
-            message = event_message("Pod resize completed", pod, generation)
-            node.note(events.reference(pod), events.RESIZE_COMPLETED, message)
+        if (generation := resize.mark_actuated(waiting)) is not None:
+            message = resize_event_message("Pod resize completed", pod, generation)
+            node.record_event(events.pod_reference(pod), events.RESIZE_COMPLETED, message)
         if not resize.conditions:
             self.resize = None
         return node.clock.now() + PENDING_SECONDS if resize.is_pending else None

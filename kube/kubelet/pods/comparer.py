@@ -4,12 +4,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.core_v1 import Pod
-from kube.kubelet.node.admission import Usage, is_counted
+from kube.kubelet.node.admission import Usage, uses_node_resources
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.worker import PodWorker
 
 
-def differences(
+def find_differences(
     state: NodeState,
     workers: Mapping[str, PodWorker],
     sandboxes: Collection[str],
@@ -24,7 +24,7 @@ def differences(
     usage, wanted = Usage(), set(busy)
     for pod in (
         *[each for each in pods if not is_mirror_pod(each)],
-        *[workers[uid].reported for uid in static],
+        *[workers[uid].pod_with_latest_status for uid in static],
     ):
         uid = pod.metadata.uid
         if pod.spec.node_name != state.config.node_name or uid in busy:
@@ -34,10 +34,10 @@ def differences(
         if worker is None:
             yield f"pod {uid} has no worker"
         else:
-            yield from worker.differences(pod)
-        if is_counted(pod):
-            usage.add(pod if worker is None else worker.as_granted(pod))
-    for what, uids in (("worker", workers), ("back-off", state.held()), ("sandbox", sandboxes)):
+            yield from worker.find_differences(pod)
+        if uses_node_resources(pod):
+            usage.add(pod if worker is None else worker.with_allocated_resources(pod))
+    for what, uids in (("worker", workers), ("back-off", state.pods_with_backoff()), ("sandbox", sandboxes)):
         for uid in sorted(set(uids) - wanted):
             yield f"pod {uid} is gone and has a {what}"
-    yield from state.usage.differences(usage, busy)
+    yield from state.usage.find_differences(usage, busy)

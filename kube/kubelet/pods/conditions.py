@@ -32,7 +32,7 @@ ALL_CONTAINERS_RESTARTING: Final = "AllContainersRestarting"
 RESIZE_PENDING: Final = "PodResizePending"
 RESIZE_IN_PROGRESS: Final = "PodResizeInProgress"
 
-OWNED: Final = (
+KUBELET_CONDITIONS: Final = (
     POD_READY_TO_START_CONTAINERS,
     POD_INITIALIZED,
     POD_READY,
@@ -47,12 +47,12 @@ only on pods with a RestartAllContainers rule. During a resize, the two resize c
 status.
 """
 
-Verdict = tuple[bool, str, str]
+ConditionState = tuple[bool, str, str]
 """A condition's (status, reason, message)."""
 
-TRUE: Final[Verdict] = (True, "", "")
-NO_SANDBOX: Final[Verdict] = (False, "PodSandboxNotReady", "no pod sandbox exists")
-STOPPED_SANDBOX: Final[Verdict] = (False, "PodSandboxNotReady", "pod sandbox is not ready")
+TRUE: Final[ConditionState] = (True, "", "")
+NO_SANDBOX: Final[ConditionState] = (False, "PodSandboxNotReady", "no pod sandbox exists")
+STOPPED_SANDBOX: Final[ConditionState] = (False, "PodSandboxNotReady", "pod sandbox is not ready")
 
 
 def pod_conditions(
@@ -62,41 +62,43 @@ def pod_conditions(
     old: Sequence[PodCondition],
     now: Time,
     *,
-    sandbox: Verdict,
+    sandbox: ConditionState,
     initialized: bool,
     resetting: bool = False,
     resizing: tuple[PodCondition, ...] = (),
 ) -> tuple[PodCondition, ...]:
     """Returns the pod's existing conditions from other components, followed by the kubelet's conditions."""
-    foreign = tuple(each for each in pod.status.conditions if each.type not in OWNED)
-    containers_ready = _containers_ready(pod.spec, statuses, phase)
-    verdicts: tuple[Verdict, ...] = (
+    foreign = tuple(each for each in pod.status.conditions if each.type not in KUBELET_CONDITIONS)
+    containers_ready = _containers_ready_condition(pod.spec, statuses, phase)
+    verdicts: tuple[ConditionState, ...] = (
         sandbox,
-        _initialized(pod.spec, statuses, phase, initialized=initialized),
-        _ready(pod.spec, foreign, containers_ready) if containers_ready[0] else containers_ready,
+        _initialized_condition(pod.spec, statuses, phase, initialized=initialized),
+        _pod_ready_condition(pod.spec, foreign, containers_ready)
+        if containers_ready[0]
+        else containers_ready,
         containers_ready,
         TRUE,
     )
     if could_restart_all(pod.spec):
-        verdicts = (*verdicts, _resetting(phase, resetting=resetting))
-    before = tuple(each for each in old if each.type in OWNED)
-    own = _own_conditions(verdicts, before, pod.metadata.generation, now)
+        verdicts = (*verdicts, _restart_all_condition(phase, resetting=resetting))
+    before = tuple(each for each in old if each.type in KUBELET_CONDITIONS)
+    own = _build_kubelet_conditions(verdicts, before, pod.metadata.generation, now)
     return (*foreign, *resizing, *own) if foreign or resizing else own
 
 
 @memoize(256)
-def _own_conditions(
-    verdicts: tuple[Verdict, ...], old: tuple[PodCondition, ...], generation: int, now: Time
+def _build_kubelet_conditions(
+    verdicts: tuple[ConditionState, ...], old: tuple[PodCondition, ...], generation: int, now: Time
 ) -> tuple[PodCondition, ...]:
     """Builds the kubelet's conditions. The result is cached so that pods that start together share it."""
     before = {each.type: each for each in old}
     return tuple(
-        _condition(type_, verdict, before.get(type_), generation, now)
-        for type_, verdict in zip(OWNED, verdicts, strict=False)
+        _build_condition(type_, verdict, before.get(type_), generation, now)
+        for type_, verdict in zip(KUBELET_CONDITIONS, verdicts, strict=False)
     )
 
 
-def _resetting(phase: str, *, resetting: bool) -> Verdict:
+def _restart_all_condition(phase: str, *, resetting: bool) -> ConditionState:
     if phase in (SUCCEEDED, FAILED):
         return False, POD_COMPLETED if phase == SUCCEEDED else POD_FAILED, ""
     if resetting:
@@ -104,8 +106,8 @@ def _resetting(phase: str, *, resetting: bool) -> Verdict:
     return False, "", ""
 
 
-def _condition(
-    type_: str, verdict: Verdict, old: PodCondition | None, generation: int, now: Time
+def _build_condition(
+    type_: str, verdict: ConditionState, old: PodCondition | None, generation: int, now: Time
 ) -> PodCondition:
     status = "True" if verdict[0] else "False"
     since = old.last_transition_time if old is not None and old.status == status else None
@@ -119,7 +121,9 @@ def _condition(
     )
 
 
-def _containers_ready(spec: PodSpec, statuses: Mapping[str, ContainerStatus], phase: str) -> Verdict:
+def _containers_ready_condition(
+    spec: PodSpec, statuses: Mapping[str, ContainerStatus], phase: str
+) -> ConditionState:
     if phase == FAILED:
         return False, POD_FAILED, ""
     wanted = [each.name for each in spec.init_containers if is_sidecar(each)]
@@ -128,11 +132,13 @@ def _containers_ready(spec: PodSpec, statuses: Mapping[str, ContainerStatus], ph
     if phase == SUCCEEDED and not unknown:
         return False, POD_COMPLETED, ""
     unready = [name for name in wanted if name in statuses and not statuses[name].ready]
-    message = _message(("unknown", unknown), ("unready", unready))
+    message = _format_container_message(("unknown", unknown), ("unready", unready))
     return (False, CONTAINERS_NOT_READY, message) if message else TRUE
 
 
-def _ready(spec: PodSpec, conditions: Sequence[PodCondition], otherwise: Verdict) -> Verdict:
+def _pod_ready_condition(
+    spec: PodSpec, conditions: Sequence[PodCondition], otherwise: ConditionState
+) -> ConditionState:
     if not spec.readiness_gates:
         return otherwise
     known = {each.type: each for each in conditions}
@@ -150,9 +156,9 @@ def _ready(spec: PodSpec, conditions: Sequence[PodCondition], otherwise: Verdict
     return (False, READINESS_GATES_NOT_READY, ", ".join(complaints)) if complaints else otherwise
 
 
-def _initialized(
+def _initialized_condition(
     spec: PodSpec, statuses: Mapping[str, ContainerStatus], phase: str, *, initialized: bool
-) -> Verdict:
+) -> ConditionState:
     unknown = [each.name for each in spec.init_containers if each.name not in statuses]
     if phase == SUCCEEDED and not unknown:
         return True, POD_COMPLETED, ""
@@ -163,9 +169,9 @@ def _initialized(
         status = statuses.get(container.name)
         if status is not None and not (status.started if is_sidecar(container) else status.ready):
             incomplete.append(container.name)
-    message = _message(("unknown", unknown), ("incomplete", incomplete))
+    message = _format_container_message(("unknown", unknown), ("incomplete", incomplete))
     return (False, CONTAINERS_NOT_INITIALIZED, message) if message else TRUE
 
 
-def _message(*kinds: tuple[str, Sequence[str]]) -> str:
+def _format_container_message(*kinds: tuple[str, Sequence[str]]) -> str:
     return ", ".join(f"containers with {kind} status: [{' '.join(names)}]" for kind, names in kinds if names)

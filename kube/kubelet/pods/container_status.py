@@ -23,13 +23,13 @@ from kube.api.types.core_v1 import ContainerState as ApiState
 from kube.api.types.core_v1 import ContainerStatus as ApiStatus
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import Time, from_seconds
-from kube.base.cache import memoize, once_for_equals
+from kube.base.cache import memoize, memoize_recent_calls
 from kube.cri.interface import ContainerState, ContainerStatus
 from kube.cri.interface import PodStatus as RuntimeStatus
 from kube.cri.linux import LinuxContainerUser as RuntimeUser
 from kube.kubelet.container import RECURSIVE, RESTARTING_ALL_CONTAINERS
 from kube.kubelet.containers.prober import ContainerProbes
-from kube.kubelet.pods.resize import Resize
+from kube.kubelet.pods.resize import PodResize
 
 CONTAINER_STATUS_UNKNOWN: Final = "ContainerStatusUnknown"
 CREATING: Final = ApiState(waiting=ContainerStateWaiting(reason="ContainerCreating"))
@@ -59,11 +59,11 @@ _RESET: Final = ApiState(
 )
 _NO_STATE: Final = ApiState()
 
-Waiting = Mapping[str, tuple[str, str]]
+WaitingReasons = Mapping[str, tuple[str, str]]
 """Maps each waiting container's name to the reason and message (upstream's reason cache)."""
 
 
-class Facts(Struct, frozen=True):
+class PodStatusInputs(Struct, frozen=True):
     """The inputs, other than the pod, from which a pod status is computed. ``ended`` is the phase, reason and
     message that the kubelet imposes, for example on a pod past its deadline.
     """
@@ -71,7 +71,7 @@ class Facts(Struct, frozen=True):
     runtime: RuntimeStatus
     runtime_name: str
     host_ip: str
-    waiting: Waiting
+    waiting: WaitingReasons
     probes: Mapping[str, ContainerProbes]
     recursive_read_only: bool = True
     """Whether the runtime supports recursive read-only mounts."""
@@ -84,7 +84,7 @@ class Facts(Struct, frozen=True):
     """Maps the name of each container that RestartAllContainers removed to its last attempt number."""
     replaced: Mapping[str, str] = EMPTY_MAP
     """Maps container names to the IDs of instances that were killed because their image changed."""
-    resize: Resize | None = None
+    resize: PodResize | None = None
     """The pod's unfinished resize, if any."""
 
 
@@ -93,7 +93,7 @@ def container_status(
     container: Container,
     old: Sequence[ApiStatus],
     initial: ApiState,
-    facts: Facts,
+    facts: PodStatusInputs,
     *,
     ends: bool = False,
 ) -> ApiStatus:
@@ -104,19 +104,19 @@ def container_status(
     before = next((status for status in old if status.name == container.name), None)
     waiting = facts.waiting.get(container.name)
     if known is None:
-        return _missing(pod, container, before, waiting, facts, initial=initial)
+        return _missing_container_status(pod, container, before, waiting, facts, initial=initial)
     replaced = facts.replaced and facts.replaced.get(known.name) == known.id
     if replaced and waiting is None and before is not None and not facts.terminal:
         return before  # until the new container starts or fails to start
-    return _of_known(container, known, before, waiting, facts, initial=initial, ends=ends)
+    return _convert_runtime_status(container, known, before, waiting, facts, initial=initial, ends=ends)
 
 
-def _missing(
+def _missing_container_status(
     pod: Pod,
     container: Container,
     before: ApiStatus | None,
     waiting: tuple[str, str] | None,
-    facts: Facts,
+    facts: PodStatusInputs,
     *,
     initial: ApiState,
 ) -> ApiStatus:
@@ -138,31 +138,31 @@ def _missing(
     return ApiStatus(
         name=container.name,
         image=container.image,
-        state=state if waiting is None else _waiting(waiting),
+        state=state if waiting is None else _waiting_state(waiting),
         last_state=last,
         restart_count=restarts,
         started=False,
-        volume_mounts=_mounts(container.volume_mounts, facts.recursive_read_only),
+        volume_mounts=_volume_mount_statuses(container.volume_mounts, facts.recursive_read_only),
     )
 
 
-def _of_known(
+def _convert_runtime_status(
     container: Container,
     known: ContainerStatus,
     before: ApiStatus | None,
     waiting: tuple[str, str] | None,
-    facts: Facts,
+    facts: PodStatusInputs,
     *,
     initial: ApiState,
     ends: bool,
 ) -> ApiStatus:
     container_id = f"{facts.runtime_name}://{known.id}"
-    state = _state(known, container_id, initial)
+    state = _convert_state(known, container_id, initial)
     last = _last_state(known, before, facts)
     if waiting is not None and state.terminated is not None and not facts.terminal:
-        last, state = state, _waiting(waiting)
+        last, state = state, _waiting_state(waiting)
     elif waiting is not None and state.waiting is not None:  # it was created, but could not be started
-        state = _waiting(waiting)
+        state = _waiting_state(waiting)
     running = state.running is not None
     probes = facts.probes.get(known.id) if running else None
     if ends:
@@ -182,34 +182,34 @@ def _of_known(
         started=running and (probes is None or probes.started),
         allocated_resources=resources.requests,
         resources=resources if facts.resize is None else facts.resize.former.get(known.id, resources),
-        volume_mounts=_mounts(container.volume_mounts, facts.recursive_read_only),
-        user=None if known.user is None else _user(known.user),
+        volume_mounts=_volume_mount_statuses(container.volume_mounts, facts.recursive_read_only),
+        user=None if known.user is None else _convert_user(known.user),
         stop_signal=None if container.lifecycle is None else container.lifecycle.stop_signal,
     )
 
 
 @memoize(1024)
-def _user(user: RuntimeUser) -> ContainerUser:
+def _convert_user(user: RuntimeUser) -> ContainerUser:
     return ContainerUser(
         linux=LinuxContainerUser(uid=user.uid, gid=user.gid, supplemental_groups=user.supplemental_groups)
     )
 
 
-def _state(known: ContainerStatus, container_id: str, initial: ApiState) -> ApiState:
+def _convert_state(known: ContainerStatus, container_id: str, initial: ApiState) -> ApiState:
     if known.state is ContainerState.RUNNING:
-        return _running(from_seconds(known.started_at))
+        return _running_state(from_seconds(known.started_at))
     if known.state is ContainerState.EXITED:
-        return ApiState(terminated=_terminated(known, container_id))
+        return ApiState(terminated=_terminated_state(known, container_id))
     return initial
 
 
 @memoize(1024)
-def _running(since: Time) -> ApiState:
+def _running_state(since: Time) -> ApiState:
     """Returns a running state. The result is cached so that containers that start together share it."""
     return ApiState(running=ContainerStateRunning(started_at=since))
 
 
-def _terminated(known: ContainerStatus, container_id: str) -> ContainerStateTerminated:
+def _terminated_state(known: ContainerStatus, container_id: str) -> ContainerStateTerminated:
     return ContainerStateTerminated(
         exit_code=known.exit_code,
         reason=known.reason,
@@ -220,12 +220,12 @@ def _terminated(known: ContainerStatus, container_id: str) -> ContainerStateTerm
     )
 
 
-def _last_state(known: ContainerStatus, before: ApiStatus | None, facts: Facts) -> ApiState:
+def _last_state(known: ContainerStatus, before: ApiStatus | None, facts: PodStatusInputs) -> ApiState:
     """Returns the container's last termination state. If the runtime has removed the previous instance, the
     state comes from the old API status.
     """
-    if known.attempt and (previous := _previous(facts.runtime, known)) is not None:
-        return ApiState(terminated=_terminated(previous, f"{facts.runtime_name}://{previous.id}"))
+    if known.attempt and (previous := _find_previous_instance(facts.runtime, known)) is not None:
+        return ApiState(terminated=_terminated_state(previous, f"{facts.runtime_name}://{previous.id}"))
     if facts.removed.get(known.name) == known.attempt - 1:
         return _RESET
     if before is None:
@@ -239,19 +239,21 @@ def _last_state(known: ContainerStatus, before: ApiStatus | None, facts: Facts) 
     return before.last_state
 
 
-def _previous(runtime: RuntimeStatus, known: ContainerStatus) -> ContainerStatus | None:
+def _find_previous_instance(runtime: RuntimeStatus, known: ContainerStatus) -> ContainerStatus | None:
     for status in runtime.containers:
         if status.name == known.name and status is not known and status.state is ContainerState.EXITED:
             return status
     return None
 
 
-def _waiting(waiting: tuple[str, str]) -> ApiState:
+def _waiting_state(waiting: tuple[str, str]) -> ApiState:
     return ApiState(waiting=ContainerStateWaiting(reason=waiting[0], message=waiting[1]))
 
 
-@once_for_equals
-def _mounts(mounts: tuple[VolumeMount, ...], recursive_read_only: bool) -> tuple[VolumeMountStatus, ...]:
+@memoize_recent_calls
+def _volume_mount_statuses(
+    mounts: tuple[VolumeMount, ...], recursive_read_only: bool
+) -> tuple[VolumeMountStatus, ...]:
     """Builds the volume mount statuses. Pods from the same template share the result."""
     enabled = RECURSIVE if recursive_read_only else ()
     return tuple(

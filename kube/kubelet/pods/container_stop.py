@@ -10,9 +10,9 @@ from kube.api.types.core_v1 import Pod
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus
 from kube.kubelet import events
 from kube.kubelet.container import is_sidecar
-from kube.kubelet.host import Background
+from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.pods.actions import Kill
+from kube.kubelet.pods.actions import KillAction
 
 MIN_GRACE: Final = 1.0
 
@@ -32,26 +32,30 @@ class ContainerStopper:
         """Whether the stopper has no state left and can be discarded."""
         return not self._killing
 
-    def kill(self, pod: Pod, status: PodStatus, kill: Kill, background: Background) -> bool:
+    def kill(self, pod: Pod, status: PodStatus, kill: KillAction, background: BackgroundRunner) -> bool:
         """Stops a container after a failed probe or an image change. Returns False if it is already being stopped."""
         container = kill.status
-        if not self._announce(pod, container, kill.message):
+        if not self._mark_killing(pod, container, kill.message):
             return False
         seconds = pod.spec.termination_grace_period_seconds if kill.grace is None else kill.grace
-        background(self._kill(pod, status, container, float(seconds or 0)), f"kill {container.name}")
+        background(
+            self._stop_and_untrack(pod, status, container, float(seconds or 0)), f"kill {container.name}"
+        )
         return True
 
-    async def _kill(self, pod: Pod, status: PodStatus, container: ContainerStatus, grace: float) -> None:
+    async def _stop_and_untrack(
+        self, pod: Pod, status: PodStatus, container: ContainerStatus, grace: float
+    ) -> None:
         try:
-            await self._stop(pod, status, container, grace)
+            await self._stop_container(pod, status, container, grace)
         finally:
             self._killing.pop(container.id, None)
 
     async def remove(self, pod: Pod, status: PodStatus, container: ContainerStatus) -> None:
         """Removes a container, first stopping it with the minimum grace period if it has not exited."""
         if container.state is not ContainerState.EXITED:
-            self._note(pod, container, "killing")
-            await self._stop(pod, status, container, MIN_GRACE)
+            self._record_killing_event(pod, container, "killing")
+            await self._stop_container(pod, status, container, MIN_GRACE)
         await self._node.runtime.remove_container(container.id)
 
     async def stop_all(self, pod: Pod, status: PodStatus, grace: float) -> None:
@@ -59,37 +63,39 @@ class ContainerStopper:
         clock = self._node.clock
         grace = max(grace, MIN_GRACE)
         end = clock.monotonic() + grace
-        running, sidecars = _running(pod, status)
+        running, sidecars = _containers_to_stop(pod, status)
         for each in (*running, *sidecars):
-            self._announce(pod, each, f"Stopping container {each.name}")
+            self._mark_killing(pod, each, f"Stopping container {each.name}")
         if len(running) == 1:
-            await self._stop(pod, status, running[0], grace)
+            await self._stop_container(pod, status, running[0], grace)
         elif running:
-            stops = [self._stop(pod, status, each, grace) for each in running]
+            stops = [self._stop_container(pod, status, each, grace) for each in running]
             for result in await asyncio.gather(*stops, return_exceptions=True):
                 if isinstance(result, BaseException):  # raised only after all stops have finished
                     raise result
         for each in sidecars:
-            await self._stop(pod, status, each, max(end - clock.monotonic(), MIN_GRACE))
+            await self._stop_container(pod, status, each, max(end - clock.monotonic(), MIN_GRACE))
 
-    async def _stop(self, pod: Pod, status: PodStatus, container: ContainerStatus, grace: float) -> None:
+    async def _stop_container(
+        self, pod: Pod, status: PodStatus, container: ContainerStatus, grace: float
+    ) -> None:
         grace -= await self._node.helper.pre_stop(pod, status, container, grace)
         await self._node.runtime.stop_container(container.id, max(grace, MIN_GRACE))
 
-    def _announce(self, pod: Pod, container: ContainerStatus, message: str) -> bool:
+    def _mark_killing(self, pod: Pod, container: ContainerStatus, message: str) -> bool:
         """Records a Killing event and returns True, unless the container is already being stopped."""
         if container.id in self._killing:
             return False
         self._killing[container.id] = None
-        self._note(pod, container, message)
+        self._record_killing_event(pod, container, message)
         return True
 
-    def _note(self, pod: Pod, container: ContainerStatus, message: str) -> None:
-        reference = events.reference(pod, events.field_path(pod.spec, container.name))
-        self._node.note(reference, events.KILLING_CONTAINER, message)
+    def _record_killing_event(self, pod: Pod, container: ContainerStatus, message: str) -> None:
+        reference = events.pod_reference(pod, events.container_field_path(pod.spec, container.name))
+        self._node.record_event(reference, events.KILLING_CONTAINER, message)
 
 
-def _running(pod: Pod, status: PodStatus) -> tuple[list[ContainerStatus], list[ContainerStatus]]:
+def _containers_to_stop(pod: Pod, status: PodStatus) -> tuple[list[ContainerStatus], list[ContainerStatus]]:
     """Returns the containers to stop concurrently, and the sidecars to stop one by one afterwards."""
     order = {each.name: i for i, each in enumerate(pod.spec.init_containers) if is_sidecar(each)}
     live = [each for each in status.containers if each.state is not ContainerState.EXITED]

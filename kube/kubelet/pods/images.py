@@ -13,18 +13,18 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.time import duration_from_seconds
 from kube.cri.interface import ImageSpec, RuntimeServiceError
 from kube.cri.programs.references import RUNTIME as PROCESS
-from kube.cri.programs.references import is_reference
+from kube.cri.programs.references import is_program_reference
 from kube.kubelet import events
-from kube.kubelet.host import Background
+from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 
-AFTER_FAILURE: Final = 1.0
+PULL_ERROR_SECONDS: Final = 1.0
 """How many seconds the status shows ErrImagePull before it changes to ImagePullBackOff."""
 RETRY_SECONDS: Final = 10.0
 _IDENTIFIER: Final = re.compile("[a-f0-9]{64}")
 
 
-class ImagePulls:
+class ImagePuller:
     """Tracks one pod's image pulls. Containers with the same image share a pull.
 
     ``waiting`` is the pod's map from container name to waiting reason and message.
@@ -42,18 +42,18 @@ class ImagePulls:
         """Whether no pull state is left, so that this object can be discarded."""
         return not (self._pulling or self._pulled or self._errors)
 
-    async def ensure(
-        self, pod: Pod, container: Container, reference: ObjectReference, background: Background
+    async def ensure_image(
+        self, pod: Pod, container: Container, reference: ObjectReference, background: BackgroundRunner
     ) -> tuple[str | None, float | None]:
         """Returns (image ID, None) if the node has the image. Otherwise returns (None, retry time), where the
         time is None while a pull is in progress.
 
-        With the Always pull policy, an image is pulled again after ``use``. Raises RuntimeServiceError.
+        With the Always pull policy, an image is pulled again after ``mark_used``. Raises RuntimeServiceError.
         """
         if container.image in self._pulling:
             return None, None
-        if parse_image_name(container.image) is None and not self._names_program(container.image):
-            self._refuse(container, reference)
+        if parse_image_name(container.image) is None and not self._is_host_program(container.image):
+            self._report_invalid_name(container, reference)
             return None, self._node.clock.now() + RETRY_SECONDS
         pulled = self._pulled.get(container.image)
         if pulled is not None:
@@ -63,42 +63,42 @@ class ImagePulls:
         if policy != "Always":
             image = await self._node.images.image_status(spec)
             if image is not None:
-                self._node.note(
+                self._node.record_event(
                     reference,
                     events.PULLED_IMAGE,
                     f'Container image "{container.image}" already present on machine and can be accessed by the pod',
                 )
                 return image.id, None
             if policy == "Never":
-                return None, self._never(container, reference)
+                return None, self._report_never_pull(container, reference)
         if self._node.helper.pulls_instantly(spec):  # pull inline, which saves a status update for the wait
             await self._begin_pull(pod, container.name, spec, reference)
             return self._pulled[container.image], None
         return None, self._pull_or_wait(pod, container, spec, reference, background)
 
-    def _names_program(self, image: str) -> bool:
-        return self._node.runtime.name == PROCESS and is_reference(image)
+    def _is_host_program(self, image: str) -> bool:
+        return self._node.runtime.name == PROCESS and is_program_reference(image)
 
-    def use(self, images: Iterable[str]) -> None:
+    def mark_used(self, images: Iterable[str]) -> None:
         """Discards the pull results for these images, because a container is starting with them."""
         for image in images:
             self._pulled.pop(image, None)
 
-    def _never(self, container: Container, reference: ObjectReference) -> float:
+    def _report_never_pull(self, container: Container, reference: ObjectReference) -> float:
         message = f'Container image "{container.image}" is not present with pull policy of Never'
         if self._waiting.get(container.name) != ("ErrImageNeverPull", message):
-            self._node.warn(reference, events.ERR_IMAGE_NEVER_PULL, message)
-            self._node.warn(reference, events.FAILED, "Error: ErrImageNeverPull")
+            self._node.record_warning(reference, events.ERR_IMAGE_NEVER_PULL, message)
+            self._node.record_warning(reference, events.FAILED, "Error: ErrImageNeverPull")
         self._waiting[container.name] = "ErrImageNeverPull", message
         return self._node.clock.now() + RETRY_SECONDS
 
-    def _refuse(self, container: Container, reference: ObjectReference) -> None:
+    def _report_invalid_name(self, container: Container, reference: ObjectReference) -> None:
         image = quote(container.image)
-        why = f"couldn't parse image name {image}: {name_fault(container.image)}"
+        why = f"couldn't parse image name {image}: {image_name_error(container.image)}"
         message = f"Failed to apply default image tag {image}: {why}"
         if self._waiting.get(container.name) != ("InvalidImageName", message):
-            self._node.warn(reference, events.FAILED_TO_INSPECT_IMAGE, message)
-            self._node.warn(reference, events.FAILED, "Error: InvalidImageName")
+            self._node.record_warning(reference, events.FAILED_TO_INSPECT_IMAGE, message)
+            self._node.record_warning(reference, events.FAILED, "Error: InvalidImageName")
         self._waiting[container.name] = "InvalidImageName", message
 
     def _pull_or_wait(
@@ -107,21 +107,21 @@ class ImagePulls:
         container: Container,
         spec: ImageSpec,
         reference: ObjectReference,
-        background: Background,
+        background: BackgroundRunner,
     ) -> float | None:
         name, image = container.name, container.image
         now = self._node.clock.now()
         backoff = self._node.image_backoff(pod.metadata.uid)
-        due = backoff.due_since_update(image, now)
+        due = backoff.next_attempt_since_update(image, now)
         if due > now:
             shown = self._waiting.get(name, ("", ""))[0]
             failed_at = due - backoff.get(image)
-            if shown == "ErrImagePull" and now < failed_at + AFTER_FAILURE:
-                return failed_at + AFTER_FAILURE
+            if shown == "ErrImagePull" and now < failed_at + PULL_ERROR_SECONDS:
+                return failed_at + PULL_ERROR_SECONDS
             if shown != "ImagePullBackOff":
                 message = f'Back-off pulling image "{image}"'
-                self._node.note(reference, events.BACK_OFF, message)
-                self._node.warn(reference, events.FAILED, "Error: ImagePullBackOff")
+                self._node.record_event(reference, events.BACK_OFF, message)
+                self._node.record_warning(reference, events.FAILED, "Error: ImagePullBackOff")
                 error = self._errors.get(image, "")
                 self._waiting[name] = "ImagePullBackOff", f"{message}: ErrImagePull: {error}"
             return due
@@ -131,7 +131,7 @@ class ImagePulls:
     def _begin_pull(
         self, pod: Pod, name: str, spec: ImageSpec, reference: ObjectReference
     ) -> Coroutine[Any, Any, None]:
-        self._node.note(reference, events.PULLING_IMAGE, f'Pulling image "{spec.image}"')
+        self._node.record_event(reference, events.PULLING_IMAGE, f'Pulling image "{spec.image}"')
         self._pulling[spec.image] = None
         return self._pull(pod, name, spec, reference)
 
@@ -144,14 +144,16 @@ class ImagePulls:
             self._node.image_backoff(pod.metadata.uid).next(spec.image, now, now)
             self._errors[spec.image] = str(error)
             self._waiting[name] = "ErrImagePull", str(error)
-            self._node.warn(reference, events.FAILED, f'Failed to pull image "{spec.image}": {error}')
-            self._node.warn(reference, events.FAILED, "Error: ErrImagePull")
+            self._node.record_warning(
+                reference, events.FAILED, f'Failed to pull image "{spec.image}": {error}'
+            )
+            self._node.record_warning(reference, events.FAILED, "Error: ErrImagePull")
         else:
             took = duration_from_seconds(round(self._node.clock.now() - started, 3))
             self._pulled[spec.image] = image.id
             self._errors.pop(spec.image, None)
-            self._node.changed()
-            self._node.note(
+            self._node.notify_changed()
+            self._node.record_event(
                 reference,
                 events.PULLED_IMAGE,
                 f'Successfully pulled image "{spec.image}" in {took} ({took} including waiting). '
@@ -161,7 +163,7 @@ class ImagePulls:
             self._pulling.pop(spec.image, None)
 
 
-def name_fault(image: str) -> str:
+def image_name_error(image: str) -> str:
     """Returns the reason that an image name is invalid, worded as in github.com/distribution/reference."""
     if _IDENTIFIER.fullmatch(image):
         return f"invalid repository name ({image}), cannot specify 64-byte hexadecimal strings"

@@ -13,15 +13,15 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import to_seconds
 from kube.cri.interface import NO_STATUS, ContainerState, PodStatus, RuntimeServiceError, SandboxState
 from kube.kubelet import events
-from kube.kubelet.container import ClaimError, VolumeError
-from kube.kubelet.host import Background
+from kube.kubelet.container import ResourceClaimError, VolumeError
+from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.pods.actions import PodActions, compute_pod_actions, reset_order
-from kube.kubelet.pods.allocation import Allocation
+from kube.kubelet.pods.actions import PodActions, compute_pod_actions, container_removal_order
+from kube.kubelet.pods.allocation import PodAllocation
 from kube.kubelet.pods.container_start import RETRY_SECONDS, ContainerStarter
-from kube.kubelet.pods.container_status import Facts
+from kube.kubelet.pods.container_status import PodStatusInputs
 from kube.kubelet.pods.container_stop import ContainerStopper
-from kube.kubelet.pods.prerequisites import VolumeCheck
+from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_STEPS: Final = 64
@@ -41,8 +41,8 @@ class PodRuntime:
     """
 
     def __init__(self, pod: Pod, node: NodeState) -> None:
-        self.allocation = Allocation(pod, node)
-        self.pod = self.allocation.as_granted(pod)
+        self.allocation = PodAllocation(pod, node)
+        self.pod = self.allocation.with_allocated_resources(pod)
         self.status: PodStatus = NO_STATUS
         self.finished = False
         """Whether no container will be started again, so that the pod must be killed."""
@@ -58,7 +58,7 @@ class PodRuntime:
         self._starter: ContainerStarter | None = None
         self.probes = ProbeManager(node)
         self._own_stopper: ContainerStopper | None = None
-        self._volumes = VolumeCheck(node)
+        self._volumes = VolumeChecker(node)
         self._sandbox_id: str | None = ""
         self._reset_due = 0.0
         self._has_changes = node.helper.has_volumes(pod.metadata.uid)
@@ -76,7 +76,7 @@ class PodRuntime:
             self._own_stopper = ContainerStopper(self._node)
         return self._own_stopper
 
-    def rest(self) -> None:
+    def release_idle_state(self) -> None:
         """Discards the starter and stopper if they are idle, to save memory."""
         if self._starter is not None and self._starter.is_idle:
             self._starter = None
@@ -85,7 +85,7 @@ class PodRuntime:
 
     # Syncing
 
-    async def sync(self, started_at: float, background: Background) -> None:
+    async def sync(self, started_at: float, background: BackgroundRunner) -> None:
         """Takes every step that is currently possible to make the pod run. ``started_at`` is the pod's
         status.startTime in wall-clock seconds.
 
@@ -93,41 +93,41 @@ class PodRuntime:
         """
         self.wake_at = None
         if self._is_past_deadline(started_at):
-            await self.read()
+            await self.refresh_status()
             return
         started = False
         for _ in range(MAX_STEPS):
-            await self.read()
-            if self.resetting or (started and self._runs()):
+            await self.refresh_status()
+            if self.resetting or (started and self._all_containers_running()):
                 break
             probed = self.probes.is_needed(self.pod)
             if probed:
-                self._due(await self.probes.run(self.pod, self.status, background))
+                self._schedule_sync(await self.probes.run(self.pod, self.status, background))
             actions = compute_pod_actions(
                 self.pod.spec,
                 self.status,
-                self.probes.health(),
+                self.probes.health_by_container(),
                 self.starter.under_way,
                 replaced=self.replaced,
-                resized=self.allocation.restarting(self.pod, self.status),
+                resized=self.allocation.containers_to_restart(self.pod, self.status),
             )
             self.finished |= actions.finished
-            if self.finished or not await self._execute(actions, background):
+            if self.finished or not await self._execute_actions(actions, background):
                 break
             started = not probed
         else:
-            self._due(self._node.clock.now())
-        self._due(self.starter.take_due())
+            self._schedule_sync(self._node.clock.now())
+        self._schedule_sync(self.starter.pop_next_retry_time())
         changed, self._has_changes = self._has_changes, False
-        self._due(await self._node.helper.refresh_volumes(self.pod, self.status, changed=changed))
-        self._due(await self.allocation.actuate(self.pod, self.status))
+        self._schedule_sync(await self._node.helper.refresh_volumes(self.pod, self.status, changed=changed))
+        self._schedule_sync(await self.allocation.actuate_resize(self.pod, self.status))
 
     def evict(self, reason: str, message: str) -> None:
         """Marks the pod as failed, so that the next sync terminates it."""
         self.finished = True
         self.ended = "Failed", reason, message
 
-    def _runs(self) -> bool:
+    def _all_containers_running(self) -> bool:
         """Returns whether all containers are running. This is a fast path for the common case after a start."""
         spec, containers = self.pod.spec, self.status.containers
         if spec.init_containers or len(containers) != len(spec.containers):
@@ -140,31 +140,31 @@ class PodRuntime:
             return False
         deadline = started_at + seconds
         if self._node.clock.now() < deadline:
-            self._due(deadline)
+            self._schedule_sync(deadline)
             return False
         self.finished = True
         self.ended = "Failed", DEADLINE_EXCEEDED, DEADLINE_MESSAGE
-        self._node.note(events.reference(self.pod), DEADLINE_EXCEEDED, DEADLINE_MESSAGE)
+        self._node.record_event(events.pod_reference(self.pod), DEADLINE_EXCEEDED, DEADLINE_MESSAGE)
         return True
 
-    async def read(self) -> None:
+    async def refresh_status(self) -> None:
         """Read the pod's status from the runtime, and report containers that have started."""
         status = await self._node.runtime.pod_status(self.pod.metadata.uid)
         self.status = status = self._node.helper.complete_status(self.pod, status, self.starter.hooked)
         if status.sandbox is not None:
             self._sandbox_id = status.sandbox.id
         if self.starter.under_way:
-            self.starter.note_started(status)
+            self.starter.record_started_events(status)
 
-    async def _execute(self, actions: PodActions, background: Background) -> bool:
+    async def _execute_actions(self, actions: PodActions, background: BackgroundRunner) -> bool:
         """Executes the actions, and returns whether they made progress so that another step should follow."""
         if actions.reset:
-            self._reset(background)
+            self._restart_all_containers(background)
             return False
         done = False
         if actions.create_sandbox:
-            if (due := await self._volumes.retry_at(self.pod)) is not None:
-                self._due(due)
+            if (due := await self._volumes.check_volumes(self.pod)) is not None:
+                self._schedule_sync(due)
                 return False
             if not await self._create_sandbox(actions.attempt):
                 return False
@@ -183,8 +183,8 @@ class PodRuntime:
     async def _create_sandbox(self, attempt: int) -> bool:
         pod = self.pod
         if attempt:
-            self._node.note(
-                events.reference(pod),
+            self._node.record_event(
+                events.pod_reference(pod),
                 events.SANDBOX_CHANGED,
                 "Pod sandbox changed, it will be killed and re-created.",
             )
@@ -192,38 +192,38 @@ class PodRuntime:
             self._sandbox_id = await self._node.helper.run_sandbox(pod, attempt)
         except VolumeError as error:
             reason, message = events.FAILED_MOUNT_VOLUME, str(error)
-        except ClaimError as error:
+        except ResourceClaimError as error:
             reason = events.FAILED_PREPARE_DYNAMIC_RESOURCES
             message = f"Failed to prepare dynamic resources: {error}"
         except (RuntimeServiceError, ApiError, OSError, ValueError) as error:
             reason, message = events.FAILED_CREATE_SANDBOX, f"Failed to create pod sandbox: {error}"
         else:
             return True
-        self._node.warn(events.reference(pod), reason, message)
-        self._due(self._node.clock.now() + RETRY_SECONDS)
+        self._node.record_warning(events.pod_reference(pod), reason, message)
+        self._schedule_sync(self._node.clock.now() + RETRY_SECONDS)
         return False
 
-    def release(self) -> None:
+    def on_dependency_changed(self) -> None:
         """Lets the next sync retry immediately, because an object that the pod refers to was created or changed."""
         self._has_changes = True
-        self._volumes.release()
-        self.starter.release()
+        self._volumes.clear_retry_delay()
+        self.starter.clear_retry_delays()
 
     # Stopping
 
-    def _reset(self, background: Background) -> None:
+    def _restart_all_containers(self, background: BackgroundRunner) -> None:
         """Remove all containers. The next sync starts them again, init containers first (KEP-5532)."""
         now = self._node.clock.now()
         if now < self._reset_due:
-            self._due(self._reset_due)
+            self._schedule_sync(self._reset_due)
             return
         self._reset_due = now + RESET_SECONDS
         self.resetting = True
-        background(self._remove_all(), "restart all containers")
+        background(self._remove_all_containers(), "restart all containers")
 
-    async def _remove_all(self) -> None:
+    async def _remove_all_containers(self) -> None:
         try:
-            for status in reset_order(self.pod.spec, self.status):
+            for status in container_removal_order(self.pod.spec, self.status):
                 await self._stopper.remove(self.pod, self.status, status)
                 latest = self.starter.removed.get(status.name, -1)
                 self.starter.removed[status.name] = max(latest, status.attempt)
@@ -241,7 +241,7 @@ class PodRuntime:
         if sandbox is not None and sandbox.state is SandboxState.READY:
             await self._node.runtime.stop_pod_sandbox(sandbox.id)
         self.starter.under_way.clear()
-        await self.read()
+        await self.refresh_status()
 
     async def remove(self) -> None:
         """Remove the pod's sandbox, containers and files. Raises RuntimeServiceError, OSError."""
@@ -250,9 +250,9 @@ class PodRuntime:
             await self._node.runtime.remove_pod_sandbox(sandbox.id)
         await self._node.helper.remove(self.pod)
 
-    def facts(self, *, terminal: bool) -> Facts:
+    def status_inputs(self, *, terminal: bool) -> PodStatusInputs:
         """Returns the inputs for the pod's status. ``terminal`` means that no container will be started again."""
-        return Facts(
+        return PodStatusInputs(
             runtime=self.status,
             runtime_name=self._node.runtime.name,
             recursive_read_only=self._node.runtime.recursive_read_only,
@@ -267,12 +267,12 @@ class PodRuntime:
             resize=self.allocation.resize,
         )
 
-    def _due(self, at: float | None) -> None:
+    def _schedule_sync(self, at: float | None) -> None:
         """Schedules a sync no later than ``at``. Does nothing if ``at`` is None."""
         if at is not None and (self.wake_at is None or at < self.wake_at):
             self.wake_at = at
 
 
-def start_time_of(pod: Pod, otherwise: float) -> float:
+def pod_start_time(pod: Pod, otherwise: float) -> float:
     """The pod's status.startTime in wall seconds, or ``otherwise``."""
     return otherwise if pod.status.start_time is None else to_seconds(pod.status.start_time)

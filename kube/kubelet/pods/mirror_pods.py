@@ -12,11 +12,11 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.logging import Logger
 from kube.client.typed import TypedClient
-from kube.kubelet.pods.static_manifests import is_mirror_of, mirror_of
+from kube.kubelet.pods.static_manifests import build_mirror_pod, is_mirror_of
 from kube.kubelet.pods.status_manager import StatusManager
 
 
-class MirrorPod(StatusManager):
+class MirrorPodManager(StatusManager):
     """The status manager for one static pod. ``node_uid`` returns the UID of the Node, which owns the mirror pod."""
 
     def __init__(self, client: TypedClient, node_uid: Callable[[], str], log: Logger) -> None:
@@ -31,7 +31,7 @@ class MirrorPod(StatusManager):
         server rejects its mirror. Raises ApiError.
         """
         try:
-            self.mirror = await super().write(await self._reconcile(pod), status)
+            self.mirror = await super().write(await self._ensure_mirror_pod(pod), status)
         except ApiError as error:
             if not (errors.is_forbidden(error) or errors.is_invalid(error)):
                 raise
@@ -40,10 +40,10 @@ class MirrorPod(StatusManager):
             )
         return replace(pod, status=status)
 
-    async def _reconcile(self, pod: Pod) -> Pod:
+    async def _ensure_mirror_pod(self, pod: Pod) -> Pod:
         """Returns a mirror pod for this version of the static pod, replacing an outdated mirror if necessary."""
-        mirror = self.mirror or await self._get(pod)
+        mirror = self.mirror or await self._get_pod(pod)
         if mirror is not None and not is_mirror_of(mirror, pod):
             await self.delete(mirror)
             mirror = None
-        return mirror or await self._client.create(mirror_of(pod, self._node_uid()))
+        return mirror or await self._client.create(build_mirror_pod(pod, self._node_uid()))

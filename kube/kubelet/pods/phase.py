@@ -28,14 +28,14 @@ def pod_phase(
             ended = status.last_state.terminated
         if ended is None:
             pending_init = True
-        elif ended.exit_code and not _starts_again(container, spec, ended):
+        elif ended.exit_code and not _will_restart(container, spec, ended):
             return FAILED
     if pending_init:
         return PENDING
-    return _of_regular(spec, statuses, terminal=terminal)
+    return _phase_from_regular_containers(spec, statuses, terminal=terminal)
 
 
-def _starts_again(container: Container, spec: PodSpec, ended: ContainerStateTerminated) -> bool:
+def _will_restart(container: Container, spec: PodSpec, ended: ContainerStateTerminated) -> bool:
     return ended.reason == RESTARTING_ALL_CONTAINERS or should_restart(container, spec, ended.exit_code)
 
 
@@ -47,7 +47,9 @@ def _is_pending_sidecar(status: ContainerStatus | None) -> bool:
     return status.state.waiting is not None and status.last_state.terminated is None
 
 
-def _of_regular(spec: PodSpec, statuses: Mapping[str, ContainerStatus], *, terminal: bool) -> str:
+def _phase_from_regular_containers(
+    spec: PodSpec, statuses: Mapping[str, ContainerStatus], *, terminal: bool
+) -> str:
     running = stopped = succeeded = restartable = unknown = 0
     for container in spec.init_containers:
         status = statuses.get(container.name)
@@ -73,7 +75,7 @@ def _of_regular(spec: PodSpec, statuses: Mapping[str, ContainerStatus], *, termi
             unknown += 1
             continue
         stopped += 1
-        restartable += _starts_again(container, spec, ended)
+        restartable += _will_restart(container, spec, ended)
     if unknown or not (running or stopped):
         return PENDING
     if running or (restartable and not terminal):

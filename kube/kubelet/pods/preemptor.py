@@ -5,7 +5,7 @@ from kube.kubelet import events
 from kube.kubelet.containers.linux_resources import is_critical
 from kube.kubelet.host import WorkerHost
 from kube.kubelet.node import preemption
-from kube.kubelet.node.admission import Rejection, lacking_resources
+from kube.kubelet.node.admission import Rejection, resource_shortfall
 from kube.kubelet.node.state import NodeState
 
 
@@ -17,7 +17,7 @@ class Preemptor:
         self._host = host
         self._victims: list[Pod] = []
 
-    def make_room(self, pod: Pod, rejection: Rejection) -> Rejection | None:
+    def preempt_for_pod(self, pod: Pod, rejection: Rejection) -> Rejection | None:
         """Evicts pods so that a critical pod fits. Returns a rejection if the pod cannot be admitted, or None
         if it will be checked again after the victims terminate.
         """
@@ -27,15 +27,17 @@ class Preemptor:
         refusal = node.admit(pod, is_room_made=True)
         if refusal is not None:
             return refusal
-        node.defer(pod)
+        node.defer_pod(pod)
         if any(each.metadata.uid in node.usage.pods for each in self._victims):
             return None
         others = [each for each in self._host.pods() if each.metadata.uid in node.usage.pods]
         try:
-            self._victims = preemption.victims(pod, others, lacking_resources(pod, node.node, node.usage))
+            self._victims = preemption.select_victims(
+                pod, others, resource_shortfall(pod, node.node, node.usage)
+            )
         except preemption.NoVictimsError as error:
             return Rejection(preemption.UNEXPECTED, f"{preemption.FAILED}: {error}")
         for each in self._victims:
-            node.warn(events.reference(each), events.PREEMPTING, preemption.MESSAGE)
+            node.record_warning(events.pod_reference(each), events.PREEMPTING, preemption.MESSAGE)
             self._host.evict(each, events.PREEMPTING, preemption.MESSAGE, preemption.DISRUPTION)
         return None

@@ -18,7 +18,7 @@ MOUNT_RETRY: Final = Backoff(0.5, 122.0)
 """The back-off after a volume could not be set up (pkg/util/goroutinemap/exponentialbackoff)."""
 
 
-class VolumeCheck:
+class VolumeChecker:
     """Checks whether a pod's volumes can be set up, with back-off between attempts."""
 
     __slots__ = ("_attempts", "_due", "_node")
@@ -28,34 +28,34 @@ class VolumeCheck:
         self._attempts: BackoffState | None = None
         self._due = 0.0
 
-    def release(self) -> None:
+    def clear_retry_delay(self) -> None:
         """Allows an immediate recheck, because a missing object may now exist."""
         self._due = 0.0
 
-    async def retry_at(self, pod: Pod) -> float | None:
+    async def check_volumes(self, pod: Pod) -> float | None:
         """Returns None if the volumes can be set up, or else the wall time of the next check. Each check
         records an event for every failing volume. Raises ApiError.
         """
         node = self._node
-        volumes = _unsettled_volumes(pod, node.objects) if pod.spec.volumes else None
+        volumes = _volumes_to_check(pod, node.objects) if pod.spec.volumes else None
         if not volumes:
             return None
         now = node.clock.now()
         if now < self._due:
             return self._due
-        complaints = await _volume_faults(pod, volumes, node.objects)
+        complaints = await _collect_volume_errors(pod, volumes, node.objects)
         if not complaints:
             return None
-        reference = events.reference(pod)
+        reference = events.pod_reference(pod)
         for complaint in complaints:
-            node.warn(reference, events.FAILED_MOUNT_VOLUME, complaint)
+            node.record_warning(reference, events.FAILED_MOUNT_VOLUME, complaint)
         if self._attempts is None:
             self._attempts = BackoffState(MOUNT_RETRY)
         self._due = now + self._attempts.next()
         return self._due
 
 
-def _unsettled_volumes(pod: Pod, objects: ObjectManager) -> list[Volume]:
+def _volumes_to_check(pod: Pod, objects: ObjectManager) -> list[Volume]:
     """Returns the volumes whose sources must be fetched. Most pods have only the service account volume,
     which needs no request.
     """
@@ -75,39 +75,39 @@ def _has_only_root_ca(volume: Volume) -> bool:
     return True
 
 
-async def _volume_faults(pod: Pod, volumes: list[Volume], objects: ObjectManager) -> list[str]:
+async def _collect_volume_errors(pod: Pod, volumes: list[Volume], objects: ObjectManager) -> list[str]:
     """The event messages for volumes that can't be set up. Raises ApiError."""
     namespace = pod.metadata.namespace
     complaints = []
     for volume in volumes:
-        sources = tuple(references.of_volume(volume))
+        sources = tuple(references.volume_references(volume))
         if not sources or not references.is_mounted(pod, volume.name):
             continue
         faults: list[str] = []
         for reference in sources:
-            fault = await _fault(pod, reference, objects, variable=False)
+            fault = await _check_reference(pod, reference, objects, variable=False)
             if not fault:
                 continue
             if reference.kind is PersistentVolumeClaim:
-                complaints.append(references.claim_failed(volume.name, namespace, reference.name))
+                complaints.append(references.missing_pvc_message(volume.name, namespace, reference.name))
             else:
                 faults.append(fault)
         if faults:
-            complaints.append(references.mount_failed(volume.name, faults))
+            complaints.append(references.mount_failed_message(volume.name, faults))
     return complaints
 
 
-async def variable_fault(pod: Pod, container: Container, objects: ObjectManager) -> str:
+async def check_env_references(pod: Pod, container: Container, objects: ObjectManager) -> str:
     """Returns the reason that the container's environment variables can't be resolved, or an empty string.
     Raises ApiError.
     """
-    for reference in references.of_variables(container):
-        if fault := await _fault(pod, reference, objects, variable=True):
+    for reference in references.env_references(container):
+        if fault := await _check_reference(pod, reference, objects, variable=True):
             return fault
     return ""
 
 
-async def _fault(pod: Pod, reference: Reference, objects: ObjectManager, *, variable: bool) -> str:
+async def _check_reference(pod: Pod, reference: Reference, objects: ObjectManager, *, variable: bool) -> str:
     """Returns the reason that a referenced object can't be used, or an empty string. If it can't be used, the
     pod waits for the object to change.
     """
@@ -116,14 +116,14 @@ async def _fault(pod: Pod, reference: Reference, objects: ObjectManager, *, vari
     if found is None:
         if reference.optional:
             return ""
-        fault = references.not_found(reference)
+        fault = references.not_found_message(reference)
     else:
-        key = references.missing_key(reference, found, binary=not variable)
+        key = references.find_missing_key(reference, found, binary=not variable)
         if not key:
             return ""
         if variable:
-            fault = references.no_key_for_variable(reference, metadata.namespace, key)
+            fault = references.missing_env_key_message(reference, metadata.namespace, key)
         else:
-            fault = references.no_key_for_volume(reference, key)
-    objects.wait(reference, metadata.namespace, found, metadata.uid)
+            fault = references.missing_volume_key_message(reference, key)
+    objects.notify_on_change(reference, metadata.namespace, found, metadata.uid)
     return fault

@@ -6,18 +6,18 @@ from typing import Final, NamedTuple
 
 from kube.api.types.core_v1 import Container, Pod
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus, RuntimeServiceError
-from kube.cri.simulated.behaviour import may_fail_later
+from kube.cri.simulated.behaviour import probes_may_fail_later
 from kube.kubelet import events
 from kube.kubelet.config import SteadyNodeConfig
-from kube.kubelet.container import all_containers, api_status, is_sidecar
+from kube.kubelet.container import all_containers, find_container_status, is_sidecar
 from kube.kubelet.containers.prober import ContainerProbes, Health, Prober, has_probes
-from kube.kubelet.host import Background
+from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 
 _NO_HEALTH: Final[Mapping[str, Health]] = {}
 
 
-class _Target(NamedTuple):
+class _ProbeTarget(NamedTuple):
     """The container to probe. ``id`` is the container ID and ``ip`` is the pod's IP address."""
 
     pod: Pod
@@ -29,7 +29,7 @@ class _Target(NamedTuple):
 class ProbeManager:
     """Runs one pod's probes. ``probes`` maps the ID of each running container to its probes."""
 
-    __slots__ = ("_generation", "_is_ending", "_needed", "_node", "probes")
+    __slots__ = ("_generation", "_is_terminating", "_needed", "_node", "probes")
 
     def __init__(self, node: NodeState) -> None:
         self._node = node
@@ -37,26 +37,26 @@ class ProbeManager:
         self._needed = False
         """The cached result of ``is_needed`` for the pod generation in ``_generation``."""
         self.probes: dict[str, ContainerProbes] = {}
-        self._is_ending = False
+        self._is_terminating = False
 
-    def end(self) -> None:
+    def keep_only_readiness(self) -> None:
         """Stops all but the readiness probes when the pod begins terminating. Readiness probes continue so
         that Services stop routing to the pod in time.
         """
-        if not self._is_ending:
-            self._is_ending = True
+        if not self._is_terminating:
+            self._is_terminating = True
             for probes in self.probes.values():
-                probes.end()
+                probes.keep_only_readiness()
 
     def reset(self) -> None:
         """Discards all probe state, because annotations that imply probes have changed."""
         self._generation = -1
         self.probes.clear()
 
-    def health(self) -> Mapping[str, Health]:
+    def health_by_container(self) -> Mapping[str, Health]:
         return {id_: probes.health for id_, probes in self.probes.items()} if self.probes else _NO_HEALTH
 
-    async def run(self, pod: Pod, status: PodStatus, background: Background) -> float | None:
+    async def run(self, pod: Pod, status: PodStatus, background: BackgroundRunner) -> float | None:
         """Run the probes that are due; returns when the next one is due."""
         now, ip = self._node.clock.now(), self._node.pod_ip(status)
         next_due: float | None = None
@@ -67,24 +67,24 @@ class ProbeManager:
                 if known is not None:
                     self.probes.pop(known.id, None)
                 continue
-            probes = self._probes_of(pod, container, known)
+            probes = self._get_or_create_probes(pod, container, known)
             if probes is None:
                 continue
-            await self._run_due(_Target(pod, container, known.id, ip), probes, now, background)
-            due = None if self._may_rest(pod, probes) else probes.next_due()
+            await self._run_due_probes(_ProbeTarget(pod, container, known.id, ip), probes, now, background)
+            due = None if self._can_skip_probes(pod, probes) else probes.next_due_time()
             if due is not None and (next_due is None or due < next_due):
                 next_due = due
         return next_due
 
-    def _may_rest(self, pod: Pod, probes: ContainerProbes) -> bool:
+    def _can_skip_probes(self, pod: Pod, probes: ContainerProbes) -> bool:
         """Returns whether to skip probes that have succeeded and can never fail. In a scenario, they would
         take most of the run time.
         """
         return (
             isinstance(self._node.config, SteadyNodeConfig)
-            and not self._is_ending
+            and not self._is_terminating
             and all(prober.good and prober.last for prober in probes.probers)
-            and not may_fail_later(self._node.script(pod))
+            and not probes_may_fail_later(self._node.script(pod))
         )
 
     def is_needed(self, pod: Pod) -> bool:
@@ -100,14 +100,16 @@ class ProbeManager:
         annotations, implies = self._node.script(pod), self._node.probes.implies_readiness
         return bool(annotations) and any(implies(annotations, each.name) for each in pod.spec.containers)
 
-    def _probes_of(self, pod: Pod, container: Container, known: ContainerStatus) -> ContainerProbes | None:
+    def _get_or_create_probes(
+        self, pod: Pod, container: Container, known: ContainerStatus
+    ) -> ContainerProbes | None:
         probes = self.probes.get(known.id)
         if probes is None:
             implied = self._node.probes.implies_readiness(self._node.script(pod), container.name)
             if not implied and not has_probes(container):
                 return None
             statuses = (*pod.status.container_statuses, *pod.status.init_container_statuses)
-            reported = api_status(statuses, container.name)
+            reported = find_container_status(statuses, container.name)
             probed = reported is not None and reported.container_id.endswith(known.id)
             probes = self.probes[known.id] = ContainerProbes(
                 container,
@@ -116,22 +118,24 @@ class ProbeManager:
                 started=probed and reported is not None and reported.started is True,
                 ready=probed and reported is not None and reported.ready,
             )
-            if self._is_ending:
-                probes.end()
+            if self._is_terminating:
+                probes.keep_only_readiness()
         return probes
 
-    async def _run_due(
-        self, target: _Target, probes: ContainerProbes, now: float, background: Background
+    async def _run_due_probes(
+        self, target: _ProbeTarget, probes: ContainerProbes, now: float, background: BackgroundRunner
     ) -> None:
         for _ in range(2):  # once the startup probe succeeds, the other probes run immediately
             started = probes.started
-            for prober in probes.active():
+            for prober in probes.active_probers():
                 if prober.due <= now and not prober.running:
-                    await self._node.helper.probe(prober, partial(self._probe, target, prober), background)
+                    await self._node.helper.probe(
+                        prober, partial(self._run_probe, target, prober), background
+                    )
             if probes.started is started:
                 break
 
-    async def _probe(self, target: _Target, prober: Prober) -> bool:
+    async def _run_probe(self, target: _ProbeTarget, prober: Prober) -> bool:
         """Runs a probe and returns whether a success was recorded. A probe error is not recorded as a result,
         because it says nothing about the container.
         """
@@ -139,24 +143,26 @@ class ProbeManager:
         try:
             success, output = await self._node.probes.probe(kind, target.id, target.ip, prober.probe)
         except RuntimeServiceError as error:
-            prober.postpone(clock.now())
-            if self._counts(prober):
-                self._complain(target, f"{kind} probe errored and resulted in unknown state: {error}")
+            prober.schedule_next(clock.now())
+            if self._is_result_relevant(prober):
+                self._record_unhealthy_event(
+                    target, f"{kind} probe errored and resulted in unknown state: {error}"
+                )
         else:
-            if self._counts(prober):
-                prober.record(success, clock.now())
+            if self._is_result_relevant(prober):
+                prober.record_result(success, clock.now())
                 if not success:
-                    self._complain(target, f"{kind} probe failed: {output}")
+                    self._record_unhealthy_event(target, f"{kind} probe failed: {output}")
                 return success
         finally:
             prober.running = False
         return False
 
-    def _counts(self, prober: Prober) -> bool:
+    def _is_result_relevant(self, prober: Prober) -> bool:
         """Returns whether the probe's result still matters. A result may arrive after the pod has begun terminating."""
-        return not self._is_ending or prober.kind == "Readiness"
+        return not self._is_terminating or prober.kind == "Readiness"
 
-    def _complain(self, target: _Target, message: str) -> None:
+    def _record_unhealthy_event(self, target: _ProbeTarget, message: str) -> None:
         pod = target.pod
-        reference = events.reference(pod, events.field_path(pod.spec, target.container.name))
-        self._node.warn(reference, events.CONTAINER_UNHEALTHY, message)
+        reference = events.pod_reference(pod, events.container_field_path(pod.spec, target.container.name))
+        self._node.record_warning(reference, events.CONTAINER_UNHEALTHY, message)

@@ -19,32 +19,32 @@ from kube.kubelet.pods.conditions import RESIZE_IN_PROGRESS, RESIZE_PENDING
 DEFERRED: Final = "Deferred"
 _POD: Final = ""
 
-Sizes = Mapping[str, ResourceRequirements | None]
+ResourcesByContainer = Mapping[str, ResourceRequirements | None]
 """Maps each container name to its resources. Pod-level resources are stored under the empty string."""
 
 
-def sizes(pod: Pod) -> Sizes:
+def resources_by_container(pod: Pod) -> ResourcesByContainer:
     spec = pod.spec
-    return {_POD: spec.resources, **{each.name: each.resources for each in _resizable(pod)}}
+    return {_POD: spec.resources, **{each.name: each.resources for each in _resizable_containers(pod)}}
 
 
-def sized(pod: Pod, wanted: Sizes) -> Pod:
+def replace_resources(pod: Pod, wanted: ResourcesByContainer) -> Pod:
     """Returns a copy of the pod with the resources in ``wanted``."""
 
-    def of(containers: Collection[Container]) -> tuple[Container, ...]:
+    def resize_containers(containers: Collection[Container]) -> tuple[Container, ...]:
         return tuple(replace(each, resources=wanted.get(each.name) or each.resources) for each in containers)
 
     spec = pod.spec
     changed = replace(
         spec,
         resources=wanted.get(_POD),
-        containers=of(spec.containers),
-        init_containers=of(spec.init_containers),
+        containers=resize_containers(spec.containers),
+        init_containers=resize_containers(spec.init_containers),
     )
     return replace(pod, spec=changed)
 
 
-def granted_before(pod: Pod) -> Sizes | None:
+def restore_allocated_resources(pod: Pod) -> ResourcesByContainer | None:
     """Returns the resources that a previous kubelet allocated to a pod with a pending resize, or None if no
     resize is pending.
     """
@@ -53,17 +53,17 @@ def granted_before(pod: Pod) -> Sizes | None:
     status = pod.status
     known = {each.name: each for each in (*status.init_container_statuses, *status.container_statuses)}
     found: dict[str, ResourceRequirements | None] = {_POD: pod.spec.resources}
-    for container in _resizable(pod):
+    for container in _resizable_containers(pod):
         seen = known.get(container.name)
         if seen is not None and seen.resources is not None:
             found[container.name] = replace(seen.resources, requests=seen.allocated_resources)
     return found
 
 
-class Resize:
+class PodResize:
     """One pod's unfinished resize. ``granted`` holds the resources that the node has allocated."""
 
-    def __init__(self, granted: Sizes) -> None:
+    def __init__(self, granted: ResourcesByContainer) -> None:
         self.granted = granted
         self.former: dict[str, ResourceRequirements] = {}
         """Maps the ID of each running container that has not been resized yet to its old resources."""
@@ -77,46 +77,46 @@ class Resize:
     def is_pending(self) -> bool:
         return RESIZE_PENDING in self._conditions
 
-    def defer(self, pod: Pod, why: str, now: float) -> bool:
+    def mark_deferred(self, pod: Pod, why: str, now: float) -> bool:
         """Marks the resize as deferred because it does not fit on the node. Returns whether an event should
         be recorded.
         """
         old = self._conditions.get(RESIZE_PENDING)
-        self._set(RESIZE_PENDING, pod.metadata.generation, DEFERRED, why, now)
+        self._set_condition(RESIZE_PENDING, pod.metadata.generation, DEFERRED, why, now)
         return old is None or old.observed_generation != pod.metadata.generation
 
-    def grant(self, pod: Pod, status: PodStatus, now: float) -> None:
+    def mark_in_progress(self, pod: Pod, status: PodStatus, now: float) -> None:
         """Marks the resize as in progress once it fits on the node. ``status`` shows which containers still
         run with their old resources.
         """
-        for container in _resizable(pod):
+        for container in _resizable_containers(pod):
             known, before = status.find(container.name), self.granted.get(container.name)
             if known is None or known.state is not ContainerState.RUNNING or before is None:
                 continue
             if self.former.setdefault(known.id, before) == container.resources:
                 del self.former[known.id]
-        self.granted = sizes(pod)
+        self.granted = resources_by_container(pod)
         self._conditions.clear()
-        self._set(RESIZE_IN_PROGRESS, pod.metadata.generation, "", "", now)
+        self._set_condition(RESIZE_IN_PROGRESS, pod.metadata.generation, "", "", now)
 
-    def withdraw(self) -> None:
+    def clear_pending(self) -> None:
         """Clears the pending condition, because the spec was reverted to the allocated resources."""
         self._conditions.pop(RESIZE_PENDING, None)
 
-    def fail(self, why: str, now: float) -> bool:
+    def mark_failed(self, why: str, now: float) -> bool:
         """Records a runtime error in the in-progress condition. Returns whether an event should be recorded."""
         old = self._conditions.get(RESIZE_IN_PROGRESS)
         generation = 0 if old is None else old.observed_generation
-        self._set(RESIZE_IN_PROGRESS, generation, "Error", why, now)
+        self._set_condition(RESIZE_IN_PROGRESS, generation, "Error", why, now)
         return old is None or old.message != why
 
-    def restarting(self, pod: Pod, status: PodStatus) -> frozenset[str]:
+    def containers_to_restart(self, pod: Pod, status: PodStatus) -> frozenset[str]:
         """Returns the IDs of the containers whose resizePolicy requires a restart for this resize."""
         found = []
-        for container in _resizable(pod):
+        for container in _resizable_containers(pod):
             known = status.find(container.name)
             if known is not None and known.id in self.former and known.state is ContainerState.RUNNING:
-                changed = _changes(self.former[known.id], container.resources)
+                changed = _changed_resource_names(self.former[known.id], container.resources)
                 if any(
                     policy.restart_policy == "RestartContainer" and policy.resource_name in changed
                     for policy in container.resize_policy
@@ -124,7 +124,7 @@ class Resize:
                     found.append(known.id)
         return frozenset(found)
 
-    def settle(self, left: Collection[str]) -> int | None:
+    def mark_actuated(self, left: Collection[str]) -> int | None:
         """Marks all containers as resized, except the IDs in ``left``. Returns the resize's generation if
         that completes it, or else None.
         """
@@ -133,7 +133,7 @@ class Resize:
             return None
         return self._conditions.pop(RESIZE_IN_PROGRESS).observed_generation
 
-    def _set(self, type_: str, generation: int, reason: str, message: str, now: float) -> None:
+    def _set_condition(self, type_: str, generation: int, reason: str, message: str, now: float) -> None:
         moment, old = from_seconds(now), self._conditions.get(type_)
         self._conditions[type_] = PodCondition(
             type=type_,
@@ -146,15 +146,15 @@ class Resize:
         )
 
 
-def event_message(what: str, pod: Pod, generation: int, error: str = "") -> str:
+def resize_event_message(what: str, pod: Pod, generation: int, error: str = "") -> str:
     """Returns ``what`` followed by the containers' resources as JSON."""
 
-    def of(containers: Collection[Container]) -> list[object]:
+    def summarize_containers(containers: Collection[Container]) -> list[object]:
         return [{"name": each.name, "resources": each.resources} for each in containers]
 
     summary = {
-        "initContainers": of(pod.spec.init_containers),
-        "containers": of(pod.spec.containers),
+        "initContainers": summarize_containers(pod.spec.init_containers),
+        "containers": summarize_containers(pod.spec.containers),
         "generation": generation,
         "error": error,
     }
@@ -162,11 +162,11 @@ def event_message(what: str, pod: Pod, generation: int, error: str = "") -> str:
     return f"{what}: {text.decode()}"
 
 
-def _resizable(pod: Pod) -> tuple[Container, ...]:
+def _resizable_containers(pod: Pod) -> tuple[Container, ...]:
     return (*pod.spec.init_containers, *pod.spec.containers)
 
 
-def _changes(old: ResourceRequirements, new: ResourceRequirements) -> frozenset[str]:
+def _changed_resource_names(old: ResourceRequirements, new: ResourceRequirements) -> frozenset[str]:
     pairs = ((old.limits, new.limits), (old.requests, new.requests))
     return frozenset(
         name for before, after in pairs for name in {*before, *after} if before.get(name) != after.get(name)

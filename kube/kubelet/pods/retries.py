@@ -15,14 +15,14 @@ MAX_RETRY_SECONDS: Final = 10.0
 """Upstream's backOffPeriod. Upstream waits this long even after the first failure."""
 
 
-class Retries:
+class SyncRetryTracker:
     def __init__(self, node: NodeState, log: Logger) -> None:
         self._node = node
         self._log = log
         self._backoff = Backoff(RETRY_SECONDS, MAX_RETRY_SECONDS)
         self._last_error = ""
 
-    def failed(self, pod: Pod, reason: str, what: str, error: Exception) -> float:
+    def record_failure(self, pod: Pod, reason: str, what: str, error: Exception) -> float:
         """Reports a failure and returns the seconds until the next attempt. A repeated error gets only one
         log line and one event.
         """
@@ -37,5 +37,5 @@ class Retries:
                 self._log.warning(what, pod=pod.metadata.name, error=why)
             else:
                 self._log.error(what, pod=pod.metadata.name, exc_info=error)
-            self._node.warn(events.reference(pod), reason, f"{what}: {why}")
+            self._node.record_warning(events.pod_reference(pod), reason, f"{what}: {why}")
         return delay

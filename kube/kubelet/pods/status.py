@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import FAILED, is_phase_terminal
 from kube.api.helpers.qos import pod_qos
-from kube.api.helpers.resources import amounts, missing_pod_limits, pod_requests, quantities
+from kube.api.helpers.resources import missing_pod_limits, pod_requests, to_amounts, to_quantities
 from kube.api.types.core_v1 import (
     Container,
     HostIP,
@@ -26,17 +26,17 @@ from kube.api.types.core_v1 import ContainerState as ApiState
 from kube.api.types.core_v1 import ContainerStatus as ApiStatus
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import from_seconds
-from kube.base.cache import memoize, once_for_equals
+from kube.base.cache import memoize, memoize_recent_calls
 from kube.cri.interface import SandboxState
 from kube.kubelet.container import ephemeral_containers, is_sidecar
-from kube.kubelet.pods.conditions import NO_SANDBOX, STOPPED_SANDBOX, TRUE, Verdict, pod_conditions
-from kube.kubelet.pods.container_status import CREATING, INITIALIZING, LOST, Facts, container_status
+from kube.kubelet.pods.conditions import NO_SANDBOX, STOPPED_SANDBOX, TRUE, ConditionState, pod_conditions
+from kube.kubelet.pods.container_status import CREATING, INITIALIZING, LOST, PodStatusInputs, container_status
 from kube.kubelet.pods.phase import pod_phase
 
 _NO_RESOURCES: Final = ResourceRequirements()
 
 
-def generate_pod_status(pod: Pod, old: PodStatus, facts: Facts, now: float) -> PodStatus:
+def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: float) -> PodStatus:
     """Builds the pod's API status. ``old`` is the status that the kubelet last wrote, or else the pod's
     current status. Fields owned by other components are copied from the pod.
     """
@@ -58,11 +58,11 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: Facts, now: float) -> P
         ]
         by_name.update({each.name: each for each in init})
     if len(regular) > 1:
-        regular.sort(key=_name)
-    phase, reason, message = _phase(
+        regular.sort(key=_container_name)
+    phase, reason, message = _resolve_phase(
         pod, old, facts, pod_phase(spec, by_name, terminal=facts.terminal, initialized=initialized)
     )
-    ip, ips = _addresses(pod, old, facts)
+    ip, ips = _pod_ips(pod, old, facts)
     resources = _pod_resources(pod)
     return replace(
         pod.status,
@@ -76,7 +76,7 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: Facts, now: float) -> P
             phase,
             old.conditions,
             moment,
-            sandbox=_sandbox_verdict(facts),
+            sandbox=_sandbox_condition(facts),
             initialized=initialized,
             resetting=facts.resetting,
             resizing=() if facts.resize is None or facts.terminal else facts.resize.conditions,
@@ -100,11 +100,13 @@ def _pod_resources(pod: Pod) -> ResourceRequirements:
     has that limit.
     """
     spec, claims = pod.spec, pod.status.node_allocatable_resource_claim_statuses
-    return _resources_of(spec.containers, spec.init_containers, spec.resources, spec.overhead, claims)
+    return _compute_pod_resources(
+        spec.containers, spec.init_containers, spec.resources, spec.overhead, claims
+    )
 
 
-@once_for_equals
-def _resources_of(
+@memoize_recent_calls
+def _compute_pod_resources(
     containers: tuple[Container, ...],
     init_containers: tuple[Container, ...],
     resources: ResourceRequirements | None,
@@ -122,19 +124,21 @@ def _resources_of(
                 break
         else:
             return _NO_RESOURCES
-    limits = missing_pod_limits(spec) | amounts({} if spec.resources is None else spec.resources.limits)
-    return _shared(tuple(pod_requests(pod).items()), tuple(limits.items()))
+    limits = missing_pod_limits(spec) | to_amounts({} if spec.resources is None else spec.resources.limits)
+    return _intern_requirements(tuple(pod_requests(pod).items()), tuple(limits.items()))
 
 
 @memoize(1024)
-def _shared(
+def _intern_requirements(
     requests: tuple[tuple[str, int], ...], limits: tuple[tuple[str, int], ...]
 ) -> ResourceRequirements:
     """Builds the resource requirements. The result is cached so that identical pods share it."""
-    return ResourceRequirements(requests=quantities(dict(requests)), limits=quantities(dict(limits)))
+    return ResourceRequirements(requests=to_quantities(dict(requests)), limits=to_quantities(dict(limits)))
 
 
-def _ephemeral_statuses(pod: Pod, old: PodStatus, initial: ApiState, facts: Facts) -> tuple[ApiStatus, ...]:
+def _ephemeral_statuses(
+    pod: Pod, old: PodStatus, initial: ApiState, facts: PodStatusInputs
+) -> tuple[ApiStatus, ...]:
     """Ephemeral containers are never ready, and don't count for the pod's phase."""
     if not pod.spec.ephemeral_containers:
         return ()
@@ -142,10 +146,10 @@ def _ephemeral_statuses(pod: Pod, old: PodStatus, initial: ApiState, facts: Fact
         container_status(pod, each, old.ephemeral_container_statuses, initial, facts)
         for each in ephemeral_containers(pod.spec)
     ]
-    return tuple(replace(each, ready=False, started=None) for each in sorted(found, key=_name))
+    return tuple(replace(each, ready=False, started=None) for each in sorted(found, key=_container_name))
 
 
-def _name(status: ApiStatus) -> str:
+def _container_name(status: ApiStatus) -> str:
     return status.name
 
 
@@ -173,16 +177,16 @@ def terminated_status(status: PodStatus) -> PodStatus:
     """
     containers, init = status.container_statuses, status.init_container_statuses
     if _any_started(containers):
-        containers = tuple(_ended(each) for each in containers)
-        init = tuple(_ended(each) for each in init)
+        containers = tuple(_mark_terminated(each) for each in containers)
+        init = tuple(_mark_terminated(each) for each in init)
     elif init:
         reached = max((i for i, each in enumerate(init) if _has_run(each)), default=-1)
-        init = tuple(_ended(each) if i <= reached else each for i, each in enumerate(init))
+        init = tuple(_mark_terminated(each) if i <= reached else each for i, each in enumerate(init))
     phase = status.phase if is_phase_terminal(status.phase) else FAILED
     return replace(status, container_statuses=containers, init_container_statuses=init, phase=phase)
 
 
-def _ended(status: ApiStatus) -> ApiStatus:
+def _mark_terminated(status: ApiStatus) -> ApiStatus:
     if status.state.terminated is not None:
         return status
     return replace(status, state=LOST, ready=False, started=False)
@@ -199,14 +203,14 @@ def _any_started(statuses: Sequence[ApiStatus]) -> bool:
     return any(_has_run(status) for status in statuses)
 
 
-def _sandbox_verdict(facts: Facts) -> Verdict:
+def _sandbox_condition(facts: PodStatusInputs) -> ConditionState:
     sandbox = facts.runtime.sandbox
     if sandbox is None:
         return NO_SANDBOX
     return TRUE if sandbox.state is SandboxState.READY else STOPPED_SANDBOX
 
 
-def _phase(pod: Pod, old: PodStatus, facts: Facts, computed: str) -> tuple[str, str, str]:
+def _resolve_phase(pod: Pod, old: PodStatus, facts: PodStatusInputs, computed: str) -> tuple[str, str, str]:
     """Returns the phase, reason and message. A terminal phase never changes, and the reason and message are
     kept until the phase changes.
     """
@@ -222,7 +226,7 @@ def _phase(pod: Pod, old: PodStatus, facts: Facts, computed: str) -> tuple[str, 
     return phase, "", ""
 
 
-def _addresses(pod: Pod, old: PodStatus, facts: Facts) -> tuple[str, tuple[PodIP, ...]]:
+def _pod_ips(pod: Pod, old: PodStatus, facts: PodStatusInputs) -> tuple[str, tuple[PodIP, ...]]:
     if pod.spec.host_network:
         return facts.host_ip, (PodIP(ip=facts.host_ip),)
     sandbox = facts.runtime.sandbox

@@ -15,7 +15,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.client.typed import TypedClient
-from kube.kubelet.pods.conditions import OWNED
+from kube.kubelet.pods.conditions import KUBELET_CONDITIONS
 
 MAX_TRIES: Final = 5
 
@@ -37,25 +37,25 @@ _OWNED_FIELDS: Final = (
     "resources",
 )
 
-_OF_PHASE: Final = ("phase", "message", "reason")
+_PHASE_FIELDS: Final = ("phase", "message", "reason")
 
 
 def merge_status(current: PodStatus, ours: PodStatus) -> PodStatus:
     """Merges the kubelet's status into the current API status. Preserves other components' fields and
     conditions, and a terminal phase.
     """
-    foreign = [each for each in current.conditions if each.type not in OWNED]
-    own = [each for each in ours.conditions if each.type in OWNED]
+    foreign = [each for each in current.conditions if each.type not in KUBELET_CONDITIONS]
+    own = [each for each in ours.conditions if each.type in KUBELET_CONDITIONS]
     phase = current if is_phase_terminal(current.phase) and not is_phase_terminal(ours.phase) else ours
-    changes = {name: getattr(phase if name in _OF_PHASE else ours, name) for name in _OWNED_FIELDS}
+    changes = {name: getattr(phase if name in _PHASE_FIELDS else ours, name) for name in _OWNED_FIELDS}
     return replace(current, conditions=(*foreign, *own), **changes)
 
 
-def own_part(status: PodStatus) -> tuple[object, ...]:
+def kubelet_owned_fields(status: PodStatus) -> tuple[object, ...]:
     """Returns the parts of a status that the kubelet owns. Other components add conditions too, as the
     scheduler does when it preempts a pod.
     """
-    own = [each for each in status.conditions if each.type in OWNED]
+    own = [each for each in status.conditions if each.type in KUBELET_CONDITIONS]
     return own, *(getattr(status, name) for name in _OWNED_FIELDS)
 
 
@@ -89,10 +89,10 @@ class StatusManager:
         """Returns the current pod, or None if it was deleted or replaced by another pod of the same name.
         Raises ApiError.
         """
-        current = await self._get(pod)
+        current = await self._get_pod(pod)
         return current if current is not None and current.metadata.uid == pod.metadata.uid else None
 
-    async def _get(self, pod: Pod) -> Pod | None:
+    async def _get_pod(self, pod: Pod) -> Pod | None:
         try:
             return await self._client.get(Pod, pod.metadata.name, namespace=pod.metadata.namespace)
         except ApiError as error:

@@ -15,7 +15,7 @@ class PodTable(dict[str, "PodWorker"]):
     """Maps each pod UID to its worker. The methods return pods with their latest status."""
 
     def pods(self) -> list[Pod]:
-        return [worker.reported for worker in self.values()]
+        return [worker.pod_with_latest_status for worker in self.values()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
         """Finds a pod by name. A removed pod is found only if it is static, because its mirror pod exists
@@ -24,7 +24,11 @@ class PodTable(dict[str, "PodWorker"]):
         for worker in reversed(self.values()):
             metadata = worker.pod.metadata
             if metadata.name == name and metadata.namespace == namespace:
-                return None if worker.removed and not is_static_pod(worker.pod) else worker.reported
+                return (
+                    None
+                    if worker.removed and not is_static_pod(worker.pod)
+                    else worker.pod_with_latest_status
+                )
         return None
 
     def probers(self) -> Iterator[tuple[Pod, str, "Prober"]]:

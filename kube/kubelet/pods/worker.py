@@ -18,20 +18,20 @@ from kube.kubelet import events
 from kube.kubelet.containers.prober import Prober
 from kube.kubelet.host import WorkerHost
 from kube.kubelet.node.admission import Rejection
-from kube.kubelet.node.eviction import disrupted_status
+from kube.kubelet.node.eviction import add_disruption_condition
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.status import NETWORK_NOT_READY
-from kube.kubelet.pods.kuberuntime import PodRuntime, start_time_of
+from kube.kubelet.pods.kuberuntime import PodRuntime, pod_start_time
 from kube.kubelet.pods.preemptor import Preemptor
-from kube.kubelet.pods.retries import Retries
+from kube.kubelet.pods.retries import SyncRetryTracker
 from kube.kubelet.pods.status import generate_pod_status, rejected_status, terminated_status
-from kube.kubelet.pods.status_manager import StatusManager, own_part
+from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""
 
 
-class Stage(Enum):
+class PodWorkerStage(Enum):
     ADMISSION = "Admission"
     SYNC = "SyncPod"
     TERMINATING = "TerminatingPod"
@@ -46,7 +46,7 @@ class PodWorker:
     def __init__(self, pod: Pod, node: NodeState, manager: StatusManager, host: WorkerHost) -> None:
         self.pod = pod
         """The latest known version of the pod, from the watch or from a write response."""
-        self.stage = Stage.ADMISSION
+        self.stage = PodWorkerStage.ADMISSION
         self.removed = False
         """Whether the pod has been deleted from the API."""
         self._node = node
@@ -59,7 +59,7 @@ class PodWorker:
         """Whether another sync is needed."""
         self._running = False
         self._timer: Timer | None = None
-        self._retries: Retries | None = None
+        self._retries: SyncRetryTracker | None = None
         self._rejection: Rejection | None = None
         self._preemptor: Preemptor | None = None
         self._kill: asyncio.Task[None] | None = None
@@ -71,7 +71,7 @@ class PodWorker:
 
     # The pod's lifecycle
 
-    def wake(self) -> None:
+    def request_sync(self) -> None:
         """Schedules a sync. Syncs never run concurrently."""
         self._dirty = True
         if not self._running and not self._host.stopping:
@@ -84,53 +84,57 @@ class PodWorker:
             self._dirty = False
             self.cancel_timer()
             try:
-                with self._node.helper.measure_pass(self.pod):
-                    await self._pass()
+                with self._node.helper.measure_sync(self.pod):
+                    await self._advance_lifecycle()
             except Exception as error:  # noqa: BLE001  # any failure affects only this pod
-                self._failed(events.FAILED_SYNC, "error syncing pod", error)
+                self._handle_failure(events.FAILED_SYNC, "error syncing pod", error)
         self._running = False
 
-    async def _pass(self) -> None:
+    async def _advance_lifecycle(self) -> None:
         """Advances the pod through its lifecycle stages as far as is currently possible."""
-        if self.stage is Stage.ADMISSION:
+        if self.stage is PodWorkerStage.ADMISSION:
             await self._admit()
-        if self.stage is Stage.SYNC:
+        if self.stage is PodWorkerStage.SYNC:
             await self._sync()
-        if self.stage is Stage.TERMINATING:
+        if self.stage is PodWorkerStage.TERMINATING:
             self._terminate()
-            await self._follow_readiness()
-        elif self.stage is Stage.TERMINATED:
-            await self._finish()
+            await self._sync_terminating_readiness()
+        elif self.stage is PodWorkerStage.TERMINATED:
+            await self._sync_terminated_pod()
 
     async def _admit(self) -> None:
         """Decides once whether the pod may run on this node. A pod that has a start time was already admitted
         by a previous kubelet.
         """
         node = self._node
-        if self._rejection is None and self.pod.status.start_time is None and not self._is_over():
+        if (
+            self._rejection is None
+            and self.pod.status.start_time is None
+            and not self._is_terminal_or_deleted()
+        ):
             rejection = node.admit(self.pod)
             if rejection is not None:
                 await self._host.read_node()  # the known Node may be outdated
                 rejection = node.admit(self.pod)
             if rejection is not None:
                 self._preemptor = self._preemptor or Preemptor(node, self._host)
-                rejection = self._preemptor.make_room(self.pod, rejection)
+                rejection = self._preemptor.preempt_for_pod(self.pod, rejection)
                 if rejection is None:
                     return
             if rejection is None:
                 node.deferred.pop(self.pod.metadata.uid, None)
                 node.usage.add(self.pod)
             else:
-                self._event(rejection.reason, rejection.message)
+                self._record_warning(rejection.reason, rejection.message)
             self._rejection = rejection
         if self._rejection is None:
-            self.stage = Stage.SYNC
+            self.stage = PodWorkerStage.SYNC
             return
         reason, message = self._rejection.reason, self._rejection.message
-        await self._write(rejected_status(self.pod, reason, message, node.clock.now()))
-        self.stage = Stage.TERMINATED
+        await self._write_status(rejected_status(self.pod, reason, message, node.clock.now()))
+        self.stage = PodWorkerStage.TERMINATED
 
-    def _is_over(self) -> bool:
+    def _is_terminal_or_deleted(self) -> bool:
         """Returns whether the pod has terminated or been deleted, so that its containers must not run."""
         pod = self.pod
         return (
@@ -140,67 +144,67 @@ class PodWorker:
     async def _sync(self) -> None:
         """Start the containers that should run, and write the status."""
         taken_over = self._written is None and self.pod.status.container_statuses
-        if self._is_over() or (taken_over and await self._is_lost()):
-            self.stage = Stage.TERMINATING
+        if self._is_terminal_or_deleted() or (taken_over and await self._has_lost_containers()):
+            self.stage = PodWorkerStage.TERMINATING
             return
         node = self._node
         if node.network_error and not self.pod.spec.host_network:
             why = f"{NETWORK_NOT_READY}{node.network_error}"
             # The kubelet wakes the worker when the network is ready.
-            self._event(events.NETWORK_NOT_READY, f"network is not ready: {why}")
+            self._record_warning(events.NETWORK_NOT_READY, f"network is not ready: {why}")
         else:
-            self._runtime.pod = self._runtime.allocation.grant(self.pod, self._runtime.status)
-            await self._runtime.sync(start_time_of(self.pod, node.clock.now()), self._background)
+            self._runtime.pod = self._runtime.allocation.admit_resize(self.pod, self._runtime.status)
+            await self._runtime.sync(pod_start_time(self.pod, node.clock.now()), self._run_in_background)
             if self._runtime.finished:
-                self.stage = Stage.TERMINATING
+                self.stage = PodWorkerStage.TERMINATING
                 return
-        status = self._status(terminal=False)
+        status = self._generate_status(terminal=False)
         if is_phase_terminal(status.phase):  # its resources count as free, so its containers must stop
-            self.stage = Stage.TERMINATING
+            self.stage = PodWorkerStage.TERMINATING
             return
-        await self._write(status)
-        self._runtime.rest()
+        await self._write_status(status)
+        self._runtime.release_idle_state()
         if self._runtime.wake_at is not None and not self._dirty:
-            self._sleep(self._runtime.wake_at - node.clock.now())
+            self._schedule_sync(self._runtime.wake_at - node.clock.now())
 
-    async def _is_lost(self) -> bool:
+    async def _has_lost_containers(self) -> bool:
         """Returns whether the containers that a previous kubelet started have disappeared and the restart
         policy forbids restarting them.
         """
-        await self._runtime.read()
-        return is_phase_terminal(self._status(terminal=False).phase)
+        await self._runtime.refresh_status()
+        return is_phase_terminal(self._generate_status(terminal=False).phase)
 
     def _terminate(self) -> None:
         """Stops all containers within the pod's current grace period. If the grace period was shortened, the
         stop is restarted.
         """
-        grace = self._wanted_grace()
+        grace = self._effective_grace_period()
         if self._kill is not None:
             if grace >= self._grace:
                 return
             self._kill.cancel()
         self._grace = grace
-        self._runtime.probes.end()
+        self._runtime.probes.keep_only_readiness()
         self._kill = self._host.start(self._kill_pod(grace), f"kill {self.pod.metadata.name}")
 
-    async def _follow_readiness(self) -> None:
+    async def _sync_terminating_readiness(self) -> None:
         """Write the status when the readiness of a container changes while it is being stopped."""
         runtime = self._runtime
         if self.removed or not runtime.probes.is_needed(self.pod):
             return
-        await runtime.read()
-        due = await runtime.probes.run(runtime.pod, runtime.status, self._background)
+        await runtime.refresh_status()
+        due = await runtime.probes.run(runtime.pod, runtime.status, self._run_in_background)
         if due is None:  # no probed container is running, or a probe is still in flight
             return
-        status, old = self._status(terminal=False), self.reported.status
-        if _readiness(status) != _readiness(old):
+        status, old = self._generate_status(terminal=False), self.pod_with_latest_status.status
+        if _container_readiness(status) != _container_readiness(old):
             # Keep the old phase until all containers have stopped, because a terminal pod's resources count
             # as free.
-            await self._write(replace(status, phase=old.phase, reason=old.reason, message=old.message))
+            await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
         if self._kill is not None:  # otherwise the stop failed and a retry is already scheduled
-            self._sleep(due - self._node.clock.now())
+            self._schedule_sync(due - self._node.clock.now())
 
-    def _wanted_grace(self) -> float:
+    def _effective_grace_period(self) -> float:
         if self._is_evicted:
             return EVICTION_GRACE
         metadata, spec = self.pod.metadata, self.pod.spec
@@ -211,23 +215,23 @@ class PodWorker:
 
     async def _kill_pod(self, grace: float) -> None:
         try:
-            await self._runtime.read()
+            await self._runtime.refresh_status()
             await self._runtime.kill_pod(grace)
         except Exception as error:  # noqa: BLE001  # any failure affects only this pod
             self._kill = None
             self._grace = float("inf")
-            self._failed(events.FAILED_KILL_POD, "error killing pod", error)
+            self._handle_failure(events.FAILED_KILL_POD, "error killing pod", error)
             return
-        self.stage = Stage.TERMINATED
-        self.wake()
+        self.stage = PodWorkerStage.TERMINATED
+        self.request_sync()
 
-    async def _finish(self) -> None:
+    async def _sync_terminated_pod(self) -> None:
         """Writes the final status after all containers have exited, and deletes the pod if deletion was requested."""
         uid = self.pod.metadata.uid
-        self._node.release(uid)
-        self._node.helper.ended(self.pod)
-        for waiting in self._node.next_for_room():
-            self._host.wake(waiting)
+        self._node.release_pod(uid)
+        self._node.helper.on_pod_terminated(self.pod)
+        for waiting in self._node.deferred_pod_uids():
+            self._host.request_sync(waiting)
         if not self.removed:
             await self._write_terminal_status()
             if self.pod.metadata.deletion_timestamp is None:
@@ -239,22 +243,24 @@ class PodWorker:
                 return
             self.removed = True
         await self._runtime.remove()
-        self._node.forget(uid)
-        self._host.gone(uid)
+        self._node.forget_pod(uid)
+        self._host.remove_worker(uid)
 
     async def _write_terminal_status(self) -> None:
         """Writes the terminal status, unless the pod was rejected or had terminated before this kubelet saw it."""
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
-            await self._write(terminated_status(self._status(terminal=True)))
+            await self._write_status(terminated_status(self._generate_status(terminal=True)))
 
     # The status
 
-    def _status(self, *, terminal: bool) -> PodStatus:
+    def _generate_status(self, *, terminal: bool) -> PodStatus:
         old, now = self.pod.status if self._written is None else self._written, self._node.clock.now()
-        status = generate_pod_status(self._runtime.pod, old, self._runtime.facts(terminal=terminal), now)
+        status = generate_pod_status(
+            self._runtime.pod, old, self._runtime.status_inputs(terminal=terminal), now
+        )
         if terminal and self._disruption:
-            return disrupted_status(status, self._disruption, self.pod.metadata.generation, now)
+            return add_disruption_condition(status, self._disruption, self.pod.metadata.generation, now)
         return status
 
     @property
@@ -262,9 +268,9 @@ class PodWorker:
         ended = self._runtime.ended
         return ended is not None and ended[1] == events.EVICTED
 
-    async def _write(self, status: PodStatus) -> None:
+    async def _write_status(self, status: PodStatus) -> None:
         pod = self.pod
-        self._node.helper.count_status(pod, self._written or pod.status, status)
+        self._node.helper.record_status_change(pod, self._written or pod.status, status)
         self._written = status
         written = await self._manager.write(pod, status)
         if written is None:
@@ -275,9 +281,9 @@ class PodWorker:
         if version and version == self.pod.metadata.resource_version:  # static pods have no resource version
             written = self.pod  # the watch already delivered this version
         self._written = written.status
-        if self.pod is pod or _revision(written) > _revision(self.pod):
+        if self.pod is pod or _resource_version(written) > _resource_version(self.pod):
             before = self.pod
-            self._take_over(written)
+            self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
                 self._dirty = True  # ``update`` will ignore this version when the watch delivers it
 
@@ -287,41 +293,41 @@ class PodWorker:
         """Handles a new version of the pod. The worker's own writes do not trigger a sync."""
         old = self.pod
         if pod.metadata.resource_version == old.metadata.resource_version:
-            self._share(pod)
+            self._deduplicate_pod(pod)
             return
-        if _revision(pod) < _revision(old):
+        if _resource_version(pod) < _resource_version(old):
             return
-        self._take_over(pod)
+        self._set_pod(pod)
         after, before = pod.metadata, old.metadata
         if after.labels != before.labels or after.annotations != before.annotations:
-            self._follow_metadata()
+            self._on_metadata_changed()
         if _needs_sync(pod, old) or pod.status != self._written:
-            self.wake()
+            self.request_sync()
 
-    def _follow_metadata(self) -> None:
+    def _on_metadata_changed(self) -> None:
         """Handles changed labels or annotations. Annotations control simulated containers, and downward API
         volumes can expose both.
         """
         helper = self._node.helper
         try:
-            if helper.rescript(self.pod):
+            if helper.update_script(self.pod):
                 self._runtime.probes.reset()
-                self.wake()
+                self.request_sync()
         except ValueError as error:
-            self._event(events.FAILED_SYNC, str(error))
-        if helper.has_files():
-            self.release()
+            self._record_warning(events.FAILED_SYNC, str(error))
+        if helper.supports_volume_files():
+            self.on_dependency_changed()
 
-    def _take_over(self, pod: Pod) -> None:
+    def _set_pod(self, pod: Pod) -> None:
         """Stores the latest version of the pod. Containers keep their old resources until the node admits the
         resize.
         """
-        if self.stage is Stage.SYNC:
-            self._runtime.allocation.follow(self.pod, pod)
+        if self.stage is PodWorkerStage.SYNC:
+            self._runtime.allocation.detect_resize(self.pod, pod)
         self.pod = pod
-        self._runtime.pod = self.as_granted(pod)
+        self._runtime.pod = self.with_allocated_resources(pod)
 
-    def _share(self, same: Pod) -> None:
+    def _deduplicate_pod(self, same: Pod) -> None:
         """Keeps only the watch's copy of a pod version. Over HTTP, the write response and the watch event are
         separate copies of the same version.
         """
@@ -331,35 +337,35 @@ class PodWorker:
         if self._runtime.pod is old:
             self._runtime.pod = same
 
-    def remove(self, pod: Pod) -> None:
+    def on_pod_deleted(self, pod: Pod) -> None:
         """Handles the pod's deletion; ``pod`` is its final version. Its resources are freed immediately,
         because the scheduler considers them free.
         """
-        self._take_over(pod)
+        self._set_pod(pod)
         self.removed = True
         self._node.usage.remove(pod.metadata.uid)
-        self.wake()
+        self.request_sync()
 
-    def release(self) -> None:
+    def on_dependency_changed(self) -> None:
         """Syncs the pod again because an object that it is waiting for has changed."""
-        self._runtime.release()
-        self.wake()
+        self._runtime.on_dependency_changed()
+        self.request_sync()
 
     def evict(self, reason: str, message: str, disruption: str) -> None:
         """See ``WorkerHost.evict``."""
         self._disruption = disruption
         self._runtime.evict(reason, message)
-        self.wake()
+        self.request_sync()
 
     # Read-only accessors
 
     @property
     def busy(self) -> bool:
         """Whether the worker is changing the pod, so that its state may temporarily differ from the API."""
-        return self._dirty or self._running or (self.stage is Stage.TERMINATING)
+        return self._dirty or self._running or (self.stage is PodWorkerStage.TERMINATING)
 
     @property
-    def reported(self) -> Pod:
+    def pod_with_latest_status(self) -> Pod:
         """The pod with the status that was last written, or is being written."""
         return self.pod if self._written is None else replace(self.pod, status=self._written)
 
@@ -367,47 +373,49 @@ class PodWorker:
         """Yields (pod, container ID, prober) for each of the pod's probes."""
         for container_id, probes in self._runtime.probes.probes.items():
             for each in probes.probers:
-                yield self.reported, container_id, each
+                yield self.pod_with_latest_status, container_id, each
 
-    def as_granted(self, pod: Pod) -> Pod:
+    def with_allocated_resources(self, pod: Pod) -> Pod:
         """Returns ``pod`` with its resources replaced by the allocated resources."""
-        return self._runtime.allocation.as_granted(pod)
+        return self._runtime.allocation.with_allocated_resources(pod)
 
-    def differences(self, pod: Pod) -> list[str]:
+    def find_differences(self, pod: Pod) -> list[str]:
         """Describes how the worker's state differs from the pod in the API."""
         uid = pod.metadata.uid
-        if _revision(self.pod) < _revision(pod):
+        if _resource_version(self.pod) < _resource_version(pod):
             mine, newest = self.pod.metadata.resource_version, pod.metadata.resource_version
             return [f"pod {uid} is cached at version {mine}, but the API has version {newest}"]
-        if self._written is not None and own_part(self._written) != own_part(self.pod.status):
+        if self._written is not None and kubelet_owned_fields(self._written) != kubelet_owned_fields(
+            self.pod.status
+        ):
             return [f"pod {uid} has a different status than the kubelet wrote"]
         return []
 
     # Background work, retries and timers
 
-    def _background(self, work: Coroutine[Any, Any, None], name: str) -> None:
+    def _run_in_background(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Runs ``work`` in the background, and syncs the pod again when it finishes."""
-        task = self._host.start(self._then_wake(work), name)
+        task = self._host.start(self._run_then_sync(work), name)
         task.add_done_callback(lambda _: work.close())  # the kubelet may stop before the task's first step
 
-    async def _then_wake(self, work: Coroutine[Any, Any, None]) -> None:
+    async def _run_then_sync(self, work: Coroutine[Any, Any, None]) -> None:
         try:
             await work
         except Exception as error:  # noqa: BLE001  # any failure affects only this pod
-            self._failed(events.FAILED_SYNC, "error syncing pod", error)
+            self._handle_failure(events.FAILED_SYNC, "error syncing pod", error)
         else:
-            self.wake()
+            self.request_sync()
 
-    def _failed(self, reason: str, what: str, error: Exception) -> None:
-        self._retries = self._retries or Retries(self._node, self._host.log)
-        self._sleep(self._retries.failed(self.pod, reason, what, error))
+    def _handle_failure(self, reason: str, what: str, error: Exception) -> None:
+        self._retries = self._retries or SyncRetryTracker(self._node, self._host.log)
+        self._schedule_sync(self._retries.record_failure(self.pod, reason, what, error))
 
-    def _event(self, reason: str, message: str) -> None:
-        self._node.warn(events.reference(self.pod), reason, message)
+    def _record_warning(self, reason: str, message: str) -> None:
+        self._node.record_warning(events.pod_reference(self.pod), reason, message)
 
-    def _sleep(self, seconds: float) -> None:
+    def _schedule_sync(self, seconds: float) -> None:
         self.cancel_timer()
-        self._timer = self._host.after(max(seconds, 0.0), self.wake)
+        self._timer = self._host.call_later(max(seconds, 0.0), self.request_sync)
 
     def cancel_timer(self) -> None:
         timer, self._timer = self._timer, None
@@ -415,11 +423,11 @@ class PodWorker:
             timer.cancel()
 
 
-def _readiness(status: PodStatus) -> list[bool]:
+def _container_readiness(status: PodStatus) -> list[bool]:
     return [each.ready for each in (*status.init_container_statuses, *status.container_statuses)]
 
 
-def _revision(pod: Pod) -> int:
+def _resource_version(pod: Pod) -> int:
     return int(pod.metadata.resource_version or 0)
 
 

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import Container, Pod
 from kube.cri.interface import ContainerConfig, PodStatus
 from kube.kubelet import events
-from kube.kubelet.containers.downward import PodFacts
-from kube.kubelet.containers.environment import expanded, variables_of
+from kube.kubelet.containers.downward import PodRuntimeInfo
+from kube.kubelet.containers.environment import expand_all, make_environment_variables
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.volumes.manager import VolumeManager
@@ -22,30 +22,30 @@ from kube.kubelet.volumes.manager import VolumeManager
 V = TypeVar("V", bound=VolumeManager)
 
 
-class FilesHelper(RuntimeHelper, Generic[V]):
+class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
     def __init__(self, node: NodeState, volumes: V) -> None:
         super().__init__(node.runtime, node.images, node.script)
         self._node = node
         self._volumes = volumes
 
-    def has_files(self) -> bool:
+    def supports_volume_files(self) -> bool:
         return True
 
     def has_volumes(self, uid: str) -> bool:
-        return self._volumes.has(uid)
+        return self._volumes.has_pod(uid)
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:  # noqa: ARG002  # a subclass needs it
-        warn = partial(self._node.warn, events.reference(pod), events.FAILED_MOUNT_VOLUME)
+        warn = partial(self._node.record_warning, events.pod_reference(pod), events.FAILED_MOUNT_VOLUME)
         return await self._volumes.refresh(pod, self._node.objects, warn, changed=changed)
 
     async def remove(self, pod: Pod) -> None:
-        self._volumes.forget(pod.metadata.uid)
+        self._volumes.forget_pod(pod.metadata.uid)
 
-    async def _resolved(
+    async def _resolve_config(
         self,
         config: ContainerConfig,
         container: Container,
-        facts: PodFacts,
+        facts: PodRuntimeInfo,
         *,
         defaults: Mapping[str, str],
         services: Mapping[str, str],
@@ -54,22 +54,22 @@ class FilesHelper(RuntimeHelper, Generic[V]):
         ``defaults`` and ``services``, and may refer to ``services``.
         """
         objects = self._node.objects
-        from_file = partial(self._volumes.variable, facts, objects)
-        own = await variables_of(container, facts, objects.reader, from_file, services)
+        from_file = partial(self._volumes.read_env_file_value, facts, objects)
+        own = await make_environment_variables(container, facts, objects.reader, from_file, services)
         variables = {**services, **defaults, **own}
         return replace(
             config,
-            command=expanded(container.command, variables),
-            args=expanded(container.args, variables),
+            command=expand_all(container.command, variables),
+            args=expand_all(container.args, variables),
             envs=tuple(variables.items()),
             mounts=await self._volumes.mount(container, facts, variables, objects),
             ports=tuple((port.name, port.container_port) for port in container.ports),
         )
 
-    def _facts(self, pod: Pod, status: PodStatus) -> PodFacts:
+    def _downward_api_inputs(self, pod: Pod, status: PodStatus) -> PodRuntimeInfo:
         """Returns the pod's downward API inputs. A hostNetwork pod gets the node's IP address."""
         node, host_ip = self._node, self._node.config.node_ip
         ips = status.sandbox.ips if status.sandbox is not None else ()
-        return PodFacts(
+        return PodRuntimeInfo(
             pod, ips or (host_ip,), host_ip, node.node.status.allocatable, node.runtime.recursive_read_only
         )

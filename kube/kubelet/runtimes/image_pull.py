@@ -5,7 +5,7 @@ Semantics: ``PullImage`` of pkg/kubelet/kuberuntime, and ``getPullSecretsForPod`
 
 from kube.api.helpers.images import parse_image_name
 from kube.api.types.core_v1 import Pod, Secret
-from kube.cri.images.keyring import KeyringError, secret_credentials
+from kube.cri.images.keyring import KeyringError, credentials_from_secrets
 from kube.cri.interface import Image, ImageSpec, RuntimeServiceError
 from kube.kubelet import events
 from kube.kubelet.node.state import NodeState
@@ -23,7 +23,7 @@ async def pull_with_secrets(node: NodeState, pod: Pod, spec: ImageSpec) -> Image
             missing.append(wanted.name)
     name = parse_image_name(spec.image)
     try:
-        credentials = () if name is None else secret_credentials(found, name.repository)
+        credentials = () if name is None else credentials_from_secrets(found, name.repository)
     except KeyringError as error:
         raise RuntimeServiceError(str(error)) from None
     errors = []
@@ -34,8 +34,8 @@ async def pull_with_secrets(node: NodeState, pod: Pod, spec: ImageSpec) -> Image
             errors.append(str(error))
     if missing:
         names = ", ".join(missing)
-        node.warn(
-            events.reference(pod),
+        node.record_warning(
+            events.pod_reference(pod),
             events.FAILED_TO_GET_CREDENTIALS,
             f"Unable to retrieve some image pull secrets ({names}); attempting to pull the image may not succeed.",
         )

@@ -28,25 +28,25 @@ from kube.kubelet import events
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.containers.prober import Prober
-from kube.kubelet.host import Background, WorkerHost
+from kube.kubelet.host import BackgroundRunner, WorkerHost
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.node.eviction_manager import EvictionManager
-from kube.kubelet.node.image_collection import ImageCollection
-from kube.kubelet.node.log_rotation import LogRotation
-from kube.kubelet.node.runtime_operations import RuntimeOperations
+from kube.kubelet.node.image_collection import ImageGCManager
+from kube.kubelet.node.log_rotation import LogRotator
+from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.runtimes.files import FilesHelper
+from kube.kubelet.runtimes.files import FileBackedRuntimeHelper
 from kube.kubelet.runtimes.image_pull import pull_with_secrets
-from kube.kubelet.volumes.manager import MountedVolumes
+from kube.kubelet.volumes.manager import ContainerVolumeManager
 
 
-class RealHelper(FilesHelper[MountedVolumes]):
+class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
     def __init__(
         self,
         manager: ContainerManager,
-        volumes: MountedVolumes,
+        volumes: ContainerVolumeManager,
         hooks: HandlerRunner,
-        operations: RuntimeOperations,
+        operations: RuntimeMetrics,
         node: NodeState,
     ) -> None:
         super().__init__(node, volumes)
@@ -56,10 +56,10 @@ class RealHelper(FilesHelper[MountedVolumes]):
         self._metrics = operations.lifecycle
 
     def start(self, host: WorkerHost) -> None:
-        collection = ImageCollection(self._node, host)
+        collection = ImageGCManager(self._node, host)
         collection.start()
-        LogRotation(self._node, host).start()
-        EvictionManager(self._node, host, self._manager, collection.free).start()
+        LogRotator(self._node, host).start()
+        EvictionManager(self._node, host, self._manager, collection.delete_unused_images).start()
 
     # Pods
 
@@ -69,8 +69,8 @@ class RealHelper(FilesHelper[MountedVolumes]):
         """
         config, manager, runtime = self._sandbox_config(pod, attempt), self._manager, self._runtime
         await manager.check_devices(pod)
-        manager.prepare(pod, config)
-        await self._volumes.set_up_all(self._facts(pod, NO_STATUS), self._node.objects)
+        manager.prepare_pod(pod, config)
+        await self._volumes.set_up_all(self._downward_api_inputs(pod, NO_STATUS), self._node.objects)
         sandbox_id = await runtime.run_pod_sandbox(config, await manager.runtime_handler(pod))
         try:
             status = await runtime.pod_status(pod.metadata.uid)
@@ -81,13 +81,13 @@ class RealHelper(FilesHelper[MountedVolumes]):
             raise
 
     def _sandbox_config(self, pod: Pod, attempt: int) -> PodSandboxConfig:
-        config, warning = self._manager.sandbox(pod, super()._sandbox_config(pod, attempt))
+        config, warning = self._manager.build_sandbox_config(pod, super()._sandbox_config(pod, attempt))
         if warning:
-            self._node.warn(events.reference(pod), events.DNS_CONFIG_FORMING, warning)
+            self._node.record_warning(events.pod_reference(pod), events.DNS_CONFIG_FORMING, warning)
         return config
 
     def complete_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
-        return self._manager.with_messages(pod, status, hooked)
+        return self._manager.add_termination_messages(pod, status, hooked)
 
     async def resize(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
         await self._manager.resize(pod, status, restarting)
@@ -97,11 +97,11 @@ class RealHelper(FilesHelper[MountedVolumes]):
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:
         runs = any(each.state is ContainerState.RUNNING for each in status.containers)
-        if runs and not self._volumes.has(pod.metadata.uid):
-            self._volumes.take_over(self._facts(pod, status))
+        if runs and not self._volumes.has_pod(pod.metadata.uid):
+            self._volumes.adopt_pod_volumes(self._downward_api_inputs(pod, status))
         return await super().refresh_volumes(pod, status, changed=changed)
 
-    def ended(self, pod: Pod) -> None:
+    def on_pod_terminated(self, pod: Pod) -> None:
         self._volumes.remove_secrets_from_disk(pod)
 
     async def remove(self, pod: Pod) -> None:
@@ -116,30 +116,35 @@ class RealHelper(FilesHelper[MountedVolumes]):
     async def complete_config(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
-        facts, services = self._facts(pod, status), await self._manager.service_variables(pod)
-        config = await self._resolved(config, container, facts, defaults={}, services=services)
+        facts, services = (
+            self._downward_api_inputs(pod, status),
+            await self._manager.get_service_env_vars(pod),
+        )
+        config = await self._resolve_config(config, container, facts, defaults={}, services=services)
         for name, value in config.envs:
             if "\0" in value:  # runc would reject the value, and crun would truncate it
                 raise ValueError(
                     f"the environment variable {name} contains a null byte: mount its value as a file instead"
                 )
-        config = replace(config, devices=await self._volumes.devices(container, facts, self._node.objects))
+        config = replace(
+            config, devices=await self._volumes.set_up_block_devices(container, facts, self._node.objects)
+        )
         image = await self._images.image_status(ImageSpec(container.image))
         ips = status.sandbox.ips if status.sandbox is not None else ()
-        return self._manager.container(
-            pod, container, config, image, ips, target_id=_target_id(pod, container, status)
+        return self._manager.build_container_config(
+            pod, container, config, image, ips, target_id=_target_container_id(pod, container, status)
         )
 
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, pod: Pod, status: PodStatus
     ) -> str:
         sandbox = None if status.sandbox is None else self._sandbox_config(pod, status.sandbox.attempt)
-        self._metrics.start(config.annotations[CONTAINER_TYPE])
-        with self._metrics.counting_failure(config.annotations[CONTAINER_TYPE], "CreateContainerError"):
+        self._metrics.record_container_start(config.annotations[CONTAINER_TYPE])
+        with self._metrics.count_start_failures(config.annotations[CONTAINER_TYPE], "CreateContainerError"):
             return await self._runtime.create_container(sandbox_id, config, sandbox)
 
     async def start_container(self, container_id: str, config: ContainerConfig) -> None:
-        with self._metrics.counting_failure(config.annotations[CONTAINER_TYPE], "RunContainerError"):
+        with self._metrics.count_start_failures(config.annotations[CONTAINER_TYPE], "RunContainerError"):
             await self._runtime.start_container(container_id)
 
     def post_start(
@@ -159,33 +164,33 @@ class RealHelper(FilesHelper[MountedVolumes]):
         with suppress(TimeoutError):  # a hook that outlasts the grace period has not failed
             async with asyncio.timeout(grace):
                 if await self._hooks.run(hook, pod, container, known.id, node.pod_ip(status)):
-                    reference = events.reference(pod, events.field_path(pod.spec, known.name))
-                    node.warn(reference, events.FAILED_PRE_STOP_HOOK, "PreStopHook failed")
+                    reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))
+                    node.record_warning(reference, events.FAILED_PRE_STOP_HOOK, "PreStopHook failed")
         return node.clock.monotonic() - began
 
     async def probe(
-        self, prober: Prober, run: Callable[[], Coroutine[Any, Any, bool]], background: Background
+        self, prober: Prober, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
     ) -> None:
         """Real probes run in the background, because they may take long."""
 
-        async def timed() -> None:
+        async def run_timed_probe() -> None:
             began = self._node.clock.monotonic()
             if await run():
-                prober.measure(self._node.clock.monotonic() - began)
+                prober.record_duration(self._node.clock.monotonic() - began)
 
         prober.running = True
-        background(timed(), f"{prober.kind} probe")
+        background(run_timed_probe(), f"{prober.kind} probe")
 
     # Metrics
 
-    def measure_pass(self, pod: Pod) -> AbstractContextManager[None]:
-        return self._operations.worker_pass("sync" if pod.status.start_time else "create")
+    def measure_sync(self, pod: Pod) -> AbstractContextManager[None]:
+        return self._operations.measure_pod_sync("sync" if pod.status.start_time else "create")
 
-    def count_status(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
-        self._metrics.changed(pod, old, new, self._node.clock.now())
+    def record_status_change(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
+        self._metrics.record_status_change(pod, old, new, self._node.clock.now())
 
 
-def _target_id(pod: Pod, container: Container, status: PodStatus) -> str:
+def _target_container_id(pod: Pod, container: Container, status: PodStatus) -> str:
     """Returns the ID of the container that an ephemeral container targets, or an empty string. Raises ValueError."""
     for each in pod.spec.ephemeral_containers:
         if each.name == container.name and each.target_container_name:

@@ -8,7 +8,7 @@ from typing import Final
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.authorization_v1 import ResourceAttributes
 from kube.base.clock import Clock
-from kube.client.reviews import Reviews
+from kube.client.reviews import DelegatingAuth
 from kube.client.typed import TypedClient
 
 _VERBS: Final = {"POST": "create", "GET": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
@@ -29,11 +29,11 @@ enough. Other paths map to ``proxy``.
 """
 
 
-def subresources(path: str) -> tuple[str, ...]:
+def subresources_for_path(path: str) -> tuple[str, ...]:
     return _SUBRESOURCES.get(path.split("/")[1] if "/" in path else "", ("proxy",))
 
 
-class Access(Reviews):
+class KubeletAuth(DelegatingAuth):
     """Authorizes kubelet API requests. Every node is allowed to create the TokenReviews and
     SubjectAccessReviews that this needs.
     """
@@ -42,14 +42,14 @@ class Access(Reviews):
         super().__init__(client, clock)
         self._node = node
 
-    async def refusal(self, user: UserInfo, method: str, path: str) -> str:
+    async def authorize_request(self, user: UserInfo, method: str, path: str) -> str:
         """Returns the Forbidden message if the user may not make the request, or an empty string. Raises ApiError."""
-        verb, wanted = _VERBS.get(method, ""), subresources(path)
+        verb, wanted = _VERBS.get(method, ""), subresources_for_path(path)
         for subresource in wanted:
             what = ResourceAttributes(
                 verb=verb, version="v1", resource="nodes", subresource=subresource, name=self._node
             )
-            if await self.may(user, what):
+            if await self.authorize(user, what):
                 return ""
         listed = " ".join(wanted)
         return f"Forbidden (user={user.username}, verb={verb}, resource=nodes, subresource(s)=[{listed}])\n"

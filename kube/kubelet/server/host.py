@@ -5,18 +5,23 @@ from pathlib import Path
 
 from kube.cri.streaming import StreamingService
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.server.log_files import log_file
-from kube.kubelet.server.streams import KubeletServer, Pods
-from kube.kubelet.stats.host_pages import HostPages
+from kube.kubelet.server.log_files import read_log_path
+from kube.kubelet.server.streams import KubeletServer, PodProvider
+from kube.kubelet.stats.host_pages import HostStatsHandler
 
 
 class HostServer(KubeletServer):
     def __init__(
-        self, node: NodeState, pods: Pods, streaming: StreamingService, stats: HostPages, logs: Path
+        self,
+        node: NodeState,
+        pods: PodProvider,
+        streaming: StreamingService,
+        stats: HostStatsHandler,
+        logs: Path,
     ) -> None:
         super().__init__(node, pods, streaming)
         self._stats = stats
         self._log_folder = logs
 
-    async def _logs(self, path: str) -> tuple[str, bytes] | None:
-        return await asyncio.to_thread(log_file, self._log_folder, path)
+    async def _serve_log_path(self, path: str) -> tuple[str, bytes] | None:
+        return await asyncio.to_thread(read_log_path, self._log_folder, path)

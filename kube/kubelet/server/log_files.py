@@ -14,18 +14,20 @@ _TEXT: Final = "text/plain; charset=utf-8"
 _HTML: Final = "text/html; charset=utf-8"
 
 
-def log_file(root: Path, path: str) -> tuple[str, bytes] | None:
+def read_log_path(root: Path, path: str) -> tuple[str, bytes] | None:
     """Returns the content type and body of a file or directory listing, or None if the path doesn't exist."""
     with suppress(OSError, ValueError):  # an invalid file name, or a file that was just removed
         place = (root / path).resolve()
         if not place.is_relative_to(root.resolve()):
             return None
         if place.is_dir():
-            return folder(each.name + "/" * each.is_dir() for each in sorted(place.iterdir()))
+            return render_directory_listing(
+                each.name + "/" * each.is_dir() for each in sorted(place.iterdir())
+            )
         return _TEXT, place.read_bytes()
     return None
 
 
-def folder(names: Iterable[str]) -> tuple[str, bytes]:
+def render_directory_listing(names: Iterable[str]) -> tuple[str, bytes]:
     links = [f'<a href="{quote(name)}">{escape(name)}</a>\n' for name in names]
     return _HTML, f"<!doctype html>\n<pre>\n{''.join(links)}</pre>\n".encode()

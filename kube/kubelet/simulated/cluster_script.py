@@ -11,11 +11,11 @@ from kube.apimachinery import config_files
 from kube.apimachinery.config_files import FieldError
 from kube.cri.simulated.behaviour import UNSCRIPTED
 from kube.cri.simulated.image_rules import ImageScript
-from kube.cri.wildcard import fits
+from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.kubelet.simulated.node_groups import AutoscalerOptions, NodeGroup
-from kube.kubelet.simulated.pod_rules import PodRule, scripted, unscripted
+from kube.kubelet.simulated.pod_rules import PodRule, build_script_annotations, find_unscripted_containers
 
 
 class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -50,17 +50,17 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         """Reads a script file. Raises ``kube.apimachinery.config_files.ConfigFileError`` if the file is
         invalid, or OSError if it can't be read.
         """
-        return config_files.read(Path(path).read_bytes(), str(path), cls)
+        return config_files.decode_file(Path(path).read_bytes(), str(path), cls)
 
     def script(self, pod: Pod) -> Mapping[str, str]:
         """Returns the annotations that control a pod's simulated containers."""
-        found = scripted(pod, self.pods, self.seed)
-        if self.strict and (refused := unscripted(pod, self.pods)):
+        found = build_script_annotations(pod, self.pods, self.seed)
+        if self.strict and (refused := find_unscripted_containers(pod, self.pods)):
             return {**found, UNSCRIPTED: ",".join(each.name for each in refused)}
         return found
 
-    def images_of(self, node: str) -> tuple[ImageScript, ...]:
-        return tuple(each for each in self.images if fits(each.node, node))
+    def images_for_node(self, node: str) -> tuple[ImageScript, ...]:
+        return tuple(each for each in self.images if matches_wildcard(each.node, node))
 
     def node_configs(self, make: Callable[[int], KubeletConfig]) -> tuple[KubeletConfig, ...]:
         """Returns the kubelet configurations for all groups. ``make`` returns the default configuration for a
@@ -68,5 +68,5 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         """
         found: list[KubeletConfig] = []
         for group in self.nodes:
-            found += group.configs(len(found), make)
+            found += group.initial_node_configs(len(found), make)
         return tuple(found)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
-from kube.base.clock import Clock, timeline_of, unguarded
+from kube.base.clock import Clock, get_timeline, unwrap_stall_guard
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 
@@ -18,8 +18,8 @@ class NodeConnection:
     def __init__(self, name: str, make: Callable[[str], Transport], clock: Clock) -> None:
         """``make`` returns a new transport for a node's name."""
         self._name = name
-        self._make = make
-        self._clock = unguarded(clock)
+        self._create_transport = make
+        self._clock = unwrap_stall_guard(clock)
         self._inner = make(name)
         self._changed: asyncio.Event | None = None
         """None unless a fault is injected. The event fires when the injected faults change."""
@@ -29,7 +29,7 @@ class NodeConnection:
         self.delay = 0.0
         """The latency added to each request, in seconds."""
 
-    async def disturb(self, *, is_cut: bool, is_mute: bool, delay: float) -> None:
+    async def set_faults(self, *, is_cut: bool, is_mute: bool, delay: float) -> None:
         """Sets the injected faults. Cutting the connection closes its watches, which restart once it is restored."""
         was_cut, changed = self.is_cut, self._changed
         self.is_cut, self.is_mute, self.delay = is_cut, is_mute, delay
@@ -37,40 +37,40 @@ class NodeConnection:
         if changed is not None:
             changed.set()
         if is_cut and not was_cut:
-            old, self._inner = self._inner, self._make(self._name)
+            old, self._inner = self._inner, self._create_transport(self._name)
             await old.aclose()
 
     def call(self, request: Request) -> Coroutine[Any, Any, Any]:
         return self._inner.call(request) if self._changed is None else self._call_when_possible(request)
 
     async def _call_when_possible(self, request: Request) -> Any:
-        await self._pass(request)
+        await self._apply_faults(request)
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         if self._changed is not None:
-            await self._pass(request)
+            await self._apply_faults(request)
         return await self._inner.watch(request, sink)
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
-    async def _pass(self, request: Request) -> None:
+    async def _apply_faults(self, request: Request) -> None:
         """Delays or blocks the request according to the injected faults. Raises ConnectionFailedError on timeout."""
         if self.delay:
             await self._clock.sleep(self.delay)
         try:
             async with asyncio.timeout(None) as limit:
-                timer = timeline_of(self._clock).call_later(TIMEOUT, lambda: limit.reschedule(0))
+                timer = get_timeline(self._clock).call_later(TIMEOUT, lambda: limit.reschedule(0))
                 try:
-                    while self._changed is not None and self._is_stopped(request):
+                    while self._changed is not None and self._is_blocked(request):
                         await self._changed.wait()
                 finally:
                     timer.cancel()
         except TimeoutError:
             raise ConnectionFailedError(f"{request.verb} {request.resource.plural}: i/o timeout") from None
 
-    def _is_stopped(self, request: Request) -> bool:
+    def _is_blocked(self, request: Request) -> bool:
         return self.is_cut or (self.is_mute and _is_heartbeat(request))
 
 

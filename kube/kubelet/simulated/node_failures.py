@@ -11,8 +11,8 @@ from msgspec.structs import force_setattr
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.cri.simulated.distributions import Distribution, drawn, time
-from kube.cri.wildcard import fits
+from kube.cri.simulated.distributions import Distribution, parse_time, sample_value
+from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
     AnyTime = float | str | Distribution
@@ -21,16 +21,16 @@ else:
 
 FailureKind = Literal["power", "partition", "heartbeats", "slow"]
 
-SHORTEST: Final = 0.001
+MIN_FAILURE_INTERVAL: Final = 0.001
 """The minimum time in seconds between the starts of two failures of a node, so that failures can't keep the
 process busy.
 """
 
 
-def read_time(name: str, given: Any) -> float | Distribution:
+def parse_time_field(name: str, given: Any) -> float | Distribution:
     """Parses a time field into seconds or a distribution. Raises FieldError."""
     try:
-        return time(given)
+        return parse_time(given)
     except ValueError as error:
         raise FieldError(name, str(error)) from None
 
@@ -65,25 +65,25 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
             raise FieldError("at", "a failure must set at, every, or both")
         for name, encoded in (("at", "at"), ("every", "every"), ("duration", "for"), ("delay", "delay")):
             if getattr(self, name) is not None:
-                force_setattr(self, name, read_time(encoded, getattr(self, name)))
+                force_setattr(self, name, parse_time_field(encoded, getattr(self, name)))
         if self.every == 0:
             raise FieldError("every", "the time between two failures must be greater than 0s")
         if not 0 <= self.probability <= 1:
             raise FieldError("probability", f"a probability must be from 0 to 1, not {self.probability:g}")
 
-    def concerns(self, name: str, labels: Mapping[str, str]) -> bool:
+    def matches_node(self, name: str, labels: Mapping[str, str]) -> bool:
         wanted = {**self.labels, ZONE_LABEL: self.zone} if self.zone else self.labels
-        return fits(self.node, name) and wanted.items() <= labels.items()
+        return matches_wildcard(self.node, name) and wanted.items() <= labels.items()
 
     def times(self, chance: random.Random) -> Iterator[tuple[float, float]]:
         """Yields the (start, end) of each failure of one node. The intervals don't overlap, and the sequence
         may be infinite.
         """
-        begin: float = drawn(self.every if self.at is None else self.at, chance)
+        begin: float = sample_value(self.every if self.at is None else self.at, chance)
         while begin < inf:
-            end = begin + drawn(self.duration, chance)
+            end = begin + sample_value(self.duration, chance)
             if chance.random() < self.probability:
                 yield begin, end
             if self.every is None:
                 return
-            begin = max(begin + max(drawn(self.every, chance), SHORTEST), end)
+            begin = max(begin + max(sample_value(self.every, chance), MIN_FAILURE_INTERVAL), end)

@@ -11,13 +11,13 @@ from msgspec.structs import force_setattr, replace
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.helpers.taints import NO_EXECUTE, NO_SCHEDULE, PREFER_NO_SCHEDULE
 from kube.api.types.core_v1 import Taint
-from kube.api.validation.resources import container_resource_name_complaints
+from kube.api.validation.resources import container_resource_name_errors
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.quantity import Quantity, QuantityError
 from kube.cri.simulated.distributions import Distribution
 from kube.kubelet.config import DEFAULT_CAPACITY, KubeletConfig
-from kube.kubelet.simulated.node_failures import AnyTime, read_time
+from kube.kubelet.simulated.node_failures import AnyTime, parse_time_field
 
 if TYPE_CHECKING:
     Amounts = Mapping[str, str | float]
@@ -26,7 +26,7 @@ else:
     Amounts = Mapping[str, Any]
     AnyTaint = Any
 
-MOST_NODES: Final = 100_000
+MAX_NODES: Final = 100_000
 """The maximum group size. A larger number is probably a typo and would exhaust memory."""
 MAX_BOOT: Final = 900.0
 """The autoscaler deletes a machine that is not Ready after this many seconds (--max-node-provision-time)."""
@@ -42,7 +42,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """
 
     name: str = "node"
-    count: Annotated[int, Meta(ge=0, le=MOST_NODES)] = 1
+    count: Annotated[int, Meta(ge=0, le=MAX_NODES)] = 1
     """The number of nodes at the start, unless ``min`` is higher."""
     capacity: Amounts = EMPTY_MAP
     """Resources that add to or override a simulated node's default capacity of 32 CPUs, 256Gi of memory and
@@ -57,7 +57,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     zones: tuple[str, ...] = ()
     """The zones over which the nodes are distributed round-robin."""
     min: Annotated[int, Meta(ge=0)] = 0
-    max: Annotated[int, Meta(ge=1, le=MOST_NODES)] | None = None
+    max: Annotated[int, Meta(ge=1, le=MAX_NODES)] | None = None
     """The maximum number of nodes. Setting it enables autoscaling for the group."""
     price: Annotated[float, Meta(ge=0)] | None = None
     """The hourly price of one node."""
@@ -72,18 +72,19 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         self._check_scaling()
         for field in ("capacity", "reserved"):
             amounts = {
-                resource: _amount(field, resource, given) for resource, given in getattr(self, field).items()
+                resource: _parse_quantity(field, resource, given)
+                for resource, given in getattr(self, field).items()
             }
             force_setattr(self, field, amounts)
-        force_setattr(self, "taints", tuple(_taint(each) for each in self.taints))
+        force_setattr(self, "taints", tuple(_parse_taint(each) for each in self.taints))
         for field in ("capacity", "reserved", "labels", "annotations", "taints"):
-            _try(field, **{field: getattr(self, field)})
+            _validate_node_settings(field, **{field: getattr(self, field)})
         for zone in self.zones:
-            _try("zones", labels={ZONE_LABEL: zone})
-        _try("name", node_name=f"{self.name}-0")
+            _validate_node_settings("zones", labels={ZONE_LABEL: zone})
+        _validate_node_settings("name", node_name=f"{self.name}-0")
 
     def _check_scaling(self) -> None:
-        force_setattr(self, "boot", read_time("boot", self.boot))
+        force_setattr(self, "boot", parse_time_field("boot", self.boot))
         if isinstance(self.boot, int | float) and self.boot >= MAX_BOOT:
             raise FieldError("boot", "the autoscaler gives up on a node after 15m, so it must boot sooner")
         if self.price is not None and not 0 <= self.price < inf:
@@ -97,7 +98,9 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             for name in filter(lambda name: getattr(self, name) > self.max, ("min", "count")):
                 raise FieldError(name, f"{getattr(self, name)} is above max, which is {self.max}")
 
-    def configs(self, first: int, make: Callable[[int], KubeletConfig]) -> Iterator[KubeletConfig]:
+    def initial_node_configs(
+        self, first: int, make: Callable[[int], KubeletConfig]
+    ) -> Iterator[KubeletConfig]:
         """Yields the kubelet configurations of the initial nodes. ``make`` returns the default configuration
         for a node number, starting at ``first``.
         """
@@ -121,7 +124,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return sorted(self.zones or ("",), key=nodes.__getitem__)
 
 
-def group_of(groups: Iterable[NodeGroup], name: str, labels: Mapping[str, str]) -> NodeGroup | None:
+def find_node_group(groups: Iterable[NodeGroup], name: str, labels: Mapping[str, str]) -> NodeGroup | None:
     """Returns the group that a node with this name and these labels belongs to, if any."""
     prefix, _, number = name.rpartition("-")
     adopter = None
@@ -150,7 +153,7 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
                 )
         for name in ("scale_down_unneeded_time", "scale_down_delay_after_add"):
             key = name.replace("_", "-")
-            if isinstance(seconds := read_time(key, getattr(self, name)), Distribution):
+            if isinstance(seconds := parse_time_field(key, getattr(self, name)), Distribution):
                 raise FieldError(key, "must be a fixed duration such as 10m")
             force_setattr(self, name, seconds)
 
@@ -167,8 +170,8 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return cast("float", self.scale_down_delay_after_add)
 
 
-def _amount(field: str, resource: str, given: object) -> str:
-    if resource != _PODS and container_resource_name_complaints(resource):
+def _parse_quantity(field: str, resource: str, given: object) -> str:
+    if resource != _PODS and container_resource_name_errors(resource):
         hint = (
             f"did you mean {resource.lower()}?"
             if resource.lower() in DEFAULT_CAPACITY
@@ -182,7 +185,7 @@ def _amount(field: str, resource: str, given: object) -> str:
         raise FieldError(field, f"{shown} is not an amount such as 16, 500m or 64Gi", resource) from None
 
 
-def _try(field: str, *, node_name: str = "node", **settings: Any) -> None:
+def _validate_node_settings(field: str, *, node_name: str = "node", **settings: Any) -> None:
     """Raises FieldError if the settings are invalid for a node."""
     try:
         KubeletConfig(node_name=node_name, **settings)
@@ -190,7 +193,7 @@ def _try(field: str, *, node_name: str = "node", **settings: Any) -> None:
         raise FieldError(field, str(error).partition(": ")[2]) from None
 
 
-def _taint(given: Any) -> Taint:
+def _parse_taint(given: Any) -> Taint:
     if isinstance(given, Taint):
         return given
     setting, _, effect = str(given).rpartition(":")

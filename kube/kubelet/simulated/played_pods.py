@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Container, ContainerStateRunning, Pod
 from kube.api.types.core_v1 import ContainerState as ApiState
 from kube.api.types.core_v1 import ContainerStatus as ApiStatus
 from kube.apimachinery.time import Time, to_seconds
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.cri.interface import (
     ContainerState,
@@ -25,50 +25,54 @@ from kube.cri.interface import (
     RuntimeServiceError,
     SandboxState,
 )
-from kube.cri.simulated.behaviour import Behaviour, BehaviourError, behaviour_of, default_behaviour
+from kube.cri.simulated.behaviour import Behaviour, BehaviourError, default_behaviour, resolve_behaviour
 from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.simulated.stats import sandbox_stats
 from kube.cri.stats import PodSandboxStats
-from kube.kubelet.container import api_status
+from kube.kubelet.container import find_container_status
 
 _POLL_SECONDS: Final = 1.0
 """How often the reader of a log checks whether the container still runs."""
 
 
-class PlayedPods(SimulatedRuntime):
+class KwokPodRuntime(SimulatedRuntime):
     """A runtime for pods driven by KWOK Stages. A container ID consists of the pod UID and the container name."""
 
-    def __init__(self, clock: Clock, after: After, chance: Chance, pods: Callable[[], Iterable[Pod]]) -> None:
+    def __init__(
+        self, clock: Clock, after: After, chance: SeededRandom, pods: Callable[[], Iterable[Pod]]
+    ) -> None:
         """``pods`` returns the pods on the node."""
         super().__init__(clock, after, chance)
-        self._of_node = pods
+        self._list_node_pods = pods
 
     def pods(self) -> Iterable[Pod]:
         """Returns the node's pods, with missing container statuses and IDs filled in."""
-        return [_complete(pod) for pod in self._of_node()]
+        return [_fill_container_statuses(pod) for pod in self._list_node_pods()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
-        for pod in self._of_node():
+        for pod in self._list_node_pods():
             if (pod.metadata.namespace, pod.metadata.name) == (namespace, name):
-                return _complete(pod)
+                return _fill_container_statuses(pod)
         return None
 
     def probers(self) -> tuple[()]:
         return ()
 
-    def container(self, container_id: str) -> SimulatedContainer:
+    def get_container(self, container_id: str) -> SimulatedContainer:
         uid, _, name = container_id.partition("/")
         for pod in self.pods():
-            for container, status in _containers(pod) if pod.metadata.uid == uid else ():
+            for container, status in _started_containers(pod) if pod.metadata.uid == uid else ():
                 if container.name == name:
-                    return SimulatedContainer(_sandbox(pod), status, _behaviour(pod, container, status))
+                    return SimulatedContainer(
+                        _build_sandbox(pod), status, _container_behaviour(pod, container, status)
+                    )
         raise NotFoundError(f"there is no container {container_id}")
 
-    async def pause(self, container: SimulatedContainer, seconds: float) -> None:
+    async def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> None:
         await self._clock.sleep(min(seconds, _POLL_SECONDS))
         try:
-            container.status = self.container(container.status.id).status
+            container.status = self.get_container(container.status.id).status
         except NotFoundError:  # the pod was deleted
             container.status = replace(container.status, finished_at=self._clock.now())
 
@@ -78,46 +82,49 @@ class PlayedPods(SimulatedRuntime):
             sandbox_stats(
                 pod.metadata.uid,
                 pod.metadata.uid,
-                [(status, _measured(pod, container, status)) for container, status in _containers(pod)],
+                [
+                    (status, _behaviour_or_none(pod, container, status))
+                    for container, status in _started_containers(pod)
+                ],
                 now,
             )
             for pod in self.pods()
         )
 
 
-def _complete(pod: Pod) -> Pod:
+def _fill_container_statuses(pod: Pod) -> Pod:
     """Fills in container IDs and the statuses of running containers, which Stage templates may omit."""
     known, since = pod.status, pod.status.start_time or pod.metadata.creation_timestamp
     statuses = []
     for container in pod.spec.containers:
-        status = api_status(known.container_statuses, container.name)
+        status = find_container_status(known.container_statuses, container.name)
         if status is None and known.phase == "Running":
             running = ApiState(running=ContainerStateRunning(started_at=since))
             status = ApiStatus(name=container.name, image=container.image, state=running)
         if status is not None:
-            statuses.append(_identified(status, pod.metadata.uid))
-    of_init = tuple(_identified(each, pod.metadata.uid) for each in known.init_container_statuses)
+            statuses.append(_set_container_id(status, pod.metadata.uid))
+    of_init = tuple(_set_container_id(each, pod.metadata.uid) for each in known.init_container_statuses)
     shown = replace(known, container_statuses=tuple(statuses), init_container_statuses=of_init)
     return replace(pod, status=shown)
 
 
-def _identified(status: ApiStatus, uid: str) -> ApiStatus:
+def _set_container_id(status: ApiStatus, uid: str) -> ApiStatus:
     container_id, state = f"kwok://{uid}/{status.name}", status.state
     if state.terminated is not None:
         state = replace(state, terminated=replace(state.terminated, container_id=container_id))
     return replace(status, container_id=container_id, state=state)
 
 
-def _containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus]]:
+def _started_containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus]]:
     """Yields the running and exited containers with their runtime statuses."""
     since = pod.status.start_time or pod.metadata.creation_timestamp
     known = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     for container in (*pod.spec.init_containers, *pod.spec.containers):
-        status = api_status(known, container.name)
+        status = find_container_status(known, container.name)
         state = None if status is None else status.state.running or status.state.terminated
         if status is None or state is None:
             continue
-        started, ended = _seconds(state.started_at or since), status.state.terminated
+        started, ended = _seconds_or_zero(state.started_at or since), status.state.terminated
         yield (
             container,
             ContainerStatus(
@@ -129,29 +136,29 @@ def _containers(pod: Pod) -> Iterator[tuple[Container, ContainerStatus]]:
                 image=container.image,
                 image_ref=status.image_id,
                 started_at=started,
-                finished_at=0.0 if ended is None else _seconds(ended.finished_at) or started,
+                finished_at=0.0 if ended is None else _seconds_or_zero(ended.finished_at) or started,
             ),
         )
 
 
-def _seconds(time: Time | None) -> float:
+def _seconds_or_zero(time: Time | None) -> float:
     return 0.0 if time is None else to_seconds(time)
 
 
-def _sandbox(pod: Pod) -> SimulatedPod:
+def _build_sandbox(pod: Pod) -> SimulatedPod:
     uid, metadata = pod.metadata.uid, pod.metadata
     status = PodSandboxStatus(id=uid, uid=uid, attempt=0, state=SandboxState.READY, created_at=0.0)
     return SimulatedPod(status, PodSandboxConfig(name=metadata.name, uid=uid, namespace=metadata.namespace))
 
 
-def _measured(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour | None:
+def _behaviour_or_none(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour | None:
     """Returns the container's scripted behaviour, or None if an annotation is invalid."""
     with suppress(RuntimeServiceError):
-        return _behaviour(pod, container, status)
+        return _container_behaviour(pod, container, status)
     return None
 
 
-def _behaviour(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour:
+def _container_behaviour(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour:
     """Returns the container's scripted behaviour, which is the same on every call. Raises RuntimeServiceError
     if an annotation is invalid.
     """
@@ -161,7 +168,7 @@ def _behaviour(pod: Pod, container: Container, status: ContainerStatus) -> Behav
     default = default_behaviour(kind, pod.spec.restart_policy, command, variables)
     chance = random.Random(status.id)
     try:
-        return behaviour_of(
+        return resolve_behaviour(
             pod.metadata.annotations,
             container.name,
             status.attempt,

@@ -11,10 +11,10 @@ from kube.api.types.core_v1 import Container, Pod
 from kube.apimachinery import labels
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.cri.programs.rules import image_names
-from kube.cri.simulated.behaviour import OF_PODS, PREFIX, SEED, USAGE, has_script
+from kube.cri.programs.rules import image_name_variants
+from kube.cri.simulated.behaviour import POD_LEVEL_KEYS, PREFIX, SEED, USAGE, has_script
 from kube.cri.simulated.scripts import Script
-from kube.cri.wildcard import fits
+from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.container import all_containers
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 else:
     Labels = Any
 
-_RUN_OF_CRONJOB: Final = re.compile(r"(.+)-[0-9]{6,}")
+_CRONJOB_JOB_NAME: Final = re.compile(r"(.+)-[0-9]{6,}")
 """Matches the name of a Job that a CronJob created."""
 _HASH: Final = "pod-template-hash"
 
@@ -61,28 +61,28 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if self.owner and "/" not in self.owner:
             raise FieldError("owner", f"{self.owner} is not KIND/NAME, as in Deployment/web")
 
-    def concerns(self, pod: Pod) -> bool:
+    def matches_pod(self, pod: Pod) -> bool:
         meta = pod.metadata
         patterns = ((self.namespace, meta.namespace), (self.name, meta.name), (self.node, pod.spec.node_name))
         return (
-            all(fits(pattern, text) for pattern, text in patterns)
+            all(matches_wildcard(pattern, text) for pattern, text in patterns)
             and (not self.labels or labels.parse(str(self.labels)).matches(meta.labels))
-            and (not self.owner or any(fits(self.owner, owner) for owner in _owners(pod)))
-            and (not self.image or any(self._has_image(each) for each in all_containers(pod.spec)))
+            and (not self.owner or any(matches_wildcard(self.owner, owner) for owner in _owner_names(pod)))
+            and (not self.image or any(self._matches_image(each) for each in all_containers(pod.spec)))
         )
 
-    def _has_image(self, container: Container) -> bool:
-        return any(fits(self.image, name) for name in image_names(container.image))
+    def _matches_image(self, container: Container) -> bool:
+        return any(matches_wildcard(self.image, name) for name in image_name_variants(container.image))
 
-    def covers(self, container: Container) -> bool:
+    def applies_to_container(self, container: Container) -> bool:
         """Returns whether the rule applies to this container of a matching pod. An empty script counts as
         accepting the defaults.
         """
         if self.containers and not self.script.texts:
             return container.name in self.containers
-        return container.name in self.containers or not self.image or self._has_image(container)
+        return container.name in self.containers or not self.image or self._matches_image(container)
 
-    def texts(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
+    def script_entries(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
         """Yields (key, container name, value) for each script entry, container-specific entries first. An
         empty container name means all containers.
         """
@@ -91,34 +91,35 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             if each.name in self.containers:
                 yield from ((key, each.name, text) for key, text in self.containers[each.name].texts.items())
         for key, text in self.script.texts.items():
-            if not self.image or key in OF_PODS:
+            if not self.image or key in POD_LEVEL_KEYS:
                 yield key, "", text
             else:
-                yield from ((key, each.name, text) for each in containers if self._has_image(each))
+                yield from ((key, each.name, text) for each in containers if self._matches_image(each))
 
 
-def _owners(pod: Pod) -> Iterator[str]:
+def _owner_names(pod: Pod) -> Iterator[str]:
     """Yields the pod's owners as ``KIND/NAME``, including the Deployment or CronJob that created an owner."""
     hashed = f"-{pod.metadata.labels.get(_HASH, '')}"
     for owner in pod.metadata.owner_references:
         yield f"{owner.kind}/{owner.name}"
         if owner.kind == "ReplicaSet" and owner.name.endswith(hashed):
             yield f"Deployment/{owner.name.removesuffix(hashed)}"
-        if owner.kind == "Job" and (run := _RUN_OF_CRONJOB.fullmatch(owner.name)):
+        if owner.kind == "Job" and (run := _CRONJOB_JOB_NAME.fullmatch(owner.name)):
             yield f"CronJob/{run[1]}"
 
 
-def unscripted(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
+def find_unscripted_containers(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
     """Returns the containers that have neither script annotations nor a matching rule."""
-    own = [rule for rule in rules if rule.concerns(pod)]
+    own = [rule for rule in rules if rule.matches_pod(pod)]
     return [
         each
         for each in all_containers(pod.spec)
-        if not has_script(pod.metadata.annotations, each.name) and not any(rule.covers(each) for rule in own)
+        if not has_script(pod.metadata.annotations, each.name)
+        and not any(rule.applies_to_container(each) for rule in own)
     ]
 
 
-def scripted(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
+def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
     """Returns the pod's annotations plus the script annotations from matching rules. The pod's own keys take
     precedence, then the first rule that sets a key.
     """
@@ -129,8 +130,8 @@ def scripted(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[st
         **{key.removeprefix(PREFIX): text for key, text in own.items() if key.startswith(PREFIX)},
     }
     for rule in rules:
-        if rule.concerns(pod):
-            for key, container, text in rule.texts(pod):
+        if rule.matches_pod(pod):
+            for key, container, text in rule.script_entries(pod):
                 if key not in found:  # otherwise a value for all containers is already set
                     found.setdefault(f"{key}.{container}" if container else key, text)
     if seed is not None:

@@ -21,7 +21,7 @@ class UnreachableKubelet:
         self._address = f"{config.node_ip}:{config.port or KUBELET_PORT}"
 
     @property
-    def _why(self) -> str:
+    def _dial_error(self) -> str:
         return f"dial tcp {self._address}: connect: no route to host"
 
     def container_logs(
@@ -32,22 +32,26 @@ class UnreachableKubelet:
         options: PodLogOptions,  # noqa: ARG002  # required by the interface
     ) -> AsyncGenerator[bytes, None]:
         url = f"https://{self._address}/containerLogs/{namespace}/{name}/{container}"
-        raise ApiError(500, "", f'Get "{url}": {self._why}')
+        raise ApiError(500, "", f'Get "{url}": {self._dial_error}')
 
     def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run:  # noqa: ARG002  # required by the interface
-        self._refuse()
+        self._raise_dial_error()
 
     def attach(self, namespace: str, name: str, container: str) -> Run:  # noqa: ARG002  # required by the interface
-        self._refuse()
+        self._raise_dial_error()
 
-    def _refuse(self) -> NoReturn:
-        raise ApiError(500, "", f"error dialing backend: {self._why}")
+    def _raise_dial_error(self) -> NoReturn:
+        raise ApiError(500, "", f"error dialing backend: {self._dial_error}")
 
-    async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:  # noqa: ARG002  # required by the interface
-        raise service_unavailable(f"error trying to reach service: {self._why}")
+    async def get_endpoint_content(
+        self,
+        path: str,  # noqa: ARG002  # required by the interface
+        query: Mapping[str, Sequence[str]],  # noqa: ARG002  # required by the interface
+    ) -> tuple[str, bytes] | None:
+        raise service_unavailable(f"error trying to reach service: {self._dial_error}")
 
     async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:  # noqa: ARG002  # required by the interface
-        raise OSError(self._why)
+        raise OSError(self._dial_error)
 
     async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:  # noqa: ARG002  # required by the interface
-        raise RuntimeServiceError(self._why)
+        raise RuntimeServiceError(self._dial_error)

@@ -16,7 +16,7 @@ from kube.cri.stats import CpuUsage, DiskIo, FilesystemUsage, MemoryUsage, Netwo
 from kube.kubelet.containers.linux_resources import cgroup_parent
 from kube.kubelet.stats.usage import NodeUsage
 
-_OWNER: Final = ("container", "id", "image", "name", "namespace", "pod")
+_OWNER_LABELS: Final = ("container", "id", "image", "name", "namespace", "pod")
 _METRICS: Final[dict[str, tuple[str, Labels]]] = {
     "container_cpu_usage_seconds_total": ("Processor time.", ("cpu",)),
     "container_cpu_cfs_periods_total": ("Periods of a limit for processors.", ()),
@@ -54,13 +54,13 @@ _METRICS: Final[dict[str, tuple[str, Labels]]] = {
         for how, who in (("stalled", "all processes waited"), ("waiting", "a process waited"))
     },
 }
-"""Maps each metric name to its help string and the labels that follow the ``_OWNER`` labels."""
+"""Maps each metric name to its help string and the labels that follow the ``_OWNER_LABELS`` labels."""
 _MACHINE: Final = ("boot_id", "machine_id", "system_uuid")
 
 
-class _Group(Struct, frozen=True):
-    """The usage of a node, pod or container cgroup. ``owner`` holds the values of the ``_OWNER`` labels; a
-    pod leaves the container labels empty, and a node sets only ``id``.
+class _CgroupUsage(Struct, frozen=True):
+    """The usage of a node, pod or container cgroup. ``owner`` holds the values of the ``_OWNER_LABELS``
+    labels; a pod leaves the container labels empty, and a node sets only ``id``.
     """
 
     owner: Labels
@@ -74,16 +74,18 @@ class _Group(Struct, frozen=True):
     disks: tuple[DiskIo, ...] = ()
 
 
-def cadvisor_metrics(node: Node, usage: NodeUsage) -> bytes:
+def render_cadvisor_metrics(node: Node, usage: NodeUsage) -> bytes:
     page = Metrics()
     found: dict[str, list[Sample]] = {name: [] for name in _METRICS}
-    for group in _groups(usage):
-        for name, more, value, at in _measures(group):
+    for group in _iter_cgroups(usage):
+        for name, more, value, at in _iter_samples(group):
             if value is not None:
                 found[name].append(((*group.owner, *more), value, at))
     for name, (description, labels) in _METRICS.items():
         kind = "counter" if name.endswith("_total") else "gauge"
-        page.reading(name, description, found[name].copy, labels=(*_OWNER, *labels), kind=kind)
+        page.register_callback(
+            name, description, found[name].copy, labels=(*_OWNER_LABELS, *labels), kind=kind
+        )
     info, capacity = node.status.node_info, node.status.capacity
     ids = info.boot_id, info.machine_id, info.system_uuid
     for name, description, resource in (
@@ -95,27 +97,27 @@ def cadvisor_metrics(node: Node, usage: NodeUsage) -> bytes:
     return page.render()
 
 
-def _groups(usage: NodeUsage) -> Iterator[_Group]:
+def _iter_cgroups(usage: NodeUsage) -> Iterator[_CgroupUsage]:
     machine = usage.swap, usage.pressure
-    yield _Group(("", "/", "", "", "", ""), usage.cpu, usage.memory, None, None, None, *machine)
+    yield _CgroupUsage(("", "/", "", "", "", ""), usage.cpu, usage.memory, None, None, None, *machine)
     for pod, stats in usage.pods:
         path, names = cgroup_parent("/", pod).removeprefix("/"), (pod.metadata.namespace, pod.metadata.name)
         owner = ("", path, "", "", *names)
         of_pod = stats.network, stats.process_count, stats.swap, stats.pressure, stats.disks
-        yield _Group(owner, stats.cpu, stats.memory, None, *of_pod)
-        images = _images(pod)
+        yield _CgroupUsage(owner, stats.cpu, stats.memory, None, *of_pod)
+        images = _images_by_container(pod)
         for each in stats.containers:
             owner = (each.name, f"{path}/{each.id}", images.get(each.name, ""), each.id, *names)
             more = each.swap, each.pressure, each.disks
-            yield _Group(owner, each.cpu, each.memory, each.writable_layer, None, None, *more)
+            yield _CgroupUsage(owner, each.cpu, each.memory, each.writable_layer, None, None, *more)
 
 
-def _images(pod: Pod) -> dict[str, str]:
+def _images_by_container(pod: Pod) -> dict[str, str]:
     status = pod.status
     return {each.name: each.image for each in (*status.init_container_statuses, *status.container_statuses)}
 
 
-def _measures(group: _Group) -> Iterator[tuple[str, Labels, float | None, float]]:
+def _iter_samples(group: _CgroupUsage) -> Iterator[tuple[str, Labels, float | None, float]]:
     """Yields (metric name, extra label values, value or None, timestamp) for each of a cgroup's metrics."""
     cpu, memory, disk, network = group.cpu, group.memory, group.disk, group.network
     if cpu is not None:

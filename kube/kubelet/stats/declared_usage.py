@@ -10,7 +10,7 @@ from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStat
 _NANO: Final = 1e9
 
 
-def declared(
+def apply_declared_usage(
     usage: Callable[[str], Mapping[str, float]],
     stats: PodSandboxStats,
     before: Mapping[str, CpuUsage],
@@ -19,11 +19,13 @@ def declared(
     """Applies the declared usage to a pod's stats. ``usage`` returns a container's usage by name, and
     ``before`` maps each container ID to its last CPU sample.
     """
-    containers = [_with(each, usage(each.name), before.get(each.id), now) for each in stats.containers]
+    containers = [
+        _apply_container_usage(each, usage(each.name), before.get(each.id), now) for each in stats.containers
+    ]
     return replace(stats, containers=tuple(containers))
 
 
-def _with(
+def _apply_container_usage(
     stats: ContainerStats, amounts: Mapping[str, float], before: CpuUsage | None, now: float
 ) -> ContainerStats:
     if "cpu" in amounts:

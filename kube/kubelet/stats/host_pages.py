@@ -11,15 +11,15 @@ from kube.cri.oci.stats import network_usage
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats import machine
-from kube.kubelet.stats.pages import Probers, StatsPages
-from kube.kubelet.stats.pod_disks import PodDisks
-from kube.kubelet.stats.summary import container, network_stats
+from kube.kubelet.stats.pages import Probers, StatsHandler
+from kube.kubelet.stats.pod_disks import PodDiskStats
+from kube.kubelet.stats.summary import build_container_stats, network_stats
 from kube.kubelet.stats.types import NodeStats, Summary
-from kube.kubelet.stats.usage import HostCollector, NodeUsage
+from kube.kubelet.stats.usage import HostUsageCollector, NodeUsage
 
 
-class HostPages(StatsPages):
-    _collector_type = HostCollector
+class HostStatsHandler(StatsHandler):
+    _collector_type = HostUsageCollector
 
     def __init__(
         self,
@@ -28,7 +28,7 @@ class HostPages(StatsPages):
         probers: Probers,
         *,
         manager: ContainerManager,
-        disks: PodDisks,
+        disks: PodDiskStats,
         metrics: Metrics,
     ) -> None:
         super().__init__(node, pods, probers)
@@ -36,13 +36,13 @@ class HostPages(StatsPages):
         self._disks = disks
         self._metrics = metrics
 
-    async def _with_disks(self, found: Summary, usage: NodeUsage, /) -> Summary:
-        return await self._disks.complete(found, [pod for pod, _ in usage.pods], self._node.clock.now())
+    async def _add_disk_stats(self, found: Summary, usage: NodeUsage, /) -> Summary:
+        return await self._disks.add_to_summary(found, [pod for pod, _ in usage.pods], self._node.clock.now())
 
-    def _runtime_metrics(self) -> bytes:
+    def _render_runtime_metrics(self) -> bytes:
         return self._metrics.render()
 
-    async def _machine(self) -> NodeStats:
+    async def _get_node_stats(self) -> NodeStats:
         node, now = self._node, self._node.clock.now()
         images = (await node.images.image_fs_info()).image_filesystems[:1]
         root, host = self._manager.root, self._manager.machine
@@ -52,7 +52,9 @@ class HostPages(StatsPages):
         return replace(
             stats,
             system_containers=(
-                container("kubelet", None, *machine.process_usage(now)),
-                container("pods", None, cgroups.cpu_usage(pods, now), cgroups.memory_usage(pods, now)),
+                build_container_stats("kubelet", None, *machine.process_usage(now)),
+                build_container_stats(
+                    "pods", None, cgroups.cpu_usage(pods, now), cgroups.memory_usage(pods, now)
+                ),
             ),
         )

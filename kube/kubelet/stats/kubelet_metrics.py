@@ -24,7 +24,7 @@ _VOLUMES: Final = {
 }
 
 
-def kubelet_metrics(node_name: str, pods: Iterable[Pod]) -> bytes:
+def render_kubelet_metrics(node_name: str, pods: Iterable[Pod]) -> bytes:
     page, pods = Metrics(), tuple(pods)
     active = active_pods(pods)
     ready = [pod for pod in pods if has_condition(pod.status.conditions, POD_READY_TO_START_CONTAINERS)]
@@ -38,16 +38,16 @@ def kubelet_metrics(node_name: str, pods: Iterable[Pod]) -> bytes:
             "container_state",
             [((state,), count) for state, count in states.items()],
         ),
-        ("desired_pods", "Pods that the node should run.", "static", _by_source(pods)),
-        ("active_pods", "Pods that use resources of the node.", "static", _by_source(active)),
+        ("desired_pods", "Pods that the node should run.", "static", _count_pods_by_source(pods)),
+        ("active_pods", "Pods that use resources of the node.", "static", _count_pods_by_source(active)),
     ):
-        page.reading(f"kubelet_{name}", description, samples.copy, labels=(label,) if label else ())
+        page.register_callback(f"kubelet_{name}", description, samples.copy, labels=(label,) if label else ())
     add_build_info(page)
     add_process_metrics(page)
     return page.render()
 
 
-def volume_metrics(pods: Iterable[PodStats]) -> bytes:
+def render_volume_metrics(pods: Iterable[PodStats]) -> bytes:
     """Renders the usage of persistent volumes, labelled by PVC."""
     page = Metrics()
     families = {
@@ -77,7 +77,7 @@ def _container_states(pod: Pod) -> Iterator[str]:
             yield "exited"
 
 
-def _by_source(pods: Iterable[Pod]) -> list[Sample]:
+def _count_pods_by_source(pods: Iterable[Pod]) -> list[Sample]:
     """Returns the number of regular pods and of static pods as samples."""
     static = [is_mirror_pod(pod) for pod in pods]
     return [(("",), static.count(False)), (("true",), static.count(True))]

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from kube.apimachinery.time import from_seconds
 from kube.cri.oci import cgroups
 from kube.cri.stats import CpuUsage, FilesystemUsage, MemoryUsage, PsiStats, SwapUsage
-from kube.kubelet.node.machine_info import memory, processes
+from kube.kubelet.node.machine_info import read_meminfo, read_pid_usage
 from kube.kubelet.stats.types import FsStats, NetworkStats, NodeStats, RlimitStats, RuntimeStats
 
 _PROC: Final = Path("/proc")
@@ -25,7 +25,7 @@ def memory_usage(now: float) -> MemoryUsage:
     """Reads the host's memory usage from /proc, as cAdvisor does, because the root cgroup in cgroup v2 has no
     memory usage files.
     """
-    amounts, events = memory(), _numbers(_PROC / "vmstat")
+    amounts, events = read_meminfo(), _read_counters(_PROC / "vmstat")
     used = amounts["MemTotal"] - amounts["MemFree"]
     working_set = max(used - amounts.get("Inactive(file)", 0), 0)
     return MemoryUsage(
@@ -41,12 +41,12 @@ def memory_usage(now: float) -> MemoryUsage:
 
 
 def swap_usage(now: float) -> SwapUsage:
-    amounts = memory()
+    amounts = read_meminfo()
     return SwapUsage(now, amounts["SwapFree"], amounts["SwapTotal"] - amounts["SwapFree"])
 
 
-def pressure() -> Mapping[str, PsiStats]:
-    return cgroups.pressure(_PROC / "pressure")
+def read_pressure_stats() -> Mapping[str, PsiStats]:
+    return cgroups.read_pressure_files(_PROC / "pressure")
 
 
 def process_usage(now: float) -> tuple[CpuUsage, MemoryUsage]:
@@ -61,19 +61,21 @@ def node_stats(
     image_fs = None
     if images is not None:
         image_fs = replace(
-            filesystem(images.mountpoint, now), used_bytes=images.used_bytes, inodes_used=images.inodes_used
+            read_filesystem_stats(images.mountpoint, now),
+            used_bytes=images.used_bytes,
+            inodes_used=images.inodes_used,
         )
     return NodeStats(
         node_name=name,
-        start_time=from_seconds(_numbers(_PROC / "stat").get("btime", 0)),
+        start_time=from_seconds(_read_counters(_PROC / "stat").get("btime", 0)),
         network=network,
-        fs=filesystem(root, now),
+        fs=read_filesystem_stats(root, now),
         runtime=RuntimeStats(image_fs, image_fs),
-        rlimit=_processes(now),
+        rlimit=_read_rlimit_stats(now),
     )
 
 
-def filesystem(path: Path | str, now: float) -> FsStats:
+def read_filesystem_stats(path: Path | str, now: float) -> FsStats:
     found = os.statvfs(path)
     return FsStats(
         time=from_seconds(now),
@@ -86,12 +88,12 @@ def filesystem(path: Path | str, now: float) -> FsStats:
     )
 
 
-def _processes(now: float) -> RlimitStats:
-    running, most = processes()
+def _read_rlimit_stats(now: float) -> RlimitStats:
+    running, most = read_pid_usage()
     return RlimitStats(from_seconds(now), most, running)
 
 
-def _numbers(path: Path) -> dict[str, int]:
+def _read_counters(path: Path) -> dict[str, int]:
     """Parses a file of ``name number`` lines. Other lines are ignored."""
     lines = [line.split() for line in path.read_text().splitlines()]
     return {words[0]: int(words[1]) for words in lines if len(words) == 2}

@@ -11,22 +11,22 @@ from kube.apimachinery.serializer import encode
 from kube.cri.interface import RuntimeServiceError
 from kube.kubelet.containers.prober import Prober
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.stats.cadvisor_metrics import cadvisor_metrics
-from kube.kubelet.stats.kubelet_metrics import kubelet_metrics, volume_metrics
-from kube.kubelet.stats.probe_metrics import probe_metrics
-from kube.kubelet.stats.resource_metrics import resource_metrics
-from kube.kubelet.stats.summary import only_cpu_and_memory, simulated_machine, summary
+from kube.kubelet.stats.cadvisor_metrics import render_cadvisor_metrics
+from kube.kubelet.stats.kubelet_metrics import render_kubelet_metrics, render_volume_metrics
+from kube.kubelet.stats.probe_metrics import render_probe_metrics
+from kube.kubelet.stats.resource_metrics import render_resource_metrics
+from kube.kubelet.stats.summary import build_summary, only_cpu_and_memory, simulated_node_stats
 from kube.kubelet.stats.types import NodeStats, PodStats, Summary
-from kube.kubelet.stats.usage import Collector, NodeUsage
+from kube.kubelet.stats.usage import NodeUsage, UsageCollector
 
 Probers = Callable[[], Iterable[tuple[Pod, str, Prober]]]
-METRICS: Final = "text/plain; version=0.0.4; charset=utf-8"
+METRICS_CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
-class StatsPages:
-    """Serves the stats endpoints of a simulated node. ``HostPages`` serves them for a real node."""
+class StatsHandler:
+    """Serves the stats endpoints of a simulated node. ``HostStatsHandler`` serves them for a real node."""
 
-    _collector_type = Collector
+    _collector_type = UsageCollector
 
     def __init__(self, node: NodeState, pods: Callable[[], Iterable[Pod]], probers: Probers) -> None:
         self._node = node
@@ -39,54 +39,61 @@ class StatsPages:
         match path.rstrip("/"):
             case "/stats/summary":
                 short = list(query.get("only_cpu_and_memory", ())) == ["true"]
-                return "application/json", encode(await self._summary(short=short))
+                return "application/json", encode(await self._build_summary(short=short))
             case "/metrics/resource":
-                return METRICS, resource_metrics(await self._usage_if_known())
+                return METRICS_CONTENT_TYPE, render_resource_metrics(await self._try_collect_usage())
             case "/metrics/cadvisor":
-                return METRICS, cadvisor_metrics(self._node.node, await self._usage())
+                return METRICS_CONTENT_TYPE, render_cadvisor_metrics(
+                    self._node.node, await self._collect_usage()
+                )
             case "/metrics/probes":
-                return METRICS, probe_metrics(self._probers())
+                return METRICS_CONTENT_TYPE, render_probe_metrics(self._probers())
             case "/metrics":
-                page = kubelet_metrics(self._node.config.node_name, self._pods()) + self._runtime_metrics()
-                return METRICS, page + volume_metrics(await self._pods_with_claims())
+                page = (
+                    render_kubelet_metrics(self._node.config.node_name, self._pods())
+                    + self._render_runtime_metrics()
+                )
+                return METRICS_CONTENT_TYPE, page + render_volume_metrics(
+                    await self._pod_stats_for_pvc_metrics()
+                )
         return None
 
-    async def _usage(self) -> NodeUsage:
+    async def _collect_usage(self) -> NodeUsage:
         try:
             return await self._collector.collect(self._pods())
         except (RuntimeServiceError, OSError) as error:
             raise RuntimeServiceError(f"Internal Error: failed to list pod stats: {error}") from error
 
-    async def _usage_if_known(self) -> NodeUsage | None:
+    async def _try_collect_usage(self) -> NodeUsage | None:
         try:
-            return await self._usage()
+            return await self._collect_usage()
         except RuntimeServiceError:
             return None
 
-    async def _pods_with_claims(self) -> tuple[PodStats, ...]:
+    async def _pod_stats_for_pvc_metrics(self) -> tuple[PodStats, ...]:
         volumes = [volume for pod in self._pods() for volume in pod.spec.volumes]
         if not any(each.persistent_volume_claim or each.ephemeral for each in volumes):
             return ()
         try:
-            return (await self._summary(short=False)).pods
+            return (await self._build_summary(short=False)).pods
         except RuntimeServiceError:
             return ()
 
-    async def _summary(self, *, short: bool) -> Summary:
-        usage = await self._usage()
+    async def _build_summary(self, *, short: bool) -> Summary:
+        usage = await self._collect_usage()
         try:
-            found = summary(await self._machine(), usage)
-            return only_cpu_and_memory(found) if short else await self._with_disks(found, usage)
+            found = build_summary(await self._get_node_stats(), usage)
+            return only_cpu_and_memory(found) if short else await self._add_disk_stats(found, usage)
         except (RuntimeServiceError, OSError) as error:
             raise RuntimeServiceError(f"Internal Error: failed to get imageFs stats: {error}") from error
 
-    async def _machine(self) -> NodeStats:
+    async def _get_node_stats(self) -> NodeStats:
         node = self._node
         since = node.node.metadata.creation_timestamp
-        return simulated_machine(node.config, since, await node.images.list_images(), node.clock.now())
+        return simulated_node_stats(node.config, since, await node.images.list_images(), node.clock.now())
 
-    async def _with_disks(self, found: Summary, _usage: NodeUsage, /) -> Summary:
+    async def _add_disk_stats(self, found: Summary, _usage: NodeUsage, /) -> Summary:
         return found
 
-    def _runtime_metrics(self) -> bytes:
+    def _render_runtime_metrics(self) -> bytes:
         return b""

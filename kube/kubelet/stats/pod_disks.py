@@ -14,17 +14,17 @@ from msgspec.structs import asdict, replace
 from kube.api.types.core_v1 import Pod, Volume
 from kube.cri.disk_usage import disk_usage
 from kube.kubelet.node.container_manager import ContainerManager
-from kube.kubelet.stats.machine import filesystem
+from kube.kubelet.stats.machine import read_filesystem_stats
 from kube.kubelet.stats.types import FsStats, PVCReference, Summary, VolumeStats
 from kube.kubelet.volumes.manager import has_secrets
 
-_SECONDS: Final = 60.0
+_CACHE_SECONDS: Final = 60.0
 """How long a measurement is cached (the kubelet's volumeStatsAggPeriod)."""
 
 Sizes = dict[Path, tuple[float, int, int]]
 
 
-class PodDisks:
+class PodDiskStats:
     """Measures the disk usage of pods. ``place`` returns a volume's path, given the pod UID and volume name."""
 
     def __init__(self, containers: ContainerManager, place: Callable[[str, str], Path | None]) -> None:
@@ -33,60 +33,64 @@ class PodDisks:
         self._sizes: Sizes = {}
         """Maps each directory to (time of measurement, bytes, inodes)."""
 
-    async def complete(self, found: Summary, pods: Iterable[Pod], now: float) -> Summary:
+    async def add_to_summary(self, found: Summary, pods: Iterable[Pod], now: float) -> Summary:
         """Returns the summary with volume, log and ephemeral storage usage added. Raises OSError."""
         by_uid = {pod.metadata.uid: pod for pod in pods}
-        return await asyncio.to_thread(self._complete, found, by_uid, now)
+        return await asyncio.to_thread(self._add_to_summary, found, by_uid, now)
 
-    def _complete(self, found: Summary, pods: dict[str, Pod], now: float) -> Summary:
+    def _add_to_summary(self, found: Summary, pods: dict[str, Pod], now: float) -> Summary:
         sizes: Sizes = {}
 
-        def measure(folder: Path) -> FsStats:
+        def measure_directory(folder: Path) -> FsStats:
             known = self._sizes.get(folder)
-            if known is None or now - known[0] >= _SECONDS:
+            if known is None or now - known[0] >= _CACHE_SECONDS:
                 known = (now, *disk_usage(folder))
             sizes[folder] = known
-            return replace(filesystem(folder, now), used_bytes=known[1], inodes_used=known[2])
+            return replace(read_filesystem_stats(folder, now), used_bytes=known[1], inodes_used=known[2])
 
         completed = []
         for stats in found.pods:
             pod = pods[stats.pod_ref.uid]
-            volumes = [(volume, measure(folder)) for volume, folder in self._volumes(pod)]
+            volumes = [(volume, measure_directory(folder)) for volume, folder in self._volume_paths(pod)]
             logs = self._containers.log_directory(pod)
             containers = [
-                replace(each, logs=measure(logs / each.name) if (logs / each.name).is_dir() else None)
+                replace(
+                    each, logs=measure_directory(logs / each.name) if (logs / each.name).is_dir() else None
+                )
                 for each in stats.containers
             ]
             parts = [part for each in containers for part in (each.rootfs, each.logs) if part is not None]
             parts += [
-                part for volume, part in volumes if not _is_in_memory(volume) and not _claim(pod, volume)
+                part for volume, part in volumes if not _is_in_memory(volume) and not _pvc_name(pod, volume)
             ]
             completed.append(
                 replace(
                     stats,
                     containers=tuple(containers),
                     volume=tuple(_volume_stats(pod, volume, part) for volume, part in volumes),
-                    ephemeral_storage=None if found.node.fs is None else _total(found.node.fs, parts),
+                    ephemeral_storage=None if found.node.fs is None else _sum_fs_usage(found.node.fs, parts),
                 )
             )
         self._sizes = sizes
         return replace(found, pods=tuple(completed))
 
-    def _volumes(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
+    def _volume_paths(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
         """Yields the pod's PVC volumes and ephemeral volumes with their paths. In-memory volumes are mounted
         only inside the node.
         """
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:
-            folder = containers.memory_folder(uid) if has_secrets(volume) else containers.pod_folder(uid)
-            path: Path | None = containers.machine.path(folder.absolute()) / "volumes" / volume.name
-            if _claim(pod, volume):
+            folder = (
+                containers.memory_directory(uid) if has_secrets(volume) else containers.pod_directory(uid)
+            )
+            path: Path | None = containers.machine.resolve_path(folder.absolute()) / "volumes" / volume.name
+            if _pvc_name(pod, volume):
                 path = self._place(uid, volume.name)
             if path is not None and path.is_dir():
                 yield volume, path
 
 
-def _claim(pod: Pod, volume: Volume) -> str:
+def _pvc_name(pod: Pod, volume: Volume) -> str:
     """Returns the name of the volume's PVC, or an empty string."""
     if volume.ephemeral is not None:
         return f"{pod.metadata.name}-{volume.name}"
@@ -94,7 +98,7 @@ def _claim(pod: Pod, volume: Volume) -> str:
 
 
 def _volume_stats(pod: Pod, volume: Volume, part: FsStats) -> VolumeStats:
-    claim = _claim(pod, volume)
+    claim = _pvc_name(pod, volume)
     reference = PVCReference(claim, pod.metadata.namespace) if claim else None
     return VolumeStats(**asdict(part), name=volume.name, pvc_ref=reference)
 
@@ -103,7 +107,7 @@ def _is_in_memory(volume: Volume) -> bool:
     return has_secrets(volume) or (volume.empty_dir is not None and volume.empty_dir.medium == "Memory")
 
 
-def _total(disk: FsStats, parts: list[FsStats]) -> FsStats:
+def _sum_fs_usage(disk: FsStats, parts: list[FsStats]) -> FsStats:
     return replace(
         disk,
         used_bytes=sum(part.used_bytes or 0 for part in parts),

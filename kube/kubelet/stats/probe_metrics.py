@@ -13,7 +13,7 @@ from kube.kubelet.containers.prober import Prober
 _LABELS: Final = ("probe_type", "result", "container", "pod", "namespace", "pod_uid")
 
 
-def probe_metrics(probers: Iterable[tuple[Pod, str, Prober]]) -> bytes:
+def render_probe_metrics(probers: Iterable[tuple[Pod, str, Prober]]) -> bytes:
     """Renders the probe metrics from (pod, container ID, prober) tuples."""
     page, probers = Metrics(), tuple(probers)
     durations = page.histogram(
@@ -22,25 +22,29 @@ def probe_metrics(probers: Iterable[tuple[Pod, str, Prober]]) -> bytes:
         ("probe_type", "container", "pod", "namespace"),
     )
     for pod, container_id, prober in probers:
-        if prober.seconds is not None and (name := _container(pod, container_id)):
+        if prober.seconds is not None and (name := _container_name(pod, container_id)):
             shown = durations.child(prober.kind, name, pod.metadata.name, pod.metadata.namespace)
             shown.counts, shown.total = prober.seconds.counts, prober.seconds.total
-    page.reading(
-        "prober_probe_total", "Probes by result.", lambda: _results(probers), labels=_LABELS, kind="counter"
+    page.register_callback(
+        "prober_probe_total",
+        "Probes by result.",
+        lambda: _probe_result_samples(probers),
+        labels=_LABELS,
+        kind="counter",
     )
     return page.render()
 
 
-def _results(probers: Iterable[tuple[Pod, str, Prober]]) -> Iterator[Sample]:
+def _probe_result_samples(probers: Iterable[tuple[Pod, str, Prober]]) -> Iterator[Sample]:
     for pod, container_id, prober in probers:
-        if name := _container(pod, container_id):
+        if name := _container_name(pod, container_id):
             of_pod = (name, pod.metadata.name, pod.metadata.namespace, pod.metadata.uid)
             for result, count in (("successful", prober.successes), ("failed", prober.failures)):
                 if count:
                     yield (prober.kind, result, *of_pod), count
 
 
-def _container(pod: Pod, container_id: str) -> str:
+def _container_name(pod: Pod, container_id: str) -> str:
     """Returns the container's name, or an empty string if the pod's status does not have this container ID yet."""
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
     return next((each.name for each in statuses if each.container_id.endswith(container_id)), "")

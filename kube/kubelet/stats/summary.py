@@ -45,14 +45,16 @@ S = TypeVar("S", CPUStats, MemoryStats)
 P = TypeVar("P", ContainerStats, PodStats, NodeStats)
 
 
-def summary(node: NodeStats, usage: NodeUsage) -> Summary:
+def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
     """Builds the summary. ``node`` holds the machine's statistics other than CPU and memory."""
-    node = replace(node, cpu=_stats(CPUStats, usage.cpu), memory=_stats(MemoryStats, usage.memory))
-    node = with_waits(node, usage.swap, usage.pressure, usage.cpu.timestamp)
-    return Summary(node, tuple(_pod(pod, stats) for pod, stats in usage.pods))
+    node = replace(
+        node, cpu=_convert_usage(CPUStats, usage.cpu), memory=_convert_usage(MemoryStats, usage.memory)
+    )
+    node = add_swap_and_psi(node, usage.swap, usage.pressure, usage.cpu.timestamp)
+    return Summary(node, tuple(_build_pod_stats(pod, stats) for pod, stats in usage.pods))
 
 
-def with_waits(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float) -> P:
+def add_swap_and_psi(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float) -> P:
     """Adds swap usage and pressure stall information (PSI)."""
     time = from_seconds(now)
     if swap is not None:
@@ -64,7 +66,7 @@ def with_waits(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats
     return replace(stats, io=IOStats(time, pressure["io"])) if "io" in pressure else stats
 
 
-def simulated_machine(
+def simulated_node_stats(
     config: KubeletConfig, since: Time | None, images: Iterable[Image], now: float
 ) -> NodeStats:
     """Returns the node stats of a simulated machine, whose disk holds only images."""
@@ -92,50 +94,50 @@ def only_cpu_and_memory(whole: Summary) -> Summary:
     )
 
 
-def container(
+def build_container_stats(
     name: str, since: Time | None, cpu: CpuUsage | None, memory: MemoryUsage | None
 ) -> ContainerStats:
-    return ContainerStats(name, since, _stats(CPUStats, cpu), _stats(MemoryStats, memory))
+    return ContainerStats(name, since, _convert_usage(CPUStats, cpu), _convert_usage(MemoryStats, memory))
 
 
-def _pod(pod: Pod, stats: PodSandboxStats) -> PodStats:
+def _build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
     metadata, count = pod.metadata, stats.process_count
     now = 0.0 if stats.cpu is None else stats.cpu.timestamp
     found = PodStats(
         pod_ref=PodReference(metadata.name, metadata.namespace, metadata.uid),
         start_time=pod.status.start_time,
         containers=tuple(
-            with_waits(
+            add_swap_and_psi(
                 replace(
-                    container(each.name, running_since(pod, each.name), each.cpu, each.memory),
-                    rootfs=_written(each.writable_layer),
+                    build_container_stats(each.name, running_since(pod, each.name), each.cpu, each.memory),
+                    rootfs=_writable_layer_stats(each.writable_layer),
                 ),
                 *(each.swap, each.pressure, now),
             )
             for each in stats.containers
         ),
-        cpu=_stats(CPUStats, stats.cpu),
-        memory=_stats(MemoryStats, stats.memory),
+        cpu=_convert_usage(CPUStats, stats.cpu),
+        memory=_convert_usage(MemoryStats, stats.memory),
         network=network_stats(stats.network),
         process_stats=None if count is None else ProcessStats(count),
     )
-    return with_waits(found, stats.swap, stats.pressure, now)
+    return add_swap_and_psi(found, stats.swap, stats.pressure, now)
 
 
-def _stats(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
+def _convert_usage(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
     if usage is None:
         return None
-    return kind(from_seconds(usage.timestamp), **_shown(kind, usage))
+    return kind(from_seconds(usage.timestamp), **_matching_fields(kind, usage))
 
 
-def _shown(kind: type[Struct], measured: Struct) -> dict[str, Any]:
+def _matching_fields(kind: type[Struct], measured: Struct) -> dict[str, Any]:
     """Returns the measured values for which ``kind`` has a field. The other values appear only in the metrics
     endpoints.
     """
     return {name: value for name, value in asdict(measured).items() if name in kind.__struct_fields__}
 
 
-def _written(usage: FilesystemUsage | None) -> FsStats | None:
+def _writable_layer_stats(usage: FilesystemUsage | None) -> FsStats | None:
     if usage is None:
         return None
     return FsStats(from_seconds(usage.timestamp), used_bytes=usage.used_bytes, inodes_used=usage.inodes_used)
@@ -145,5 +147,5 @@ def network_stats(usage: NetworkUsage | None) -> NetworkStats | None:
     if usage is None or usage.default_interface is None:
         return None
     interfaces = usage.default_interface, *usage.interfaces
-    default, *others = (InterfaceStats(**_shown(InterfaceStats, each)) for each in interfaces)
+    default, *others = (InterfaceStats(**_matching_fields(InterfaceStats, each)) for each in interfaces)
     return NetworkStats(time=from_seconds(usage.timestamp), interfaces=(default, *others), **asdict(default))

@@ -15,10 +15,10 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import Time, to_seconds
 from kube.cri.oci import cgroups
 from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, PsiStats, SwapUsage
-from kube.kubelet.container import api_status
+from kube.kubelet.container import find_container_status
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats import machine
-from kube.kubelet.stats.declared_usage import declared
+from kube.kubelet.stats.declared_usage import apply_declared_usage
 
 U = TypeVar("U", CpuUsage, MemoryUsage)
 Samples = dict[str, tuple[CpuUsage, int | None]]
@@ -42,7 +42,7 @@ class NodeUsage(Struct, frozen=True):
     pressure: Mapping[str, PsiStats] = EMPTY_MAP
 
 
-class Collector:
+class UsageCollector:
     """Collects usage. It keeps each container's last sample to compute rates, because many runtimes report
     only cumulative CPU time.
     """
@@ -65,21 +65,21 @@ class Collector:
         running = [(pod, found[pod.metadata.uid]) for pod in pods if pod.metadata.uid in found]
         if node.declared is not None and (of := node.declared.of) is not None:
             running = [
-                (pod, declared(partial(of, pod, node.node), each, self._declared, now))
+                (pod, apply_declared_usage(partial(of, pod, node.node), each, self._declared, now))
                 for pod, each in running
             ]
             self._declared = {each.id: each.cpu for _, pod in running for each in pod.containers if each.cpu}
-        usage = self._of_machine(
-            tuple((pod, self._complete(stats, samples)) for pod, stats in running), now, samples
+        usage = self._build_node_usage(
+            tuple((pod, self._add_rates_and_totals(stats, samples)) for pod, stats in running), now, samples
         )
         self._samples = samples
         return usage
 
-    def _of_machine(
+    def _build_node_usage(
         self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float, _samples: Samples, /
     ) -> NodeUsage:
         """Returns a simulated machine's usage: the sum of its pods plus a small idle overhead."""
-        memory = total([_IDLE_MEMORY, *[stats.memory for _, stats in pods]]) or _IDLE_MEMORY
+        memory = sum_usage([_IDLE_MEMORY, *[stats.memory for _, stats in pods]]) or _IDLE_MEMORY
         return NodeUsage(
             self._simulated_cpu([stats.cpu for _, stats in pods], now), replace(memory, timestamp=now), pods
         )
@@ -95,21 +95,21 @@ class Collector:
         self._simulated = CpuUsage(now, used, cores)
         return self._simulated
 
-    def _complete(self, stats: PodSandboxStats, samples: Samples) -> PodSandboxStats:
+    def _add_rates_and_totals(self, stats: PodSandboxStats, samples: Samples) -> PodSandboxStats:
         """Adds CPU rates, and pod totals if the runtime measured only the containers."""
         containers = [
-            replace(each, cpu=self._with_rate(each.id, each.cpu, samples)) if each.cpu else each
+            replace(each, cpu=self._add_cpu_rate(each.id, each.cpu, samples)) if each.cpu else each
             for each in stats.containers
         ]
-        cpu = stats.cpu or total([each.cpu for each in stats.containers])
+        cpu = stats.cpu or sum_usage([each.cpu for each in stats.containers])
         return replace(
             stats,
             containers=tuple(containers),
-            cpu=self._with_rate(stats.id, cpu, samples) if cpu else None,
-            memory=stats.memory or total([each.memory for each in containers]),
+            cpu=self._add_cpu_rate(stats.id, cpu, samples) if cpu else None,
+            memory=stats.memory or sum_usage([each.memory for each in containers]),
         )
 
-    def _with_rate(self, key: str, usage: CpuUsage, samples: Samples) -> CpuUsage:
+    def _add_cpu_rate(self, key: str, usage: CpuUsage, samples: Samples) -> CpuUsage:
         used = usage.usage_core_nano_seconds
         if usage.usage_nano_cores is not None or used is None:
             return usage
@@ -122,17 +122,19 @@ class Collector:
         return replace(usage, usage_nano_cores=rate)
 
 
-class HostCollector(Collector):
+class HostUsageCollector(UsageCollector):
     """The usage collector for a real node, which measures this host."""
 
-    def _of_machine(
+    def _build_node_usage(
         self, pods: tuple[tuple[Pod, PodSandboxStats], ...], now: float, samples: Samples, /
     ) -> NodeUsage:
-        cpu = self._with_rate("", cgroups.cpu_usage("", now), samples)
-        return NodeUsage(cpu, machine.memory_usage(now), pods, machine.swap_usage(now), machine.pressure())
+        cpu = self._add_cpu_rate("", cgroups.cpu_usage("", now), samples)
+        return NodeUsage(
+            cpu, machine.memory_usage(now), pods, machine.swap_usage(now), machine.read_pressure_stats()
+        )
 
 
-def total(parts: Iterable[U | None]) -> U | None:
+def sum_usage(parts: Iterable[U | None]) -> U | None:
     """The sum of all parts that were measured, or None if no part was measured."""
     found = [each for each in parts if each is not None]
     if not found:
@@ -146,5 +148,5 @@ def total(parts: Iterable[U | None]) -> U | None:
 
 def running_since(pod: Pod, container: str) -> Time | None:
     status = pod.status
-    found = api_status((*status.container_statuses, *status.init_container_statuses), container)
+    found = find_container_status((*status.container_statuses, *status.init_container_statuses), container)
     return None if found is None or found.state.running is None else found.state.running.started_at

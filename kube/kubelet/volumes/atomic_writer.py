@@ -20,7 +20,7 @@ import msgspec
 
 DATA: Final = "..data"
 _NEW_DATA: Final = "..data_tmp"
-_FOLDER_MODE: Final = 0o755
+_DIRECTORY_MODE: Final = 0o755
 _MAX_PATH: Final = 4096
 _MAX_NAME: Final = 255
 
@@ -37,17 +37,19 @@ Files = dict[str, File]
 """Maps each path in the volume to its file."""
 
 
-def write(target: Path, files: Files, now: float, finish: Callable[[Path], None] = lambda _: None) -> bool:
+def write_files(
+    target: Path, files: Files, now: float, finish: Callable[[Path], None] = lambda _: None
+) -> bool:
     """Writes the files and returns whether anything changed. ``finish`` sets owners and modes before
     containers see the new files. Raises OSError, or ValueError for a path that escapes the volume or is too
     long.
     """
-    files = {_cleaned(path): file for path, file in files.items()}
+    files = {_normalize_path(path): file for path, file in files.items()}
     link = target / DATA
     old = target / link.readlink() if link.is_symlink() else None
     if old is None:
-        target.chmod(_FOLDER_MODE)
-    is_changed = old is None or _present(old) != {path: file.data for path, file in files.items()}
+        target.chmod(_DIRECTORY_MODE)
+    is_changed = old is None or _read_existing_files(old) != {path: file.data for path, file in files.items()}
     if is_changed:
         _replace_data(target, files, now, finish)
     # Create the symlinks even if nothing changed, because the previous process may have exited before
@@ -64,7 +66,7 @@ def write(target: Path, files: Files, now: float, finish: Callable[[Path], None]
     return is_changed
 
 
-def make_folders(base: Path, path: str) -> None:
+def make_directories(base: Path, path: str) -> None:
     """Creates each directory of a relative path with a mode that lets all users enter it, regardless of the
     umask. Raises OSError.
     """
@@ -72,16 +74,16 @@ def make_folders(base: Path, path: str) -> None:
         base /= name
         if not base.is_dir():
             base.mkdir()
-            base.chmod(_FOLDER_MODE)
+            base.chmod(_DIRECTORY_MODE)
 
 
 def _replace_data(target: Path, files: Files, now: float, finish: Callable[[Path], None]) -> None:
     moment = datetime.fromtimestamp(now, UTC).strftime("..%Y_%m_%d_%H_%M_%S.")
     new = Path(mkdtemp(prefix=moment, dir=target))
     try:
-        new.chmod(_FOLDER_MODE)
+        new.chmod(_DIRECTORY_MODE)
         for name, file in files.items():
-            make_folders(new, posixpath.dirname(name))
+            make_directories(new, posixpath.dirname(name))
             _write_file(new / name, file)
         finish(target)
         (target / _NEW_DATA).unlink(missing_ok=True)
@@ -92,7 +94,7 @@ def _replace_data(target: Path, files: Files, now: float, finish: Callable[[Path
         raise
 
 
-def _cleaned(path: str) -> str:
+def _normalize_path(path: str) -> str:
     cleaned = posixpath.normpath(path)
     if cleaned == "." or cleaned.startswith(("/", "..")) or ".." in path.split("/"):
         raise ValueError(f"invalid path: must stay inside of the volume: {path}")
@@ -103,7 +105,7 @@ def _cleaned(path: str) -> str:
     return cleaned
 
 
-def _present(folder: Path) -> dict[str, bytes]:
+def _read_existing_files(folder: Path) -> dict[str, bytes]:
     return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 

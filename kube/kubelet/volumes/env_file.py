@@ -9,7 +9,7 @@ MAX_SIZE: Final = 1 << 20
 _BLANK: Final = " \t"
 
 
-def value_in(content: bytes, key: str) -> str:
+def lookup_env_value(content: bytes, key: str) -> str:
     """Returns the first value of ``key``, or an empty string. Raises ValueError for a syntax error in or
     before that entry.
     """

@@ -9,13 +9,13 @@ from typing import Final
 
 from kube.api.types.core_v1 import DownwardAPIVolumeFile, KeyToPath, Pod, VolumeMount
 from kube.kubelet.container import all_containers
-from kube.kubelet.containers.downward import PodFacts, field_value, resource_value
+from kube.kubelet.containers.downward import PodRuntimeInfo, resolve_field_ref, resolve_resource_field_ref
 from kube.kubelet.volumes.atomic_writer import File, Files
 
 DEFAULT_MODE: Final = 0o644
 
 
-def selected(data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | None = None) -> Files:
+def select_files(data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | None = None) -> Files:
     """The files for ``items``, or one for each key if ``items`` is empty. ``mode`` is the volume's defaultMode."""
     default = DEFAULT_MODE if mode is None else mode
     chosen = {
@@ -26,16 +26,18 @@ def selected(data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | 
     return chosen if items else {key: File(value, default) for key, value in data.items()}
 
 
-def downward_files(items: Iterable[DownwardAPIVolumeFile], facts: PodFacts, mode: int | None = None) -> Files:
+def downward_api_files(
+    items: Iterable[DownwardAPIVolumeFile], facts: PodRuntimeInfo, mode: int | None = None
+) -> Files:
     """Returns the files of a downward API volume. Raises ValueError for an unknown field."""
     default = DEFAULT_MODE if mode is None else mode
     files = {}
     for item in items:
         text = ""
         if item.field_ref is not None:
-            text = field_value(facts, item.field_ref)
+            text = resolve_field_ref(facts, item.field_ref)
         elif item.resource_field_ref is not None:
-            text = resource_value(facts, item.resource_field_ref, "")
+            text = resolve_resource_field_ref(facts, item.resource_field_ref, "")
         files[item.path] = File(text.encode(), default if item.mode is None else item.mode)
     return files
 

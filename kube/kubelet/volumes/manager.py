@@ -18,18 +18,18 @@ from kube.client.typed import TypedClient
 from kube.cri.interface import Device, Mount, MountPropagation, RuntimeServiceError
 from kube.kubelet.config import ExtraMount
 from kube.kubelet.container import RECURSIVE, VolumeError
-from kube.kubelet.containers.downward import PodFacts
+from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.objects import references
 from kube.kubelet.objects.manager import ObjectManager, ObjectReader
 from kube.kubelet.volumes import atomic_writer, env_file, sub_paths
 from kube.kubelet.volumes.files import mount_path, nested_mount_points
-from kube.kubelet.volumes.ownership import give_to_group
+from kube.kubelet.volumes.ownership import set_volume_ownership
 from kube.kubelet.volumes.plugins import registry
-from kube.kubelet.volumes.plugins.interface import Run, SetUp, Source
-from kube.kubelet.volumes.plugins.projected import Projections, is_projected
+from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
+from kube.kubelet.volumes.plugins.projected import ProjectedVolumeBuilder, is_projected
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 
-RENEWED_AFTER: Final = 0.8
+TOKEN_RENEWAL_FRACTION: Final = 0.8
 """The fraction of a token's lifetime after which it is renewed."""
 RETRY_SECONDS: Final = 10.0
 """The retry delay after a volume's files could not be updated."""
@@ -40,7 +40,7 @@ _PROPAGATION: Final = {
 }
 
 
-class Memory(NamedTuple):
+class MemoryStorage(NamedTuple):
     """The in-memory storage that keeps Secrets and tokens off the disk. ``folder`` maps a pod UID to its
     private directory inside the node. ``reach`` translates such a path for this process.
     """
@@ -49,12 +49,12 @@ class Memory(NamedTuple):
     reach: Callable[[Path], Path] = Path
 
 
-class _Mounted:
+class _PodVolumes:
     """The state of one pod's volumes, keyed by volume name."""
 
-    def __init__(self, facts: PodFacts) -> None:
+    def __init__(self, facts: PodRuntimeInfo) -> None:
         self.facts = facts
-        self.sources: dict[str, Source] = {}
+        self.sources: dict[str, MountSource] = {}
         self.renew_at: dict[str, float] = {}
         """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
         self.on_disk: set[str] = set()
@@ -65,84 +65,101 @@ class VolumeManager(ABC):
     """Sets up and refreshes pod volumes. ``folder`` maps a pod UID to the pod's private directory."""
 
     def __init__(
-        self, folder: Callable[[str], Path], memory: Memory, client: TypedClient, reader: ObjectReader
+        self, folder: Callable[[str], Path], memory: MemoryStorage, client: TypedClient, reader: ObjectReader
     ) -> None:
-        self._folder = folder
+        self._pod_directory = folder
         self._memory = memory
         self._client = client
         self._reader = reader
-        self._projections = Projections(client, reader)
-        self._pods: dict[str, _Mounted] = {}
+        self._projections = ProjectedVolumeBuilder(client, reader)
+        self._pods: dict[str, _PodVolumes] = {}
 
     @abstractmethod
-    async def _source(self, volume: Volume, facts: PodFacts, folder: Path, /) -> Source | None:
+    async def _set_up_source(
+        self, volume: Volume, facts: PodRuntimeInfo, folder: Path, /
+    ) -> MountSource | None:
         """Sets up a non-projected volume. Returns None if containers should start without it."""
 
     @abstractmethod
-    async def _sub_path(self, volume: Path, part: str, place: Path, /) -> Path:
+    async def _prepare_sub_path(self, volume: Path, part: str, place: Path, /) -> Path:
         """Returns the path to mount for a subPath. ``place`` is a path in the pod's directory that is
         reserved for this mount.
         """
 
     @abstractmethod
-    async def _read(self, volume: Path, part: str, size: int, /) -> bytes:
+    async def _read_file(self, volume: Path, part: str, size: int, /) -> bytes:
         """The first ``size`` bytes of a file in a volume. Raises OSError, ValueError."""
 
     @abstractmethod
-    def _group(self, pod: Pod, /) -> int | None:
+    def _fs_group(self, pod: Pod, /) -> int | None:
         """Returns the GID that owns the pod's files, if any."""
 
     @abstractmethod
-    def _projected(self, folder: Path) -> Source:
+    def _projected_source(self, folder: Path) -> MountSource:
         """Returns the mount source for a projected volume's directory."""
 
     async def mount(
-        self, container: Container, facts: PodFacts, variables: Mapping[str, str], objects: ObjectManager
+        self,
+        container: Container,
+        facts: PodRuntimeInfo,
+        variables: Mapping[str, str],
+        objects: ObjectManager,
     ) -> tuple[Mount, ...]:
         """Sets up the volumes that a container mounts. Raises VolumeError, or ApiError, RuntimeServiceError,
         OSError or ValueError if a subPath can't be mounted.
         """
         mounts = []
         for index, wanted in enumerate(container.volume_mounts):
-            if (source := await self._volume(wanted.name, facts, objects)) is not None:
+            if (source := await self._ensure_volume(wanted.name, facts, objects)) is not None:
                 place = f"{container.name}/{index}"
-                mounts.append(await self._mount(source, wanted, variables, facts, place))
+                mounts.append(await self._build_mount(source, wanted, variables, facts, place))
         return tuple(mounts)
 
-    async def variable(self, facts: PodFacts, objects: ObjectManager, ref: FileKeySelector) -> str | None:
+    async def read_env_file_value(
+        self, facts: PodRuntimeInfo, objects: ObjectManager, ref: FileKeySelector
+    ) -> str | None:
         """Returns the value of a key in an env file in an emptyDir, or None if an optional key is missing.
         Raises ValueError or VolumeError.
         """
-        source = await self._volume(ref.volume_name, facts, objects)
+        source = await self._ensure_volume(ref.volume_name, facts, objects)
         assert source is not None
         assert source.path is not None
         file = f'file "{ref.path}" of volume "{ref.volume_name}"'
         try:
-            value = env_file.value_in(await self._read(source.path, ref.path, env_file.MAX_SIZE + 1), ref.key)
+            value = env_file.lookup_env_value(
+                await self._read_file(source.path, ref.path, env_file.MAX_SIZE + 1), ref.key
+            )
         except (OSError, ValueError) as error:
             raise ValueError(f"couldn't parse env {file}: {error}") from None
         if not value and not ref.optional:
             raise ValueError(f'environment variable key "{ref.key}" not found in {file}')
         return value or None
 
-    async def _volume(self, name: str, facts: PodFacts, objects: ObjectManager) -> Source | None:
+    async def _ensure_volume(
+        self, name: str, facts: PodRuntimeInfo, objects: ObjectManager
+    ) -> MountSource | None:
         """Sets up a volume unless it is already set up. Raises VolumeError."""
-        mounted = self._pods.setdefault(facts.pod.metadata.uid, _Mounted(facts))
+        mounted = self._pods.setdefault(facts.pod.metadata.uid, _PodVolumes(facts))
         source = mounted.sources.get(name)
         if source is None:
             volume = next(each for each in facts.pod.spec.volumes if each.name == name)
             try:
-                source = await self._set_up(volume, mounted, objects)
+                source = await self._set_up_volume(volume, mounted, objects)
             except _FAILURES as error:
-                raise VolumeError(references.mount_failed(name, [str(error)])) from None
+                raise VolumeError(references.mount_failed_message(name, [str(error)])) from None
             if source is not None:
                 mounted.sources[name] = source
         return source
 
-    async def _mount(
-        self, source: Source, wanted: VolumeMount, variables: Mapping[str, str], facts: PodFacts, place: str
+    async def _build_mount(
+        self,
+        source: MountSource,
+        wanted: VolumeMount,
+        variables: Mapping[str, str],
+        facts: PodRuntimeInfo,
+        place: str,
     ) -> Mount:
-        path, part = mount_path(wanted), sub_paths.relative_path(wanted, variables)
+        path, part = mount_path(wanted), sub_paths.resolve_sub_path(wanted, variables)
         if source.image is not None:
             return Mount(path, readonly=True, image=source.image, image_sub_path=part)
         assert source.path is not None
@@ -155,8 +172,8 @@ class VolumeManager(ABC):
             )
         host = source.path
         if part:
-            own = self._folder(facts.pod.metadata.uid) / "volume-subpaths" / wanted.name / place
-            host = await self._sub_path(host, part, own)
+            own = self._pod_directory(facts.pod.metadata.uid) / "volume-subpaths" / wanted.name / place
+            host = await self._prepare_sub_path(host, part, own)
         return Mount(
             path,
             str(host),
@@ -181,17 +198,17 @@ class VolumeManager(ABC):
             due = mounted.renew_at.get(volume.name)
             if due is not None and (changed or is_resized or now >= due):
                 try:
-                    await self._project(volume, mounted, objects)
+                    await self._write_projected_volume(volume, mounted, objects)
                 except _FAILURES as error:
                     mounted.renew_at[volume.name] = now + RETRY_SECONDS
-                    warn(references.mount_failed(volume.name, [str(error)]))
+                    warn(references.mount_failed_message(volume.name, [str(error)]))
         due = min(mounted.renew_at.values(), default=inf)
         return due if due < inf else None
 
-    def has(self, uid: str) -> bool:
+    def has_pod(self, uid: str) -> bool:
         return uid in self._pods
 
-    def place(self, uid: str, volume: str) -> Path | None:
+    def get_volume_path(self, uid: str, volume: str) -> Path | None:
         """Returns the host directory of a pod's volume, or None if the volume is not mounted or has no host
         directory.
         """
@@ -199,86 +216,99 @@ class VolumeManager(ABC):
         source = None if mounted is None else mounted.sources.get(volume)
         return None if source is None else source.path
 
-    def forget(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         self._pods.pop(uid, None)
-        self._projections.forget(uid)
+        self._projections.forget_pod(uid)
 
-    async def _set_up(self, volume: Volume, mounted: _Mounted, objects: ObjectManager) -> Source | None:
-        path, on_disk = self._path(volume, mounted), self._disk_path(volume, mounted)
+    async def _set_up_volume(
+        self, volume: Volume, mounted: _PodVolumes, objects: ObjectManager
+    ) -> MountSource | None:
+        path, on_disk = self._volume_directory(volume, mounted), self._disk_path(volume, mounted)
         if not is_projected(volume):
-            return await self._source(volume, mounted.facts, path)
-        await self._project(volume, mounted, objects)
+            return await self._set_up_source(volume, mounted.facts, path)
+        await self._write_projected_volume(volume, mounted, objects)
         if path != on_disk:
             shutil.rmtree(on_disk, ignore_errors=True)  # left over from an earlier release
-        return self._projected(path)
+        return self._projected_source(path)
 
-    def _path(self, volume: Volume, mounted: _Mounted) -> Path:
+    def _volume_directory(self, volume: Volume, mounted: _PodVolumes) -> Path:
         """Returns the directory, inside the node, of a volume that is deleted with its pod."""
         if has_secrets(volume) and volume.name not in mounted.on_disk:
             return self._memory.folder(mounted.facts.pod.metadata.uid) / "volumes" / volume.name
         return self._disk_path(volume, mounted)
 
-    def _disk_path(self, volume: Volume, mounted: _Mounted) -> Path:
-        return self._folder(mounted.facts.pod.metadata.uid) / "volumes" / volume.name
+    def _disk_path(self, volume: Volume, mounted: _PodVolumes) -> Path:
+        return self._pod_directory(mounted.facts.pod.metadata.uid) / "volumes" / volume.name
 
-    async def _project(self, volume: Volume, mounted: _Mounted, objects: ObjectManager) -> None:
+    async def _write_projected_volume(
+        self, volume: Volume, mounted: _PodVolumes, objects: ObjectManager
+    ) -> None:
         """Writes the data of the source objects into a volume's files, and starts watching those objects.
         Raises ApiError, OSError, or ValueError if a required object or key is missing.
         """
         facts, now = mounted.facts, self._reader.clock.now()
         meta = facts.pod.metadata
-        seen = [(each, await self._reader.get(each, meta.namespace)) for each in references.of_volume(volume)]
+        seen = [
+            (each, await self._reader.get(each, meta.namespace))
+            for each in references.volume_references(volume)
+        ]
         try:
             for reference, found in seen:
-                _require(reference, found)
-            files, expires = await self._projections.files(volume, facts)
+                _check_required_source(reference, found)
+            files, expires = await self._projections.build_files(volume, facts)
         finally:
             for (
                 reference,
                 found,
             ) in seen:  # if the object has changed since it was read, the watch reports that
-                objects.wait(reference, meta.namespace, found, meta.uid, deletion=reference.optional)
-        folder = self._memory.reach(self._path(volume, mounted))
+                objects.notify_on_change(
+                    reference, meta.namespace, found, meta.uid, deletion=reference.optional
+                )
+        folder = self._memory.reach(self._volume_directory(volume, mounted))
         folder.mkdir(parents=True, exist_ok=True)
         for path in nested_mount_points(facts.pod, volume.name):
-            atomic_writer.make_folders(folder, path)
-        group = self._group(facts.pod)
-        atomic_writer.write(folder, files, now, lambda target: give_to_group(target, group, read_only=True))
-        mounted.renew_at[volume.name] = now + (expires - now) * RENEWED_AFTER
+            atomic_writer.make_directories(folder, path)
+        group = self._fs_group(facts.pod)
+        atomic_writer.write_files(
+            folder, files, now, lambda target: set_volume_ownership(target, group, read_only=True)
+        )
+        mounted.renew_at[volume.name] = now + (expires - now) * TOKEN_RENEWAL_FRACTION
 
 
-class ProgramVolumes(VolumeManager):
+class ProgramVolumeManager(VolumeManager):
     """The volume manager for host programs, which can't use mounts. A PVC becomes an empty directory that is
     deleted with its pod.
     """
 
-    async def _source(self, volume: Volume, _facts: PodFacts, folder: Path) -> Source | None:
+    async def _set_up_source(
+        self, volume: Volume, _facts: PodRuntimeInfo, folder: Path
+    ) -> MountSource | None:
         if volume.empty_dir is None and volume.persistent_volume_claim is None:
             return None
         folder.mkdir(parents=True, exist_ok=True)  # noqa: ASYNC240  # one short system call
-        return Source(folder)
+        return MountSource(folder)
 
-    async def _sub_path(self, volume: Path, part: str, _place: Path) -> Path:
+    async def _prepare_sub_path(self, volume: Path, part: str, _place: Path) -> Path:
         return volume / part
 
-    async def _read(self, volume: Path, part: str, size: int) -> bytes:
+    async def _read_file(self, volume: Path, part: str, size: int) -> bytes:
         with (volume / part).open("rb") as file:
             return file.read(size)
 
-    def _group(self, _pod: Pod) -> None:
+    def _fs_group(self, _pod: Pod) -> None:
         return None
 
-    def _projected(self, folder: Path) -> Source:
-        return Source(folder)
+    def _projected_source(self, folder: Path) -> MountSource:
+        return MountSource(folder)
 
 
-class MountedVolumes(VolumeManager):
+class ContainerVolumeManager(VolumeManager):
     """The volume manager for real containers. ``run`` executes the mount commands in the node's namespaces."""
 
     def __init__(
         self,
         folder: Callable[[str], Path],
-        memory: Memory,
+        memory: MemoryStorage,
         client: TypedClient,
         reader: ObjectReader,
         *,
@@ -291,9 +321,9 @@ class MountedVolumes(VolumeManager):
         self._provisioned = provisioned
         self._extra_mounts = extra_mounts
 
-    async def _source(self, volume: Volume, facts: PodFacts, folder: Path) -> Source:
-        group = self._group(facts.pod)
-        context = SetUp(
+    async def _set_up_source(self, volume: Volume, facts: PodRuntimeInfo, folder: Path) -> MountSource:
+        group = self._fs_group(facts.pod)
+        context = VolumeSetupContext(
             facts.pod,
             folder,
             group,
@@ -305,34 +335,34 @@ class MountedVolumes(VolumeManager):
         )
         return await registry.set_up(volume, context)
 
-    async def _sub_path(self, volume: Path, part: str, place: Path) -> Path:
-        return await sub_paths.bind(volume, part, place, self._run)
+    async def _prepare_sub_path(self, volume: Path, part: str, place: Path) -> Path:
+        return await sub_paths.bind_mount_sub_path(volume, part, place, self._run)
 
-    async def _read(self, volume: Path, part: str, size: int) -> bytes:
-        return await sub_paths.read(volume, part, size, self._run)
+    async def _read_file(self, volume: Path, part: str, size: int) -> bytes:
+        return await sub_paths.read_sub_path(volume, part, size, self._run)
 
-    def _group(self, pod: Pod) -> int | None:
+    def _fs_group(self, pod: Pod) -> int | None:
         context = pod.spec.security_context
         return None if context is None else context.fs_group
 
-    def _projected(self, folder: Path) -> Source:
-        return Source(folder, read_only=True)
+    def _projected_source(self, folder: Path) -> MountSource:
+        return MountSource(folder, read_only=True)
 
-    async def set_up_all(self, facts: PodFacts, objects: ObjectManager) -> None:
+    async def set_up_all(self, facts: PodRuntimeInfo, objects: ObjectManager) -> None:
         """Sets up the volumes of all containers, because no container may start while any volume is missing.
         Raises VolumeError.
         """
         for volume in facts.pod.spec.volumes:
             if references.is_mounted(facts.pod, volume.name):
-                await self._volume(volume.name, facts, objects)
+                await self._ensure_volume(volume.name, facts, objects)
 
-    async def devices(
-        self, container: Container, facts: PodFacts, objects: ObjectManager
+    async def set_up_block_devices(
+        self, container: Container, facts: PodRuntimeInfo, objects: ObjectManager
     ) -> tuple[Device, ...]:
         """The raw block devices of a container. Raises ValueError, VolumeError."""
         devices = []
         for wanted in container.volume_devices:
-            source = await self._volume(wanted.name, facts, objects)
+            source = await self._ensure_volume(wanted.name, facts, objects)
             if source is None or not source.is_device:
                 raise ValueError(
                     f"volume {wanted.name} is specified in volumeDevices, but is not a local volume with volumeMode Block"
@@ -340,9 +370,9 @@ class MountedVolumes(VolumeManager):
             devices.append(Device(wanted.device_path, str(source.path), "r" if source.read_only else "rwm"))
         return tuple(devices)
 
-    def take_over(self, facts: PodFacts) -> None:
+    def adopt_pod_volumes(self, facts: PodRuntimeInfo) -> None:
         """Adopts the volumes of a pod that a previous process started, so that the next ``refresh`` rewrites them."""
-        mounted = self._pods[facts.pod.metadata.uid] = _Mounted(facts)
+        mounted = self._pods[facts.pod.metadata.uid] = _PodVolumes(facts)
         for volume in facts.pod.spec.volumes:
             if has_secrets(volume) and self._disk_path(volume, mounted).exists():
                 mounted.on_disk.add(volume.name)
@@ -352,14 +382,14 @@ class MountedVolumes(VolumeManager):
     def remove_secrets_from_disk(self, pod: Pod) -> None:
         """Removes a terminated pod's Secrets and tokens that an earlier release wrote to disk."""
         for volume in filter(has_secrets, pod.spec.volumes):
-            shutil.rmtree(self._folder(pod.metadata.uid) / "volumes" / volume.name, ignore_errors=True)
+            shutil.rmtree(self._pod_directory(pod.metadata.uid) / "volumes" / volume.name, ignore_errors=True)
 
 
-def _require(reference: references.Reference, found: references.Referable | None) -> None:
+def _check_required_source(reference: references.Reference, found: references.Referable | None) -> None:
     if found is None and not reference.optional:
-        raise ValueError(references.not_found(reference))
-    if found is not None and (key := references.missing_key(reference, found, binary=True)):
-        raise ValueError(references.no_key_for_volume(reference, key))
+        raise ValueError(references.not_found_message(reference))
+    if found is not None and (key := references.find_missing_key(reference, found, binary=True)):
+        raise ValueError(references.missing_volume_key_message(reference, key))
 
 
 def has_secrets(volume: Volume) -> bool:

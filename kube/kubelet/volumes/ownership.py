@@ -14,7 +14,7 @@ _READ: Final = 0o440
 _ENTER: Final = 0o110
 
 
-def give_to_group(
+def set_volume_ownership(
     folder: Path, group: int | None, *, read_only: bool = False, policy: str | None = None
 ) -> None:
     """Applies the fsGroup to a directory tree. ``policy`` is the pod's fsGroupChangePolicy, and ``read_only``
@@ -27,31 +27,31 @@ def give_to_group(
         return
     if sys.platform != "win32" and os.geteuid() != 0:
         if read_only:
-            _let_all_read(folder)
+            _make_world_readable(folder)
         if read_only or folder.stat().st_mode & stat.S_IWOTH:
             return
     allowed = _READ if read_only else _READ_WRITE
-    if policy == "OnRootMismatch" and _is_given(folder, group, allowed | _ENTER):
+    if policy == "OnRootMismatch" and _has_expected_ownership(folder, group, allowed | _ENTER):
         return
     for place, folders, files in os.walk(folder, topdown=False):
         for name in (*folders, *files):
-            _give(Path(place, name), group, allowed)
-    _give(folder, group, allowed)
+            _set_group_and_mode(Path(place, name), group, allowed)
+    _set_group_and_mode(folder, group, allowed)
 
 
-def _let_all_read(folder: Path) -> None:
+def _make_world_readable(folder: Path) -> None:
     for path in folder.rglob("*"):
         mode = path.lstat().st_mode
         if stat.S_ISREG(mode):
             path.chmod(stat.S_IMODE(mode) | _READ | stat.S_IROTH)
 
 
-def _is_given(folder: Path, group: int, allowed: int) -> bool:
+def _has_expected_ownership(folder: Path, group: int, allowed: int) -> bool:
     found = folder.stat()
     return found.st_gid == group and found.st_mode & allowed == allowed and bool(found.st_mode & stat.S_ISGID)
 
 
-def _give(path: Path, group: int, allowed: int) -> None:
+def _set_group_and_mode(path: Path, group: int, allowed: int) -> None:
     if sys.platform != "win32":
         os.chown(path, -1, group, follow_symlinks=False)
     mode = path.lstat().st_mode

@@ -36,7 +36,7 @@ class Credential(msgspec.Struct, frozen=True):
     refresh_at: float
 
 
-class _Record(msgspec.Struct):
+class _CertificateState(msgspec.Struct):
     """The state of one pod certificate: the current credential, and the pending request with its private key."""
 
     current: Credential | None = None
@@ -45,39 +45,41 @@ class _Record(msgspec.Struct):
     refusal: str = ""
 
 
-class PodCertificates:
+class PodCertificateManager:
     def __init__(self, client: TypedClient, now: Callable[[], float]) -> None:
         self._client = client
         self._now = now
-        self._records: dict[tuple[str, str, int], _Record] = {}
+        self._records: dict[tuple[str, str, int], _CertificateState] = {}
 
-    async def credential(
+    async def get_credential(
         self, pod: Pod, volume: str, index: int, source: PodCertificateProjection
     ) -> tuple[Credential, float]:
         """Returns the latest credential for a volume source, and the time at which to call again. Raises
         ApiError, or ValueError until a certificate is issued.
         """
-        record = self._records.setdefault((pod.metadata.uid, volume, index), _Record())
+        record = self._records.setdefault((pod.metadata.uid, volume, index), _CertificateState())
         if record.request:
-            await self._poll(pod, record)
+            await self._poll_request(pod, record)
         current = record.current
         if record.refusal:
             raise ValueError(record.refusal)
         if not record.request and (current is None or self._now() >= current.refresh_at - POLL_SECONDS):
-            await self._ask(pod, source, record)
+            await self._create_request(pod, source, record)
         if current is None:
             raise ValueError("credential bundle is not issued yet")
         return current, self._now() + POLL_SECONDS if record.request else current.refresh_at
 
-    def forget(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         for key in [key for key in self._records if key[0] == uid]:
             del self._records[key]
 
-    async def _ask(self, pod: Pod, source: PodCertificateProjection, record: _Record) -> None:
+    async def _create_request(
+        self, pod: Pod, source: PodCertificateProjection, record: _CertificateState
+    ) -> None:
         meta, spec = pod.metadata, pod.spec
         account = await self._client.get(ServiceAccount, spec.service_account_name, namespace=meta.namespace)
         node = await self._client.get(Node, spec.node_name)
-        key, proof = _key_and_proof(source.key_type)
+        key, proof = _generate_key_and_csr(source.key_type)
         owner = OwnerReference(api_version="v1", kind="Pod", name=meta.name, uid=meta.uid)
         request = PodCertificateRequest(
             metadata=ObjectMeta(namespace=meta.namespace, generate_name="req-", owner_references=(owner,)),
@@ -96,7 +98,7 @@ class PodCertificates:
         )
         record.request, record.key = (await self._client.create(request)).metadata.name, key
 
-    async def _poll(self, pod: Pod, record: _Record) -> None:
+    async def _poll_request(self, pod: Pod, record: _CertificateState) -> None:
         """Reads the signer's decision. If the request was deleted, clears it so that a new request is created."""
         try:
             found = await self._client.get(
@@ -113,12 +115,12 @@ class PodCertificates:
                 why = f"reason={quote(each.reason)} message={quote(each.message)}"
                 record.refusal = f"PodCertificateRequest was permanently {verb}: {why}"
             elif each.type == "Issued" and status.begin_refresh_at is not None:
-                chain = pem.certificates(status.certificate_chain.encode())
+                chain = pem.normalize_certificates(status.certificate_chain.encode())
                 record.current = Credential(record.key, chain, to_seconds(status.begin_refresh_at))
                 record.request = ""
 
 
-def _key_and_proof(kind: str) -> tuple[bytes, bytes]:
+def _generate_key_and_csr(kind: str) -> tuple[bytes, bytes]:
     """Generates a private key in PEM, and an empty CSR that proves possession of the key. Raises ValueError."""
     makers: Mapping[str, Callable[[], CertificateIssuerPrivateKeyTypes]] = {
         "RSA3072": lambda: rsa.generate_private_key(65537, 3072),

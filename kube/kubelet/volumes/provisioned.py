@@ -24,9 +24,9 @@ class ProvisionedVolumes:
         self._remove = remove
         self._former = former
 
-    def of_earlier_version(self, name: str) -> Path | None:
+    def find_legacy_directory(self, name: str) -> Path | None:
         """Returns the host directory that an earlier release created for a volume, if any. ``name`` comes
-        from ``folder_name``.
+        from ``provisioned_directory_name``.
         """
         path = self._former / name
         try:
@@ -34,7 +34,7 @@ class ProvisionedVolumes:
         except PermissionError:  # it belongs to another user
             return None
 
-    def make(self, name: str) -> Path:
+    def ensure_directory(self, name: str) -> Path:
         """Creates and returns a volume's directory. Every user in a pod can write to it, but other host users
         can't reach it. Raises OSError.
         """
@@ -49,16 +49,16 @@ class ProvisionedVolumes:
         """Removes a deleted volume's data if it was released and its reclaim policy is Delete. Raises
         RuntimeServiceError.
         """
-        name, policy = folder_name(deleted), deleted.spec.persistent_volume_reclaim_policy
+        name, policy = provisioned_directory_name(deleted), deleted.spec.persistent_volume_reclaim_policy
         is_provisioned = name and PROVISIONED_BY in deleted.metadata.annotations
         if is_provisioned and policy == "Delete" and deleted.status.phase == RELEASED:
-            await self._remove(self.of_earlier_version(name) or self.folder / name)
+            await self._remove(self.find_legacy_directory(name) or self.folder / name)
 
-    def others(self, names: Collection[str]) -> list[str]:
+    def list_orphaned_directories(self, names: Collection[str]) -> list[str]:
         return sorted(each.name for each in self.folder.glob("*") if each.name not in names)
 
 
-def folder_name(volume: PersistentVolume) -> str:
+def provisioned_directory_name(volume: PersistentVolume) -> str:
     """Returns the directory name of a provisioned volume, or an empty string for other volumes. Only the path
     is checked, so that a user can create a new PersistentVolume for retained data.
     """

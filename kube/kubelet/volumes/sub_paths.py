@@ -11,7 +11,7 @@ from typing import Final
 
 from kube.api.types.core_v1 import VolumeMount
 from kube.cri.interface import RuntimeServiceError
-from kube.kubelet.containers.environment import expand, referenced
+from kube.kubelet.containers.environment import expand_variables, referenced_variables
 from kube.kubelet.volumes.plugins.interface import Run
 
 _FIND: Final = """
@@ -52,13 +52,15 @@ the subPath became a symlink after the check.
 _READ: Final = f'{_FIND}[ -f "./$entry" ]; dd if="./$entry" iflag=nofollow,nonblock bs="$4" count=1'
 
 
-def relative_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
+def resolve_sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
     """Returns the mount's expanded subPath, or an empty string. Raises ValueError for a path outside the
     volume or an environment variable without a value.
     """
-    if missing := sorted({name for name in referenced(mount.sub_path_expr) if not variables.get(name)}):
+    if missing := sorted(
+        {name for name in referenced_variables(mount.sub_path_expr) if not variables.get(name)}
+    ):
         raise ValueError(f"missing value for {', '.join(missing)}")
-    path = mount.sub_path or expand(mount.sub_path_expr, variables)
+    path = mount.sub_path or expand_variables(mount.sub_path_expr, variables)
     shown = path.encode(errors="replace").decode()  # a Secret may have bytes that are not UTF-8
     if Path(path).is_absolute():
         raise ValueError(f"error SubPath `{shown}` must not be an absolute path")
@@ -67,7 +69,7 @@ def relative_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
     return path
 
 
-async def bind(volume: Path, path: str, place: Path, run: Run) -> Path:
+async def bind_mount_sub_path(volume: Path, path: str, place: Path, run: Run) -> Path:
     """Bind-mounts a subPath at ``place``, which only the kubelet can modify and which ends with
     ``VOLUME/CONTAINER/INDEX``. Raises ValueError without details, because they could reveal host files.
     """
@@ -81,7 +83,7 @@ async def bind(volume: Path, path: str, place: Path, run: Run) -> Path:
     return place
 
 
-async def read(volume: Path, path: str, size: int, run: Run) -> bytes:
+async def read_sub_path(volume: Path, path: str, size: int, run: Run) -> bytes:
     """The first ``size`` bytes of a regular file in a volume. Raises ValueError."""
     try:
         return await run("sh", "-ec", _READ, "sh", str(volume), path, "", str(size))

@@ -14,12 +14,12 @@ from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.labels import from_label_selector
 from kube.client.typed import TypedClient
 
-READ_AGAIN: Final = 75.0
+BUNDLE_LIFETIME: Final = 75.0
 """The lifetime of a projected bundle in seconds. It is refreshed after four fifths of this time."""
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 
-async def trust_anchors(client: TypedClient, source: ClusterTrustBundleProjection) -> bytes:
+async def get_trust_anchors(client: TypedClient, source: ClusterTrustBundleProjection) -> bytes:
     """Returns the selected trust anchors in PEM. Raises ApiError, or ValueError if nothing matches."""
     bundles: Iterable[ClusterTrustBundle] = ()
     if source.name is not None:

@@ -12,17 +12,17 @@ from typing import Final
 from kube.base.child_process import Process
 from kube.base.logging import get_logger
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.network.nftables import Table, replacement
-from kube.cri.network.nftables import changes as differences
+from kube.cri.network.nftables import Table, replace_table_script
+from kube.cri.network.nftables import update_table_script as differences
 from kube.proxy.change_tracker import Changes
-from kube.proxy.conntrack import NETLINK_NETFILTER, end_udp_flows
+from kube.proxy.conntrack import NETLINK_NETFILTER, delete_stale_udp_flows
 from kube.proxy.endpoints import Address
 from kube.proxy.network import Network
 from kube.proxy.nftables import session
 from kube.proxy.nftables.ruleset import Ruleset
 from kube.proxy.proxier import ProxierError
 from kube.proxy.service_port import IPV6
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from kube.proxy.virtual_server import VirtualServer
 
 assert sys.platform == "linux", "only Linux has nftables"
@@ -45,7 +45,7 @@ class NftablesProxier:
     ``clean_up`` removes them.
     """
 
-    def __init__(self, network: Network, settings: Settings) -> None:
+    def __init__(self, network: Network, settings: ProxierSettings) -> None:
         self._network = network
         self._name = f"{settings.ip} kube-proxy"
         self._ruleset = Ruleset(settings)
@@ -54,7 +54,7 @@ class NftablesProxier:
         self._process: Process | None = None
         self._netlink: socket.socket | None = None
 
-    async def sync(self, changes: Changes, settings: Settings, now: float) -> None:
+    async def sync(self, changes: Changes, settings: ProxierSettings, now: float) -> None:
         """Applies the changes. After an error, whose message comes from libnftables, the next call replaces
         the whole table.
         """
@@ -65,23 +65,23 @@ class NftablesProxier:
         applied, self._applied = self._applied, None
         if applied is not None:
             try:
-                await self._run(differences(self._name, applied, self._ruleset.table))
+                await self._run_nft_script(differences(self._name, applied, self._ruleset.table))
             except ProxierError as error:
                 _LOG.warning("nftables rejected an update, replacing the whole table", error=str(error))
                 applied = None
         if applied is None:
-            await self._run(replacement(self._name, self._ruleset.table))
+            await self._run_nft_script(replace_table_script(self._name, self._ruleset.table))
         self._applied = self._ruleset.table
         if served := [server for server in changes.values() if server is not None and server.serving]:
-            await self._end_udp_flows(served)
+            await self._delete_stale_udp_flows(served)
 
-    async def probe(self) -> None:
+    async def check_kernel_support(self) -> None:
         """Checks kernel support by adding the most demanding kind of rule to a temporary table. Raises ProxierError."""
-        await self._run(_PROBE)
+        await self._run_nft_script(_PROBE)
 
     async def clean_up(self) -> None:
         """Remove all rules. Raises ProxierError."""
-        await self._run(f"add table {self._name}\ndelete table {self._name}\n")
+        await self._run_nft_script(f"add table {self._name}\ndelete table {self._name}\n")
 
     async def aclose(self) -> None:
         if self._netlink is not None:
@@ -93,7 +93,7 @@ class NftablesProxier:
             process.stdin.close()
             await process.wait()
 
-    async def _run(self, script: str) -> None:
+    async def _run_nft_script(self, script: str) -> None:
         if not script:
             return
         if self._process is None:
@@ -120,7 +120,7 @@ class NftablesProxier:
         if error:
             raise ProxierError(error.decode(errors="replace").partition("\n")[0])
 
-    async def _end_udp_flows(self, servers: Iterable[VirtualServer]) -> None:
+    async def _delete_stale_udp_flows(self, servers: Iterable[VirtualServer]) -> None:
         services: dict[Address, frozenset[Address]] = {}
         for server in servers:
             port, endpoints = server.port, frozenset(server.serving)
@@ -135,6 +135,6 @@ class NftablesProxier:
                     socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER
                 )
             # Use a thread, because busy nodes have many flows.
-            await asyncio.to_thread(end_udp_flows, self._netlink, version, services)
+            await asyncio.to_thread(delete_stale_udp_flows, self._netlink, version, services)
         except (OSError, RuntimeServiceError) as error:
             _LOG.warning("failed to delete stale UDP conntrack entries", error=str(error))

@@ -18,10 +18,10 @@ from kube.proxy.nftables.service_rules import (
     SERVICE_NODE_PORTS,
     Element,
     ServiceRules,
-    service_rules,
+    build_service_rules,
 )
 from kube.proxy.service_port import IPV6, ServicePortName
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from kube.proxy.virtual_server import VirtualServer
 
 STALE_SECONDS: Final = 1.0
@@ -34,12 +34,12 @@ class Ruleset:
     old table.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: ProxierSettings) -> None:
         self.settings = settings
-        self.table = _base(settings)
+        self.table = _build_base_table(settings)
         self.servers: dict[ServicePortName, VirtualServer] = {}
         self._rules: dict[ServicePortName, ServiceRules] = {}
-        self._claims: dict[Element, dict[ServicePortName, str]] = {}
+        self._requested_verdicts: dict[Element, dict[ServicePortName, str]] = {}
         """Maps each element to the verdicts that virtual servers request for it. The server whose name sorts
         first wins.
         """
@@ -56,7 +56,7 @@ class Ruleset:
         elements: dict[str, dict[str, str]] = {}
         for name, server in changes.items():
             old = self._rules.pop(name, _NONE)
-            new = _NONE if server is None else service_rules(name, server, self.settings)
+            new = _NONE if server is None else build_service_rules(name, server, self.settings)
             if server is None:
                 self.servers.pop(name, None)
             else:
@@ -70,7 +70,7 @@ class Ruleset:
                 del sets[each]
             sets |= new.sets
             for element in {**old.elements, **new.elements}:
-                verdict = self._claim(element, name, new.elements.get(element))
+                verdict = self._resolve_verdict(element, name, new.elements.get(element))
                 shared, key = element
                 if shared not in elements:
                     elements[shared] = dict(sets[shared].elements)
@@ -81,22 +81,22 @@ class Ruleset:
         sets |= {name: Set(sets[name].type, content) for name, content in elements.items()}
         self.table = Table(sets, chains)
 
-    def _claim(self, element: Element, name: ServicePortName, verdict: str | None) -> str | None:
+    def _resolve_verdict(self, element: Element, name: ServicePortName, verdict: str | None) -> str | None:
         """Records the verdict that this virtual server requests for an element (None withdraws it), and
         returns the winning verdict.
         """
-        claims = self._claims.setdefault(element, {})
+        claims = self._requested_verdicts.setdefault(element, {})
         if verdict is not None:
             claims[name] = verdict
         else:
             claims.pop(name, None)
         if claims:
             return claims[min(claims)]
-        del self._claims[element]
+        del self._requested_verdicts[element]
         return None
 
 
-def _base(settings: Settings) -> Table:
+def _build_base_table(settings: ProxierSettings) -> Table:
     ip, address = settings.ip, f"{settings.family.lower()}_addr"
     loopback = "::1" if settings.family == IPV6 else "127.0.0.0/8"
     ranges = settings.node_port_cidrs

@@ -15,7 +15,7 @@ from kube.apimachinery.netip import join_host_port
 from kube.cri.network.nftables import Chain, Set
 from kube.proxy.endpoints import Address
 from kube.proxy.service_port import ServicePortName
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from kube.proxy.virtual_server import VirtualServer
 
 CLUSTER_IPS: Final = "cluster-ips"
@@ -39,7 +39,7 @@ class ServiceRules(msgspec.Struct, frozen=True):
     """Maps each element to its verdict, which is empty for set elements."""
 
 
-class _Names(NamedTuple):
+class _ChainNames(NamedTuple):
     """The chain names of a virtual server."""
 
     service: str
@@ -48,21 +48,23 @@ class _Names(NamedTuple):
     firewall: str
 
 
-def service_rules(name: ServicePortName, server: VirtualServer, settings: Settings) -> ServiceRules:
+def build_service_rules(
+    name: ServicePortName, server: VirtualServer, settings: ProxierSettings
+) -> ServiceRules:
     port, protocol = server.port, server.port.protocol.lower()
     base = f"{name.namespace}/{name.service}/{protocol}/{name.port}"
-    names = _Names(*(f"{kind}-{base}" for kind in _Names._fields))
+    names = _ChainNames(*(f"{kind}-{base}" for kind in _ChainNames._fields))
     chains: dict[str, tuple[str, ...]] = {}
     sets: dict[str, Set] = {}
     for chain, endpoints in ((names.service, server.cluster), (names.local, server.local)):
         if endpoints and port.affinity_seconds:
             seconds = port.affinity_seconds
-            own = {_affinity_set(base, endpoint, seconds): endpoint for endpoint in endpoints}
+            own = {_affinity_set_name(base, endpoint, seconds): endpoint for endpoint in endpoints}
             clients = Set(f"{settings.family.lower()}_addr; flags dynamic,timeout; timeout {seconds}s")
             sets |= dict.fromkeys(own, clients)
-            chains[chain] = _with_affinity(own, protocol, settings.ip)
+            chains[chain] = _affinity_rules(own, protocol, settings.ip)
         elif endpoints:
-            chains[chain] = (_at_random(endpoints, protocol, settings.ip),)
+            chains[chain] = (_random_dnat_rule(endpoints, protocol, settings.ip),)
 
     internal = names.local if port.internal_local else names.service
     external = f"goto {names.external}" if server.has_endpoints else f"goto {REJECT}"
@@ -79,13 +81,13 @@ def service_rules(name: ServicePortName, server: VirtualServer, settings: Settin
         f"goto {REJECT}" if not server.has_endpoints else f"goto {internal}" if internal in chains else "drop"
     )
     if port.is_external and server.has_endpoints:
-        chains[names.external] = _external(names, server, settings)
+        chains[names.external] = _external_chain_rules(names, server, settings)
     if port.load_balancer_ips and port.source_ranges:
-        chains[names.firewall] = (_firewall(server, settings), external)
+        chains[names.firewall] = (_firewall_rule(server, settings), external)
     return ServiceRules({chain: Chain(rules) for chain, rules in chains.items()}, sets, elements)
 
 
-def _affinity_set(base: str, endpoint: Address, seconds: int) -> str:
+def _affinity_set_name(base: str, endpoint: Address, seconds: int) -> str:
     """Returns the name of the set of clients with affinity to an endpoint. Set names allow at most 255
     characters and no colons.
 
@@ -95,13 +97,13 @@ def _affinity_set(base: str, endpoint: Address, seconds: int) -> str:
     return f"for-{base}/{ip.replace(':', '.')}/{port}/{seconds}"
 
 
-def _at_random(endpoints: Sequence[Address], protocol: str, ip: str) -> str:
+def _random_dnat_rule(endpoints: Sequence[Address], protocol: str, ip: str) -> str:
     choices = ", ".join(f"{i} : {address} . {port}" for i, (address, port) in enumerate(endpoints))
     number = f"numgen random mod {len(endpoints)}"
     return f"meta l4proto {protocol} dnat {ip} addr . port to {number} map {{ {choices} }}"
 
 
-def _with_affinity(own: dict[str, Address], protocol: str, ip: str) -> tuple[str, ...]:
+def _affinity_rules(own: dict[str, Address], protocol: str, ip: str) -> tuple[str, ...]:
     """Builds session affinity rules. Known clients match first. For a new client, the first rule matches with
     probability 1/n, the next with 1/(n - 1), and so on.
 
@@ -113,10 +115,12 @@ def _with_affinity(own: dict[str, Address], protocol: str, ip: str) -> tuple[str
     }
     known = (f"{ip} saddr @{name} {rule}" for name, rule in lead.items())
     new = (f"numgen random mod {len(lead) - i} 0 {rule}" for i, rule in enumerate(lead.values()))
-    return (*known, *new, _at_random(tuple(own.values()), protocol, ip))
+    return (*known, *new, _random_dnat_rule(tuple(own.values()), protocol, ip))
 
 
-def _external(names: _Names, server: VirtualServer, settings: Settings) -> tuple[str, ...]:
+def _external_chain_rules(
+    names: _ChainNames, server: VirtualServer, settings: ProxierSettings
+) -> tuple[str, ...]:
     if not server.port.external_local:
         return (MARK, f"goto {names.service}")
     # Clients on this node may reach every endpoint, as if they had come through an external load balancer.
@@ -128,7 +132,7 @@ def _external(names: _Names, server: VirtualServer, settings: Settings) -> tuple
     )
 
 
-def _firewall(server: VirtualServer, settings: Settings) -> str:
+def _firewall_rule(server: VirtualServer, settings: ProxierSettings) -> str:
     """Builds the source range rule. If the node's IP is allowed, so are the load balancer IPs, because the
     node's connections can use them as their source.
     """

@@ -9,10 +9,10 @@ from kube.base.cache import LruCache
 from kube.proxy.endpoints import Address
 from kube.proxy.virtual_server import VirtualServer
 
-Listening = tuple[str, str, int]
+ListenAddress = tuple[str, str, int]
 """A protocol, an address and a port."""
 
-CLIENTS: Final = 65_536
+MAX_AFFINITY_CLIENTS: Final = 65_536
 """The maximum number of clients with session affinity per virtual server, as in nftables. The least recently
 seen client is evicted.
 """
@@ -28,7 +28,7 @@ class Frontend(NamedTuple):
         return not ranges or any(ip_address(client) in ip_network(each) for each in ranges)
 
 
-def frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict[Listening, Frontend]:
+def build_frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict[ListenAddress, Frontend]:
     """Returns the frontends of a virtual server. Addresses without endpoints are omitted, so the kernel
     refuses connections to them.
     """
@@ -47,15 +47,15 @@ def frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict[Liste
 class Balancer:
     """Chooses endpoints for the clients of one virtual server."""
 
-    def __init__(self, chance: random.Random, limit: int = CLIENTS) -> None:
+    def __init__(self, chance: random.Random, limit: int = MAX_AFFINITY_CLIENTS) -> None:
         self.affinity_seconds = 0
-        self._chance = chance
+        self._rng = chance
         self._clients: LruCache[str, tuple[Address, float]] = LruCache(limit, limit * _ADDRESS_BYTES)
         """Maps each client to its endpoint and the time it was last chosen."""
 
-    def choose(self, client: str, endpoints: Sequence[Address], now: float) -> tuple[Address, ...]:
+    def order_endpoints(self, client: str, endpoints: Sequence[Address], now: float) -> tuple[Address, ...]:
         """Returns all endpoints in the order in which to try them."""
-        order = self._chance.sample(endpoints, len(endpoints))
+        order = self._rng.sample(endpoints, len(endpoints))
         if not self.affinity_seconds:
             return tuple(order)
         known, since = self._clients.get(client, (None, now))

@@ -15,8 +15,8 @@ from kube.proxy.change_tracker import Changes
 from kube.proxy.endpoints import Address
 from kube.proxy.network import Network
 from kube.proxy.service_port import IPV6, ServicePortName
-from kube.proxy.settings import Settings
-from kube.proxy.userspace.balancer import Balancer, Frontend, Listening, frontends
+from kube.proxy.settings import ProxierSettings
+from kube.proxy.userspace.balancer import Balancer, Frontend, ListenAddress, build_frontends
 from kube.proxy.userspace.tcp import TcpListener
 from kube.proxy.userspace.udp import UdpListener
 from kube.proxy.virtual_server import VirtualServer
@@ -24,14 +24,14 @@ from kube.proxy.virtual_server import VirtualServer
 _LOG: Final = get_logger(__name__)
 
 
-class _Server:
+class _VirtualServerState:
     """A virtual server's listeners and load balancing state."""
 
     def __init__(self, chance: random.Random) -> None:
         self.virtual: VirtualServer | None = None
         self.balancer = Balancer(chance)
-        self.frontends: dict[Listening, Frontend] = {}
-        self.listeners: dict[Listening, TcpListener | UdpListener] = {}
+        self.frontends: dict[ListenAddress, Frontend] = {}
+        self.listeners: dict[ListenAddress, TcpListener | UdpListener] = {}
 
 
 class UserspaceProxier:
@@ -40,22 +40,22 @@ class UserspaceProxier:
     def __init__(self, network: Network, clock: Clock, chance: random.Random) -> None:
         self._network = network
         self._clock = clock
-        self._chance = chance
+        self._rng = chance
         self._tasks = TaskOwner(
             "userspace proxy", on_error=lambda _, error: _LOG.error("a connection failed", exc_info=error)
         )
-        self._servers: dict[ServicePortName, _Server] = {}
+        self._servers: dict[ServicePortName, _VirtualServerState] = {}
         self._local: dict[str, None] = {}
         """The Service CIDRs that have a local route on the node."""
         self._node_ports: tuple[Sequence[str] | None, Sequence[str]] = None, ()
         """The most recent node port CIDRs, and the node's addresses within them."""
 
-    async def sync(self, changes: Changes, settings: Settings, now: float) -> None:  # noqa: ARG002  # required by the interface
+    async def sync(self, changes: Changes, settings: ProxierSettings, now: float) -> None:  # noqa: ARG002  # required by the interface
         changed = dict(changes)
         for cidr in settings.service_cidrs:
             if cidr not in self._local:
                 self._local[cidr] = None
-                await self._route("replace", cidr)
+                await self._update_local_route("replace", cidr)
                 # Retry all servers, because binding addresses in this range may have failed before.
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
         cidrs, ips = self._node_ports
@@ -64,19 +64,19 @@ class UserspaceProxier:
             self._node_ports = settings.node_port_cidrs, await self._node_port_ips(settings)
             if self._node_ports[1] != ips:
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
-        new: list[tuple[_Server, Listening]] = []
+        new: list[tuple[_VirtualServerState, ListenAddress]] = []
         for name, virtual in changed.items():
-            server = self._servers.setdefault(name, _Server(self._chance))
+            server = self._servers.setdefault(name, _VirtualServerState(self._rng))
             if virtual is None:
                 del self._servers[name]
             server.virtual = virtual
-            server.frontends = {} if virtual is None else frontends(virtual, self._node_ports[1])
+            server.frontends = {} if virtual is None else build_frontends(virtual, self._node_ports[1])
             server.balancer.affinity_seconds = 0 if virtual is None else virtual.port.affinity_seconds
             for listening in [each for each in server.listeners if each not in server.frontends]:
                 server.listeners.pop(listening).close()
             for listener in server.listeners.values():
                 if isinstance(listener, UdpListener) and virtual is not None:
-                    listener.keep(virtual.serving)
+                    listener.close_stale_flows(virtual.serving)
             new += ((server, each) for each in server.frontends if each not in server.listeners)
         for server, listening in new:  # after closing the old listeners, which may have used the same address
             await self._listen(server, listening)
@@ -88,22 +88,25 @@ class UserspaceProxier:
         self._servers.clear()
         await self._tasks.aclose()
         while self._local:
-            await self._route("delete", self._local.popitem()[0])
+            await self._update_local_route("delete", self._local.popitem()[0])
 
-    async def _listen(self, server: _Server, listening: Listening) -> None:
+    async def _listen(self, server: _VirtualServerState, listening: ListenAddress) -> None:
         protocol, ip, port = listening
 
-        def choose(client: str) -> Iterable[Address]:
+        def choose_endpoints(client: str) -> Iterable[Address]:
             frontend = server.frontends.get(listening)
             if frontend is None or not frontend.accepts(client):
                 return ()
-            return server.balancer.choose(client, frontend.endpoints, self._clock.monotonic())
+            return server.balancer.order_endpoints(client, frontend.endpoints, self._clock.monotonic())
 
         listener: TcpListener | UdpListener
         if protocol == "TCP":
-            kind, listener = socket.SOCK_STREAM, TcpListener(self._network, choose, self._tasks)
+            kind, listener = socket.SOCK_STREAM, TcpListener(self._network, choose_endpoints, self._tasks)
         elif protocol == "UDP":
-            kind, listener = socket.SOCK_DGRAM, UdpListener(self._network, choose, self._tasks, self._clock)
+            kind, listener = (
+                socket.SOCK_DGRAM,
+                UdpListener(self._network, choose_endpoints, self._tasks, self._clock),
+            )
         else:
             _LOG.warning(
                 "the userspace proxy does not support this protocol", protocol=protocol, ip=ip, port=port
@@ -118,12 +121,12 @@ class UserspaceProxier:
         else:
             server.listeners[listening] = listener
 
-    async def _node_port_ips(self, settings: Settings) -> Sequence[str]:
+    async def _node_port_ips(self, settings: ProxierSettings) -> Sequence[str]:
         """The node's addresses at which node ports are open."""
         is_ipv6 = settings.family == IPV6
         if not settings.node_port_cidrs:
             return ("::",) if is_ipv6 else ("0.0.0.0",)
-        output, error = await self._ip("-json", "-6" if is_ipv6 else "-4", "address")
+        output, error = await self._run_ip_command("-json", "-6" if is_ipv6 else "-4", "address")
         if error:
             _LOG.warning("failed to list the addresses for node ports", error=error)
             return ()
@@ -131,13 +134,15 @@ class UserspaceProxier:
         ranges = [ip_network(cidr) for cidr in settings.node_port_cidrs]
         return [ip for ip in found if any(ip_address(ip) in each for each in ranges)]
 
-    async def _route(self, verb: str, cidr: str) -> None:
+    async def _update_local_route(self, verb: str, cidr: str) -> None:
         """Adds or deletes a local route for the CIDR, which lets programs listen on any address in it."""
-        _, error = await self._ip("-6" if ":" in cidr else "-4", "route", verb, "local", cidr, "dev", "lo")
+        _, error = await self._run_ip_command(
+            "-6" if ":" in cidr else "-4", "route", verb, "local", cidr, "dev", "lo"
+        )
         if error:
             _LOG.warning("failed to update the local route for ClusterIPs", cidr=cidr, error=error)
 
-    async def _ip(self, *command: str) -> tuple[bytes, str]:
+    async def _run_ip_command(self, *command: str) -> tuple[bytes, str]:
         """Runs the ``ip`` command and returns its stdout and stderr."""
         try:
             process = await self._network.spawn("ip", *command, stdin=DEVNULL, stdout=PIPE, stderr=PIPE)

@@ -9,12 +9,12 @@ from typing import Final
 from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import TaskOwner
 from kube.proxy.endpoints import Address
-from kube.proxy.network import Sockets
+from kube.proxy.network import SocketFactory
 
 CONNECT_SECONDS: Final = 2.0
-_PIECE: Final = 1 << 16
+_CHUNK_SIZE: Final = 1 << 16
 
-Choose = Callable[[str], Iterable[Address]]
+EndpointChooser = Callable[[str], Iterable[Address]]
 """Returns the endpoints to try for a client, or nothing if the client is rejected."""
 
 
@@ -23,7 +23,7 @@ class TcpListener:
     one side closes them.
     """
 
-    def __init__(self, network: Sockets, choose: Choose, tasks: TaskOwner) -> None:
+    def __init__(self, network: SocketFactory, choose: EndpointChooser, tasks: TaskOwner) -> None:
         self._network = network
         self._choose = choose
         self._tasks = tasks
@@ -43,10 +43,10 @@ class TcpListener:
         if self._tasks.closed:
             writer.close()
         else:  # close in a callback, because the task may be cancelled before it starts
-            task = self._tasks.start(self._serve(reader, writer), name="connection")
+            task = self._tasks.start(self._handle_connection(reader, writer), name="connection")
             task.add_done_callback(lambda _: writer.close())
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _handle_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         client = writer.get_extra_info("peername")
         if client is None:  # the client already reset the connection, as health checks and port scanners do
             return
@@ -55,7 +55,7 @@ class TcpListener:
                 streams = await self._connect(endpoint)
             except (OSError, TimeoutError):
                 continue
-            await self._join((reader, writer), streams)
+            await self._relay_streams((reader, writer), streams)
             return
         writer.transport.abort()  # the client sees a reset, as if nothing were listening
 
@@ -70,14 +70,14 @@ class TcpListener:
             made.close()
             raise
 
-    async def _join(
+    async def _relay_streams(
         self,
         client: tuple[asyncio.StreamReader, asyncio.StreamWriter],
         endpoint: tuple[asyncio.StreamReader, asyncio.StreamWriter],
     ) -> None:
-        back = self._tasks.start(_copy(endpoint[0], client[1]), name="answers")
+        back = self._tasks.start(_copy_stream(endpoint[0], client[1]), name="answers")
         try:
-            await _copy(client[0], endpoint[1])
+            await _copy_stream(client[0], endpoint[1])
             await back
         finally:
             back.cancel()
@@ -85,10 +85,10 @@ class TcpListener:
                 writer.close()
 
 
-async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Copies data until EOF, and forwards the EOF. On an error, aborts the writer's connection."""
     try:
-        while data := await reader.read(_PIECE):
+        while data := await reader.read(_CHUNK_SIZE):
             await write_and_drain(writer, data)
         write_eof(writer)
     except OSError:

@@ -8,12 +8,12 @@ from typing import Any, Final
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.proxy.endpoints import Address
-from kube.proxy.network import Sockets
-from kube.proxy.userspace.tcp import Choose
+from kube.proxy.network import SocketFactory
+from kube.proxy.userspace.tcp import EndpointChooser
 
 IDLE_SECONDS: Final = 30.0
-FLOWS: Final = 4096
-WAITING: Final = 16
+MAX_FLOWS: Final = 4096
+MAX_BUFFERED_PACKETS: Final = 16
 """How many packets of a client are buffered until its socket is open."""
 
 
@@ -41,15 +41,15 @@ class _Flow(asyncio.DatagramProtocol):
     def send(self, data: bytes) -> None:
         if self._transport is not None:
             self._transport.sendto(data)
-        elif len(self._waiting) < WAITING:
+        elif len(self._waiting) < MAX_BUFFERED_PACKETS:
             self._waiting.append(data)
 
     def datagram_received(self, data: bytes, _: Any) -> None:
-        self._listener.answer(data, self._client)
+        self._listener.send_to_client(data, self._client)
 
     def error_received(self, _: Exception) -> None:
         """Drops the flow when the endpoint rejects a packet, so that the next packet may go to another endpoint."""
-        self._listener.forget(self._client)
+        self._listener.close_flow(self._client)
 
     def close(self) -> None:
         self._is_closed = True
@@ -58,7 +58,9 @@ class _Flow(asyncio.DatagramProtocol):
 
 
 class UdpListener(asyncio.DatagramProtocol):
-    def __init__(self, network: Sockets, choose: Choose, tasks: TaskOwner, clock: Clock) -> None:
+    def __init__(
+        self, network: SocketFactory, choose: EndpointChooser, tasks: TaskOwner, clock: Clock
+    ) -> None:
         self._network = network
         self._choose = choose
         self._tasks = tasks
@@ -77,42 +79,42 @@ class UdpListener(asyncio.DatagramProtocol):
         now = self._clock.monotonic()
         flow = self._flows.pop(client, None)
         if flow is None:
-            self._end_idle(now)
+            self._close_idle_flows(now)
             endpoint = next(iter(self._choose(client[0])), None)
             if endpoint is None:
                 return
             flow = _Flow(self, client, endpoint)
-            self._tasks.start(self._open(flow), name="flow")
+            self._tasks.start(self._open_flow(flow), name="flow")
         self._flows[client] = flow
         flow.used = now
         flow.send(data)
 
-    def answer(self, data: bytes, client: Any) -> None:
+    def send_to_client(self, data: bytes, client: Any) -> None:
         if self._transport is not None:
             self._transport.sendto(data, client)
 
-    def forget(self, client: Any) -> None:
+    def close_flow(self, client: Any) -> None:
         if (flow := self._flows.pop(client, None)) is not None:
             flow.close()
 
-    def keep(self, endpoints: Iterable[Address]) -> None:
+    def close_stale_flows(self, endpoints: Iterable[Address]) -> None:
         """Closes every flow whose endpoint is not in ``endpoints``."""
         for client in [client for client, flow in self._flows.items() if flow.endpoint not in endpoints]:
-            self.forget(client)
+            self.close_flow(client)
 
     def close(self) -> None:
-        self.keep(())
+        self.close_stale_flows(())
         if self._transport is not None:
             self._transport.close()
 
-    def _end_idle(self, now: float) -> None:
+    def _close_idle_flows(self, now: float) -> None:
         while self._flows:
             client, flow = next(iter(self._flows.items()))
-            if len(self._flows) < FLOWS and now - flow.used < IDLE_SECONDS:
+            if len(self._flows) < MAX_FLOWS and now - flow.used < IDLE_SECONDS:
                 return
-            self.forget(client)
+            self.close_flow(client)
 
-    async def _open(self, flow: _Flow) -> None:
+    async def _open_flow(self, flow: _Flow) -> None:
         family = socket.AF_INET6 if ":" in flow.endpoint[0] else socket.AF_INET
         made = None
         try:

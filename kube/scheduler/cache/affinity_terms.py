@@ -50,7 +50,7 @@ class PodTerms(Struct, frozen=True):
         return chain(self.affinity, self.anti_affinity, self.preferred)
 
 
-def _parsed(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
+def _parse_term(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
     """Parses a term. A term with neither namespaces nor a namespace selector applies to its pod's namespace."""
     means_own = not term.namespaces and term.namespace_selector is None
     return Term(
@@ -63,7 +63,7 @@ def _parsed(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
     )
 
 
-def _split(
+def _parse_affinity(
     affinity: PodAffinity | PodAntiAffinity | None, namespace: str, sign: int, errors: list[str]
 ) -> tuple[tuple[Term, ...], tuple[Term, ...]]:
     """Returns the required and the preferred terms. A list with a malformed selector is skipped and recorded
@@ -72,9 +72,9 @@ def _split(
     if affinity is None:
         return (), ()
 
-    def parse(name: str, terms: Iterable[tuple[PodAffinityTerm, int]]) -> tuple[Term, ...]:
+    def parse_terms(name: str, terms: Iterable[tuple[PodAffinityTerm, int]]) -> tuple[Term, ...]:
         try:
-            return tuple(_parsed(term, namespace, weight) for term, weight in terms)
+            return tuple(_parse_term(term, namespace, weight) for term, weight in terms)
         except SelectorError as error:
             errors.append(f"{name}{'Anti' if sign < 0 else ''}AffinityTerms: {error}")
             return ()
@@ -82,12 +82,12 @@ def _split(
     required = affinity.required_during_scheduling_ignored_during_execution
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     return (
-        parse("required", [(each, 0) for each in required]),
-        parse("preferred", [(each.pod_affinity_term, sign * each.weight) for each in preferred]),
+        parse_terms("required", [(each, 0) for each in required]),
+        parse_terms("preferred", [(each.pod_affinity_term, sign * each.weight) for each in preferred]),
     )
 
 
-class Placed(Struct, frozen=True, eq=False):
+class AssignedTerm(Struct, frozen=True, eq=False):
     """An affinity term of assigned pods. ``rows`` maps each node row to the number of pods there that have the term."""
 
     name: tuple[Key, int]
@@ -109,14 +109,14 @@ class AffinityTerms:
         consecutively.
         """
         self._rows: dict[Key, dict[int, int]] = {}
-        self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], Placed]] = {}
+        self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], AssignedTerm]] = {}
         """The terms of assigned pods, indexed by one label that each term requires, or by None if it requires
         no label.
         """
         self._namespaces: Lister[Namespace] | None = None
         self._watch_namespaces = watch_namespaces
 
-    def of(self, pod: Pod) -> PodTerms | None:
+    def get_pod_terms(self, pod: Pod) -> PodTerms | None:
         """Returns the pod's parsed terms, or None if it has no terms."""
         affinity = pod.spec.affinity
         if affinity is None or (affinity.pod_affinity is None and affinity.pod_anti_affinity is None):
@@ -125,19 +125,19 @@ class AffinityTerms:
         last = self._last
         if last is not None and last[0] is affinity and last[1] == namespace:
             return last[2]
-        terms = self._find(affinity, namespace)
+        terms = self._get_or_parse_terms(affinity, namespace)
         self._last = affinity, namespace, terms
         return terms
 
-    def _find(self, affinity: Affinity, namespace: str) -> PodTerms:
+    def _get_or_parse_terms(self, affinity: Affinity, namespace: str) -> PodTerms:
         key = (namespace, msgspec.msgpack.encode((affinity.pod_affinity, affinity.pod_anti_affinity)))
         terms = self._parsed.get(key)
         if terms is not None:
             self._parsed.move_to_end(key)
             return terms
         errors: list[str] = []
-        required, preferred = _split(affinity.pod_affinity, namespace, 1, errors)
-        forbidden, disliked = _split(affinity.pod_anti_affinity, namespace, -1, errors)
+        required, preferred = _parse_affinity(affinity.pod_affinity, namespace, 1, errors)
+        forbidden, disliked = _parse_affinity(affinity.pod_anti_affinity, namespace, -1, errors)
         every = (*required, *forbidden, *preferred, *disliked)
         means_own = any(each.means_own_namespace for each in every)
         terms = PodTerms(
@@ -155,7 +155,7 @@ class AffinityTerms:
         """Changes whenever a namespace changes, provided that some term has a namespace selector."""
         return "" if self._namespaces is None else self._namespaces.resource_version
 
-    def reaches(self, term: Term, namespace: str) -> bool:
+    def matches_namespace(self, term: Term, namespace: str) -> bool:
         if namespace in term.namespaces:
             return True
         selector = term.namespace_selector
@@ -164,13 +164,13 @@ class AffinityTerms:
         found = self._namespaces.get("", namespace)
         return selector.matches({} if found is None else found.metadata.labels)
 
-    def selects(self, term: Term, pod: Pod) -> bool:
+    def matches_pod(self, term: Term, pod: Pod) -> bool:
         metadata = pod.metadata
-        return term.selector.matches(metadata.labels) and self.reaches(term, metadata.namespace)
+        return term.selector.matches(metadata.labels) and self.matches_namespace(term, metadata.namespace)
 
-    def select_all(self, terms: Iterable[Term], pod: Pod) -> bool:
+    def all_match_pod(self, terms: Iterable[Term], pod: Pod) -> bool:
         for term in terms:  # noqa: SIM110  # all() takes twice as long
-            if not self.selects(term, pod):
+            if not self.matches_pod(term, pod):
                 return False
         return True
 
@@ -181,14 +181,14 @@ class AffinityTerms:
         self._rows.clear()
         self.by_label.clear()
 
-    def count(self, row: int, pod: Pod, sign: int) -> None:
-        terms = self.of(pod)
+    def update_pod_count(self, row: int, pod: Pod, sign: int) -> None:
+        terms = self.get_pod_terms(pod)
         if terms is None:
             return
         rows = self._rows.get(terms.key)
         if rows is None:
             rows = self._rows[terms.key] = {}
-            for placed, label in _listed(terms, rows):
+            for placed, label in _index_entries(terms, rows):
                 self.by_label.setdefault(label, {})[placed.name] = placed
         number = rows.get(row, 0) + sign
         if number:
@@ -197,12 +197,12 @@ class AffinityTerms:
         del rows[row]
         if not rows:
             del self._rows[terms.key]
-            for placed, label in _listed(terms, rows):
+            for placed, label in _index_entries(terms, rows):
                 del self.by_label[label][placed.name]
                 if not self.by_label[label]:
                     del self.by_label[label]
 
-    def that_select(self, pod: Pod) -> list[Placed]:
+    def terms_matching_pod(self, pod: Pod) -> list[AssignedTerm]:
         by_label = self.by_label
         if not by_label:
             return []
@@ -211,21 +211,23 @@ class AffinityTerms:
             for label in (None, *pod.metadata.labels.items())
             if label in by_label
             for placed in by_label[label].values()
-            if self.selects(placed.term, pod)
+            if self.matches_pod(placed.term, pod)
         ]
 
-    def on(self, row: int) -> dict[Key, int]:
+    def counts_on_row(self, row: int) -> dict[Key, int]:
         """Returns the number of pods on a row for each set of terms. This scans all terms."""
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 
-def _listed(terms: PodTerms, rows: Mapping[int, int]) -> Iterator[tuple[Placed, tuple[str, str] | None]]:
+def _index_entries(
+    terms: PodTerms, rows: Mapping[int, int]
+) -> Iterator[tuple[AssignedTerm, tuple[str, str] | None]]:
     """Yields each term with every label under which it is indexed. A term whose selector matches nothing is skipped."""
     forbidding = range(len(terms.affinity), len(terms.affinity) + len(terms.anti_affinity))
     for number, term in enumerate(terms):
         if term.selector == NOTHING:
             continue
-        placed = Placed((terms.key, number), term, number in forbidding, rows)
+        placed = AssignedTerm((terms.key, number), term, number in forbidding, rows)
         needed = next((each for each in term.selector.requirements if each.operator in (IN, EQUALS)), None)
         if needed is None:
             yield placed, None

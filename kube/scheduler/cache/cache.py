@@ -15,8 +15,8 @@ from kube.api.types.core_v1 import Namespace, Node, Pod
 from kube.base.cache import size_of
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.affinity_terms import AffinityTerms
-from kube.scheduler.cache.columns import Columns
-from kube.scheduler.cache.pod_facts import FactsTable, PodFacts, node_speaks
+from kube.scheduler.cache.columns import NodeColumns
+from kube.scheduler.cache.pod_facts import PodFacts, PodFactsCache, status_resources_differ
 
 _MAX_LOGGED_BYTES: Final = 64 << 10
 """When a larger pod is removed, the change log is dropped so that it doesn't keep the pod in memory."""
@@ -33,10 +33,10 @@ class Cache:
     """The scheduler cache. Nodes and pods may be added in any order. If a call raises, its changes are undone."""
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]] = Lister) -> None:
-        self.columns = Columns(AffinityTerms(watch_namespaces))
-        self.facts = FactsTable()
+        self.columns = NodeColumns(AffinityTerms(watch_namespaces))
+        self.facts = PodFactsCache()
         self._pods: dict[str, AssignedPod] = {}
-        self._homeless: dict[str, dict[str, AssignedPod]] = {}
+        self._pods_without_node: dict[str, dict[str, AssignedPod]] = {}
         """Pods whose node is not in the cache."""
         self.priorities: dict[int, int] = {}
         """How many pods have each priority."""
@@ -49,7 +49,7 @@ class Cache:
         try:
             row = self.columns.put_node(node)
             if not known:
-                for assigned in self._homeless.pop(name, {}).values():
+                for assigned in self._pods_without_node.pop(name, {}).values():
                     self.columns.add_pod(row, assigned.pod, assigned.facts)
         except Exception:
             self._rebuild()
@@ -63,7 +63,7 @@ class Cache:
             for uid in tuple(self.columns.pods[row]):
                 assigned = self._pods[uid]
                 self.columns.remove_pod(row, assigned.pod, assigned.facts)
-                self._homeless.setdefault(name, {})[uid] = assigned
+                self._pods_without_node.setdefault(name, {})[uid] = assigned
             self.columns.remove_node(name)
         except Exception:
             self._rebuild(without=name)
@@ -82,14 +82,14 @@ class Cache:
         if row is not None and (topology := self.columns.topology[row]):
             metadata = pod.metadata
             pod = replace(pod, metadata=replace(metadata, labels={**metadata.labels, **topology}))
-        self._place(AssignedPod(pod, facts, node, assumed=True))
+        self._add_assigned_pod(AssignedPod(pod, facts, node, assumed=True))
 
     def forget(self, uid: str) -> bool:
         """Undoes an assumption. Returns False if the pod was already confirmed or removed."""
         assigned = self._pods.get(uid)
         if assigned is None or not assigned.assumed:
             return False
-        self._displace(uid)
+        self._remove_assigned_pod(uid)
         return True
 
     def put_pod(self, pod: Pod) -> bool:
@@ -99,9 +99,9 @@ class Cache:
         uid, node = pod.metadata.uid, pod.spec.node_name
         known = self._pods.get(uid)
         if known is None:
-            self._place(AssignedPod(pod, self.facts.of(pod), node, assumed=False))
+            self._add_assigned_pod(AssignedPod(pod, self.facts.get_facts(pod), node, assumed=False))
             return True
-        facts, was_assumed = self._facts_of_known(known, pod), known.assumed
+        facts, was_assumed = self._refresh_pod_facts(known, pod), known.assumed
         known.assumed = False
         if known.node == node and known.facts is facts:
             before, known.pod = known.pod, pod
@@ -109,11 +109,11 @@ class Cache:
             if row is not None:
                 self.columns.replace_pod(row, before, pod)
             return was_assumed
-        self._displace(uid)
-        self._place(AssignedPod(pod, facts, node, assumed=False))
+        self._remove_assigned_pod(uid)
+        self._add_assigned_pod(AssignedPod(pod, facts, node, assumed=False))
         return was_assumed
 
-    def _facts_of_known(self, known: AssignedPod, pod: Pod) -> PodFacts:
+    def _refresh_pod_facts(self, known: AssignedPod, pod: Pod) -> PodFacts:
         """Returns the cached facts, unless the pod's resource requests or host ports changed."""
         before, spec = known.pod, pod.spec
         if (
@@ -121,17 +121,17 @@ class Cache:
             and before.spec.init_containers is spec.init_containers
             and before.spec.resources is spec.resources
             and not pod.status.node_allocatable_resource_claim_statuses
-            and not node_speaks(pod)
-            and not node_speaks(before)
+            and not status_resources_differ(pod)
+            and not status_resources_differ(before)
         ):
             return known.facts
-        facts = self.facts.of(pod)
-        return known.facts if facts.counts_like(known.facts) else facts
+        facts = self.facts.get_facts(pod)
+        return known.facts if facts.has_same_node_usage(known.facts) else facts
 
     def remove_pod(self, uid: str) -> None:
         """Removes a deleted or terminated pod. Unknown pods are ignored."""
         if uid in self._pods:
-            self._displace(uid)
+            self._remove_assigned_pod(uid)
 
     def is_assumed(self, uid: str) -> bool:
         assigned = self._pods.get(uid)
@@ -146,11 +146,11 @@ class Cache:
     def __iter__(self) -> Iterator[AssignedPod]:
         return iter(self._pods.values())
 
-    def _place(self, assigned: AssignedPod) -> None:
+    def _add_assigned_pod(self, assigned: AssignedPod) -> None:
         uid = assigned.pod.metadata.uid
         row = self.columns.row_of.get(assigned.node)
         if row is None:
-            self._homeless.setdefault(assigned.node, {})[uid] = assigned
+            self._pods_without_node.setdefault(assigned.node, {})[uid] = assigned
         else:
             try:
                 self.columns.add_pod(row, assigned.pod, assigned.facts)
@@ -161,7 +161,7 @@ class Cache:
         priority = assigned.pod.spec.priority or 0
         self.priorities[priority] = self.priorities.get(priority, 0) + 1
 
-    def _displace(self, uid: str) -> None:
+    def _remove_assigned_pod(self, uid: str) -> None:
         assigned = self._pods.pop(uid)
         priority = assigned.pod.spec.priority or 0
         self.priorities[priority] -= 1
@@ -177,18 +177,18 @@ class Cache:
             if size_of(assigned.pod) > _MAX_LOGGED_BYTES:
                 self.columns.drop_log()
             return
-        homeless = self._homeless[assigned.node]
+        homeless = self._pods_without_node[assigned.node]
         del homeless[uid]
         if not homeless:
-            del self._homeless[assigned.node]
+            del self._pods_without_node[assigned.node]
 
     def _rebuild(self, without: str = "") -> None:
         """Rebuilds the columns from the known nodes and pods after a failed update."""
         nodes = [node for node in self.columns.nodes if node is not None and node.metadata.name != without]
         self.columns.clear()
-        self._homeless.clear()
+        self._pods_without_node.clear()
         self.priorities.clear()
         for node in nodes:
             self.columns.put_node(node)
         for assigned in self._pods.values():
-            self._place(assigned)
+            self._add_assigned_pod(assigned)

@@ -21,10 +21,10 @@ from kube.scheduler.cache import pod_volumes
 from kube.scheduler.cache.affinity_terms import AffinityTerms
 from kube.scheduler.cache.images import ImageStates
 from kube.scheduler.cache.labels import LabelColumns
-from kube.scheduler.cache.pod_facts import PodFacts, units
+from kube.scheduler.cache.pod_facts import PodFacts, to_scheduler_units
 from kube.scheduler.cache.pod_groups import PodGroups, is_same_group
 from kube.scheduler.cache.ports import PortColumns
-from kube.scheduler.cache.resource_columns import Cells, ResourceColumns, cells
+from kube.scheduler.cache.resource_columns import Cells, ResourceColumns, to_cell_view
 from kube.scheduler.cache.taints import TaintSets
 
 Ints = npt.NDArray[np.int64]
@@ -43,16 +43,16 @@ EXACT_LIMIT: Final = 1 << 45
 """Below this limit, an amount times 100 is exact as a float, and so is the rounded quotient of two such amounts."""
 
 
-def lowest_of(numbers: Ints) -> int:
+def array_min(numbers: Ints) -> int:
     """Returns the minimum of a short, non-empty array, five times as fast as ``min()``."""
     return numbers.item(numbers.argmin())
 
 
-def highest_of(numbers: Ints) -> int:
+def array_max(numbers: Ints) -> int:
     return numbers.item(numbers.argmax())
 
 
-class Columns:
+class NodeColumns:
     """The node state in columns. ``size`` is the number of rows, used or free, and ``count`` is the number of
     nodes.
 
@@ -97,14 +97,14 @@ class Columns:
     def clear(self) -> None:
         """Removes all nodes and pods, and invalidates cached results."""
         structure = self.structure
-        vars(self).update(vars(Columns(self.affinity)))
+        vars(self).update(vars(NodeColumns(self.affinity)))
         self.structure = structure + 1
         self.affinity.clear()
 
     # For readers that cache results
 
     @property
-    def position(self) -> int:
+    def log_position(self) -> int:
         return self._log_base + len(self.log)
 
     def changed_since(self, position: int) -> list[Change] | None:
@@ -114,10 +114,10 @@ class Columns:
 
     def drop_log(self) -> None:
         """Clears the log to release its pods. Readers that are behind will recompute everything."""
-        self._log_base, self.log = self.position, []
+        self._log_base, self.log = self.log_position, []
 
     @contextmanager
-    def undone(self) -> Iterator[None]:
+    def suppress_change_log(self) -> Iterator[None]:
         """Hides changes from the log, for changes that are reverted before the block ends. The block must not
         use anything that caches results, such as scores.
         """
@@ -135,10 +135,10 @@ class Columns:
         if not is_same_group(old, new):
             for pod, sign in ((old, -1), (new, 1)):
                 if self._groups is not None:
-                    self._groups.count(row, pod, sign)
-                self._changed(row, pod, sign)
+                    self._groups.update_pod_count(row, pod, sign)
+                self._log_change(row, pod, sign)
 
-    def _changed(self, row: int, pod: Pod | None = None, sign: int = 0) -> None:
+    def _log_change(self, row: int, pod: Pod | None = None, sign: int = 0) -> None:
         self.versions[row] += 1
         self.log.append((row, pod, sign))
         if len(self.log) > _LOG_LIMIT:
@@ -154,27 +154,27 @@ class Columns:
         row = self.row_of.get(name)
         old: Node | None = None
         if row is None:
-            row = self._take_row(name)
+            row = self._allocate_row(name)
             self.structure += 1
         else:
             old = self.nodes[row]
         if old is None or old.status.allocatable != node.status.allocatable:
             self._set_allocatable(row, () if old is None else old.status.allocatable, node.status.allocatable)
-            self._changed(row)
+            self._log_change(row)
         if (
             old is None
             or old.spec.taints != node.spec.taints
             or old.spec.unschedulable != node.spec.unschedulable
         ):
             self._set_unschedulable(row, node.spec.unschedulable)
-            self.taints.put(row, node.spec.taints)
+            self.taints.update_row(row, node.spec.taints)
             self.structure += 1
         if old is None or old.metadata.labels != node.metadata.labels:
-            self.labels.put(row, old.metadata.labels if old is not None else {}, node.metadata.labels)
+            self.labels.update_row(row, old.metadata.labels if old is not None else {}, node.metadata.labels)
             self.topology[row] = topology_labels(node)
             self.structure += 1
         if old is None or old.status.images != node.status.images:
-            self.images.put(row, old.status.images if old is not None else (), node.status.images)
+            self.images.update_row(row, old.status.images if old is not None else (), node.status.images)
             self.structure += 1
         self.nodes[row] = node
         return row
@@ -186,10 +186,10 @@ class Columns:
             return None
         node = self.nodes[row]
         assert node is not None
-        self.labels.put(row, node.metadata.labels, {})
-        self.images.put(row, node.status.images, ())
+        self.labels.update_row(row, node.metadata.labels, {})
+        self.images.update_row(row, node.status.images, ())
         self._set_unschedulable(row, False)
-        self.taints.put(row, ())
+        self.taints.update_row(row, ())
         self._set_allocatable(row, node.status.allocatable, {})
         self.resources.drop_unused(node.status.allocatable)
         self.nodes[row] = None
@@ -200,7 +200,7 @@ class Columns:
         self.structure += 1
         return row
 
-    def _take_row(self, name: str) -> int:
+    def _allocate_row(self, name: str) -> int:
         if self._free:
             row = self._free.pop()
         else:
@@ -223,17 +223,17 @@ class Columns:
         self.capacity *= 2
         grow = self.capacity // 2
 
-        def longer(column: Any) -> Any:
+        def extend_column(column: Any) -> Any:
             return np.concatenate([column, np.zeros(grow, column.dtype)])
 
         self.resources.grow(self.capacity)
-        self.non_zero_cpu = longer(self.non_zero_cpu)
-        self.non_zero_memory = longer(self.non_zero_memory)
-        self.pod_count = longer(self.pod_count)
-        self.allowed_pods = longer(self.allowed_pods)
-        self.valid = longer(self.valid)
-        self.unschedulable = longer(self.unschedulable)
-        self.taints.column = longer(self.taints.column)
+        self.non_zero_cpu = extend_column(self.non_zero_cpu)
+        self.non_zero_memory = extend_column(self.non_zero_memory)
+        self.pod_count = extend_column(self.pod_count)
+        self.allowed_pods = extend_column(self.allowed_pods)
+        self.valid = extend_column(self.valid)
+        self.unschedulable = extend_column(self.unschedulable)
+        self.taints.column = extend_column(self.taints.column)
         self.labels.grow(self.capacity)
         self.ports.grow(self.capacity)
 
@@ -242,7 +242,9 @@ class Columns:
         self.unschedulable[row] = value
 
     def _set_allocatable(self, row: int, before: Iterable[str], allocatable: Mapping[str, Any]) -> None:
-        amounts = {name: units(name, parse_quantity(quantity)) for name, quantity in allocatable.items()}
+        amounts = {
+            name: to_scheduler_units(name, parse_quantity(quantity)) for name, quantity in allocatable.items()
+        }
         if max(amounts.values(), default=0) >= EXACT_LIMIT:
             self.exact = False
         self.allowed_pods[row] = amounts.pop(PODS, 0)
@@ -251,7 +253,7 @@ class Columns:
 
     def resource(self, name: str) -> tuple[Ints, Ints]:
         """The columns with the allocatable and the requested amounts of a resource."""
-        if self.resources.make_common(name):
+        if self.resources.ensure_dense(name):
             self.structure += 1
         return self.resources.common[name]
 
@@ -261,9 +263,9 @@ class Columns:
         """
         found: list[Cells] = []
         for name in {*self.resources.common, *requested}:
-            found += self.resources.cells(name)
+            found += self.resources.cell_views(name)
         others = self.non_zero_cpu, self.non_zero_memory, self.pod_count, self.allowed_pods
-        return found + [cells(column) for column in others]
+        return found + [to_cell_view(column) for column in others]
 
     # Pods
 
@@ -274,7 +276,7 @@ class Columns:
             self._groups = PodGroups()
             for row, pods in enumerate(self.pods):
                 for pod in pods.values():
-                    self._groups.count(row, pod, 1)
+                    self._groups.update_pod_count(row, pod, 1)
         return self._groups
 
     @property
@@ -284,46 +286,46 @@ class Columns:
             self._volumes = pod_volumes.PodVolumes()
             for row, pods in enumerate(self.pods):
                 for pod in filter(uses_storage, pods.values()):
-                    self._volumes.count(row, pod, 1)
+                    self._volumes.update_pod_count(row, pod, 1)
         return self._volumes
 
     def add_pod(self, row: int, pod: Pod, facts: PodFacts) -> None:
-        self._count(row, pod, facts, 1)
+        self._update_pod_counts(row, pod, facts, 1)
         self.pods[row][pod.metadata.uid] = pod
 
     def remove_pod(self, row: int, pod: Pod, facts: PodFacts) -> None:
-        self._count(row, pod, facts, -1)
+        self._update_pod_counts(row, pod, facts, -1)
         del self.pods[row][pod.metadata.uid]
 
-    def _count(self, row: int, pod: Pod, facts: PodFacts, sign: int) -> None:
+    def _update_pod_counts(self, row: int, pod: Pod, facts: PodFacts, sign: int) -> None:
         for name, amount in facts.requests.items():
-            self.resources.request(name, row, sign * amount)
+            self.resources.add_requested(name, row, sign * amount)
         self.non_zero_cpu[row] += sign * facts.non_zero_milli_cpu
         self.non_zero_memory[row] += sign * facts.non_zero_memory
         self.pod_count[row] += sign
         if facts.host_ports:
-            self.ports.count(row, facts.host_ports, sign, self.capacity)
+            self.ports.update_port_counts(row, facts.host_ports, sign, self.capacity)
         if self._groups is not None:
-            self._groups.count(row, pod, sign)
+            self._groups.update_pod_count(row, pod, sign)
         if pod.spec.affinity is not None:
-            self.affinity.count(row, pod, sign)
+            self.affinity.update_pod_count(row, pod, sign)
         if self._volumes is not None and facts.uses_storage:
-            self._volumes.count(row, pod, sign)
-        self._changed(row, pod, sign)
+            self._volumes.update_pod_count(row, pod, sign)
+        self._log_change(row, pod, sign)
 
 
-class View:
+class RowView:
     """The rows that a plugin evaluates: either all rows, as a zero-copy slice, or an array of row numbers."""
 
     __slots__ = ("columns", "rows", "size")
 
-    def __init__(self, columns: Columns, rows: slice | Ints) -> None:
+    def __init__(self, columns: NodeColumns, rows: slice | Ints) -> None:
         self.columns = columns
         self.rows = rows
         self.size = columns.size if isinstance(rows, slice) else len(rows)
 
     @classmethod
-    def everything(cls, columns: Columns) -> "View":
+    def all_rows(cls, columns: NodeColumns) -> "RowView":
         return cls(columns, slice(0, columns.size))
 
     def row_numbers(self) -> list[int]:

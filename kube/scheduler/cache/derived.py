@@ -5,14 +5,14 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from kube.scheduler.cache.columns import Columns
+from kube.scheduler.cache.columns import NodeColumns
 
 Floats = npt.NDArray[np.float64]
 
-_ONE_BY_ONE: Final = 16
+_MAX_INCREMENTAL_ROWS: Final = 16
 
 
-class Usage:
+class FloatUsage:
     """The allocatable and the used amount of some resources.
 
     If a node has zero allocatable for a resource, its ``whole`` is 1 and ``lacking`` is true.
@@ -25,14 +25,14 @@ class Usage:
         self.lacking = False
 
     def refresh(
-        self, columns: Columns, sources: list[tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]]
+        self, columns: NodeColumns, sources: list[tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]]
     ) -> list[int] | None:
         """Updates the floats from ``sources``, which holds (allocatable, used) columns. Returns the changed
         rows, or None if all were recomputed.
         """
         changes = columns.changed_since(self._position) if self._structure == columns.structure else None
-        self._position, self._structure = columns.position, columns.structure
-        if changes is None or len(changes) > _ONE_BY_ONE:
+        self._position, self._structure = columns.log_position, columns.structure
+        if changes is None or len(changes) > _MAX_INCREMENTAL_ROWS:
             size = columns.size
             valid = columns.valid[:size]
             self.whole = [np.maximum(allocatable[:size], 1).astype(np.float64) for allocatable, _ in sources]

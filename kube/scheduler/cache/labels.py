@@ -38,17 +38,17 @@ class LabelColumns:
         self._by_key: dict[str, dict[int, str]] = {}
         self._capacity = 64
 
-    def put(self, row: int, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    def update_row(self, row: int, old: Mapping[str, str], new: Mapping[str, str]) -> None:
         for key in old:
             if key not in new:
                 del self._by_key[key][row]
-                self._set(key, row, None)
+                self._update_column(key, row, None)
         for key, value in new.items():
             if old.get(key) != value:
                 self._by_key.setdefault(key, {})[row] = value
-                self._set(key, row, value)
+                self._update_column(key, row, value)
 
-    def _set(self, key: str, row: int, value: str | None) -> None:
+    def _update_column(self, key: str, row: int, value: str | None) -> None:
         column = self._columns.get(key)
         if column is not None:
             column.put(row, value)
@@ -59,12 +59,12 @@ class LabelColumns:
             missing = capacity - len(column.codes)
             column.codes = np.concatenate([column.codes, np.zeros(missing, np.int64)])
 
-    def of(self, row: int) -> dict[str, str]:
+    def labels_on_row(self, row: int) -> dict[str, str]:
         """Returns a row's labels. This scans all keys of all nodes."""
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
-    def coded(self, row: int) -> dict[str, str | None]:
-        """Returns a row's labels as stored in the columns, for comparison with ``of``."""
+    def labels_from_columns(self, row: int) -> dict[str, str | None]:
+        """Returns a row's labels as stored in the columns, for comparison with ``labels_on_row``."""
         return {key: column.values[column.codes.item(row)] for key, column in self._columns.items()}
 
     def column(self, key: str) -> LabelColumn:

@@ -4,17 +4,17 @@ import numpy as np
 
 from kube.api.helpers.node_affinity import NAME_FIELD, OPERATORS
 from kube.api.types.core_v1 import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
-from kube.scheduler.cache.columns import Bools, Columns
+from kube.scheduler.cache.columns import Bools, NodeColumns
 
 
-def match_selector(selector: NodeSelector, columns: Columns) -> Bools:
+def match_selector(selector: NodeSelector, columns: NodeColumns) -> Bools:
     matched = np.zeros(columns.size, np.bool_)
     for term in selector.node_selector_terms:
         matched |= match_term(term, columns)
     return matched
 
 
-def match_term(term: NodeSelectorTerm, columns: Columns) -> Bools:
+def match_term(term: NodeSelectorTerm, columns: NodeColumns) -> Bools:
     """Returns a mask of the rows that a term matches. An empty term matches no rows."""
     matched = np.full(columns.size, bool(term.match_expressions or term.match_fields))
     for requirement in term.match_expressions:
@@ -27,7 +27,7 @@ def match_term(term: NodeSelectorTerm, columns: Columns) -> Bools:
     return matched
 
 
-def _match_field(requirement: NodeSelectorRequirement, columns: Columns) -> Bools:
+def _match_field(requirement: NodeSelectorRequirement, columns: NodeColumns) -> Bools:
     named = np.zeros(columns.size, np.bool_)
     if requirement.key != NAME_FIELD:
         return named

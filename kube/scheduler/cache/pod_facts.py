@@ -33,7 +33,7 @@ HostPort = tuple[str, str, int]
 """A host port as (IP, protocol, port)."""
 
 
-def units(name: str, nano: int) -> int:
+def to_scheduler_units(name: str, nano: int) -> int:
     """Converts nano-units to the scheduler's unit for the resource, rounding up and clamping to the range 0
     to MAX_AMOUNT.
     """
@@ -53,13 +53,13 @@ class PodFacts:
         spec = pod.spec
         requests = pod_requests(pod, use_status=use_status)
         self.requests: Mapping[str, int] = {
-            name: amount for name, nano in requests.items() if (amount := units(name, nano))
+            name: amount for name, nano in requests.items() if (amount := to_scheduler_units(name, nano))
         }
         filled = requests
-        if use_status or not all(map(_requests_both, (*spec.init_containers, *spec.containers))):
+        if use_status or not all(map(_requests_cpu_and_memory, (*spec.init_containers, *spec.containers))):
             filled = pod_requests(pod, use_status=use_status, non_missing=_NON_MISSING)
-        self.non_zero_milli_cpu = units(CPU, filled.get(CPU, 0))
-        self.non_zero_memory = units(MEMORY, filled.get(MEMORY, 0))
+        self.non_zero_milli_cpu = to_scheduler_units(CPU, filled.get(CPU, 0))
+        self.non_zero_memory = to_scheduler_units(MEMORY, filled.get(MEMORY, 0))
         self.host_ports: tuple[HostPort, ...] = tuple(
             dict.fromkeys(
                 (port.host_ip or ANY_IP, port.protocol or "TCP", port.host_port) for port in host_ports(spec)
@@ -73,10 +73,10 @@ class PodFacts:
         if affinity is not None:
             self.affinity = affinity.required_during_scheduling_ignored_during_execution
             self.preferred = affinity.preferred_during_scheduling_ignored_during_execution
-        self.images = tuple(normalized_image_name(image) for image in _images(spec))
+        self.images = tuple(normalized_image_name(image) for image in _pod_images(spec))
         self.uses_storage = uses_storage(pod)
 
-    def counts_like(self, other: "PodFacts") -> bool:
+    def has_same_node_usage(self, other: "PodFacts") -> bool:
         """Returns whether both pods use the same node resources and host ports."""
         return (
             self.requests == other.requests
@@ -86,11 +86,11 @@ class PodFacts:
         )
 
 
-def _requests_both(container: Container) -> bool:
+def _requests_cpu_and_memory(container: Container) -> bool:
     return CPU in container.resources.requests and MEMORY in container.resources.requests
 
 
-def _images(spec: PodSpec) -> Iterable[str]:
+def _pod_images(spec: PodSpec) -> Iterable[str]:
     for container in spec.init_containers:
         yield container.image
     for container in spec.containers:
@@ -100,7 +100,7 @@ def _images(spec: PodSpec) -> Iterable[str]:
             yield volume.image.reference
 
 
-class FactsTable:
+class PodFactsCache:
     """An LRU cache that gives pods with the same signature the same ``PodFacts`` object."""
 
     def __init__(self) -> None:
@@ -110,16 +110,16 @@ class FactsTable:
         consecutively.
         """
 
-    def of(self, pod: Pod) -> PodFacts:
+    def get_facts(self, pod: Pod) -> PodFacts:
         """Returns a pod's facts. For a pod that is being resized, they include the resources that its node
         reports (KEP-1287).
         """
-        if node_speaks(pod):
+        if status_resources_differ(pod):
             return PodFacts(pod, use_status=True)
         claims = pod.status.node_allocatable_resource_claim_statuses
         if self._last is not None and self._last[0] is pod.spec and not claims:
             return self._last[1]
-        key = signature(pod)
+        key = pod_signature(pod)
         facts = self._known.get(key)
         if facts is None:
             facts = self._known[key] = PodFacts(pod)
@@ -130,7 +130,7 @@ class FactsTable:
         return facts
 
 
-def node_speaks(pod: Pod) -> bool:
+def status_resources_differ(pod: Pod) -> bool:
     """Returns whether the resources in the pod's status differ from its spec, because a resize is in progress."""
     status = pod.status
     if not status.container_statuses:
@@ -145,7 +145,7 @@ def node_speaks(pod: Pod) -> bool:
     return False
 
 
-def signature(pod: Pod) -> Any:
+def pod_signature(pod: Pod) -> Any:
     """Returns a hashable key that is equal for pods with equal facts."""
     spec = pod.spec
     rest: Any = None
@@ -161,8 +161,8 @@ def signature(pod: Pod) -> Any:
         )
     claims: Any = pod.status.node_allocatable_resource_claim_statuses
     return (
-        tuple(_of_container(container) for container in spec.containers),
-        tuple((_of_container(c), c.restart_policy) for c in spec.init_containers)
+        tuple(_container_signature(container) for container in spec.containers),
+        tuple((_container_signature(c), c.restart_policy) for c in spec.init_containers)
         if spec.init_containers
         else (),
         tuple(spec.node_selector.items()),
@@ -172,7 +172,7 @@ def signature(pod: Pod) -> Any:
     )
 
 
-def _of_container(container: Container) -> Any:
+def _container_signature(container: Container) -> Any:
     ports = container.ports
     return (
         container.image,

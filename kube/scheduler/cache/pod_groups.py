@@ -28,7 +28,7 @@ def is_same_group(old: Pod, new: Pod) -> bool:
     return before.labels == after.labels and before.deletion_timestamp == after.deletion_timestamp
 
 
-def _key_of(pod: Pod) -> Any:
+def _group_key(pod: Pod) -> Any:
     return frozenset(pod.metadata.labels.items()), pod.metadata.deletion_timestamp is None
 
 
@@ -36,8 +36,8 @@ class PodGroups:
     def __init__(self) -> None:
         self.namespaces: dict[str, dict[Any, PodGroup]] = {}
 
-    def count(self, row: int, pod: Pod, sign: int) -> None:
-        namespace, key = pod.metadata.namespace, _key_of(pod)
+    def update_pod_count(self, row: int, pod: Pod, sign: int) -> None:
+        namespace, key = pod.metadata.namespace, _group_key(pod)
         groups = self.namespaces.setdefault(namespace, {})
         group = groups.get(key)
         if group is None:
@@ -56,7 +56,9 @@ class PodGroups:
         for groups in self.namespaces.values():
             yield from groups.values()
 
-    def matching(self, namespace: str, matches: Callable[[Pod], bool]) -> Iterator[Mapping[int, int]]:
+    def matching_row_counts(
+        self, namespace: str, matches: Callable[[Pod], bool]
+    ) -> Iterator[Mapping[int, int]]:
         """Yields the per-row pod counts of each matching group."""
         for group in self.namespaces.get(namespace, {}).values():
             if matches(group.pod):
@@ -65,15 +67,15 @@ class PodGroups:
     def count_pods(self, namespace: str, matches: Callable[[Pod], bool], size: int) -> npt.NDArray[np.int64]:
         """The number of matching pods on each of the first ``size`` rows."""
         counts = np.zeros(size, np.int64)
-        for rows in self.matching(namespace, matches):
+        for rows in self.matching_row_counts(namespace, matches):
             number = len(rows)
             counts[np.fromiter(rows, np.int64, number)] += np.fromiter(rows.values(), np.int64, number)
         return counts
 
-    def of(self, row: int) -> dict[Any, int]:
+    def counts_on_row(self, row: int) -> dict[Any, int]:
         """Returns each group's pod count on a row. This scans all groups."""
         return {
-            (group.pod.metadata.namespace, _key_of(group.pod)): group.rows[row]
+            (group.pod.metadata.namespace, _group_key(group.pod)): group.rows[row]
             for group in self
             if row in group.rows
         }

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from kube.api.helpers.volumes import claim_keys
+from kube.api.helpers.volumes import pod_pvc_keys
 from kube.api.types.core_v1 import Pod
 
 _NOWHERE: Final[dict[int, int]] = {}
@@ -17,7 +17,7 @@ class PodVolumes:
         """Maps each PVC to the number of pods that use it on each row."""
         self._followers: list[set[int]] = []
 
-    def count(self, row: int, pod: Pod, sign: int) -> None:
+    def update_pod_count(self, row: int, pod: Pod, sign: int) -> None:
         if sign > 0:
             self.pods.setdefault(row, {})[pod.metadata.uid] = pod
         else:
@@ -25,7 +25,7 @@ class PodVolumes:
             del pods[pod.metadata.uid]
             if not pods:
                 del self.pods[row]
-        for key in claim_keys(pod):
+        for key in pod_pvc_keys(pod):
             rows = self._users.setdefault(key, {})
             rows[row] = rows.get(row, 0) + sign
             if not rows[row]:
@@ -35,10 +35,10 @@ class PodVolumes:
         for changed in self._followers:
             changed.add(row)
 
-    def rows_of(self, claim: str) -> Iterable[int]:
+    def rows_using_pvc(self, claim: str) -> Iterable[int]:
         return self._users.get(claim, _NOWHERE)
 
-    def follow(self) -> set[int]:
+    def track_changed_rows(self) -> set[int]:
         """Returns a set to which every changed row will be added. It initially holds all rows that have pods
         with storage.
         """

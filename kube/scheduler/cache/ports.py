@@ -23,7 +23,7 @@ class PortColumns:
         self._columns: dict[HostPort, Counts] = {}
         self._totals: dict[HostPort, int] = {}
 
-    def count(self, row: int, ports: Iterable[HostPort], sign: int, capacity: int) -> None:
+    def update_port_counts(self, row: int, ports: Iterable[HostPort], sign: int, capacity: int) -> None:
         for ip, protocol, number in ports:
             for key in ((ip, protocol, number), (_ALL, protocol, number)):
                 column = self._columns.get(key)
@@ -39,14 +39,14 @@ class PortColumns:
         for key, column in self._columns.items():
             self._columns[key] = np.concatenate([column, np.zeros(capacity - len(column), np.int64)])
 
-    def of(self, row: int) -> dict[HostPort, int]:
+    def counts_on_row(self, row: int) -> dict[HostPort, int]:
         """The number of pods that use each port on a row."""
         return {port: count for port, column in self._columns.items() if (count := column.item(row))}
 
     def totals(self) -> dict[HostPort, int]:
         return dict(self._totals)
 
-    def conflicting(self, port: HostPort) -> list[Counts]:
+    def conflicting_columns(self, port: HostPort) -> list[Counts]:
         """Returns the columns that conflict with a port. The port is in use on any row where one of them is nonzero."""
         ip, protocol, number = port
         keys = ((_ALL, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))

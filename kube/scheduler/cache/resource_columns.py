@@ -15,7 +15,7 @@ from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 Ints = npt.NDArray[np.int64]
 
 FIRST_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
-_MANY: Final = 1 / 16
+_DENSE_FRACTION: Final = 1 / 16
 """The fraction of rows above which a dense column takes less memory than a dictionary."""
 
 
@@ -25,12 +25,12 @@ class Cells(Protocol):
     def __getitem__(self, row: int, /) -> int: ...
 
 
-class _Few(dict[int, int]):
+class _SparseColumn(dict[int, int]):
     def __missing__(self, row: int) -> int:
         return 0
 
 
-def cells(column: Ints) -> memoryview:
+def to_cell_view(column: Ints) -> memoryview:
     """Returns a view of the column that reads single values more than twice as fast as the array."""
     return memoryview(column)  # type: ignore[arg-type]  # numpy's arrays have the buffer protocol
 
@@ -43,7 +43,7 @@ class ResourceColumns:
         self.common: dict[str, tuple[Ints, Ints]] = {
             name: (np.zeros(capacity, np.int64), np.zeros(capacity, np.int64)) for name in FIRST_RESOURCES
         }
-        self._rare: dict[str, tuple[_Few, _Few]] = {}
+        self._rare: dict[str, tuple[_SparseColumn, _SparseColumn]] = {}
 
     def grow(self, capacity: int) -> None:
         more = np.zeros(capacity - self._capacity, np.int64)
@@ -60,44 +60,46 @@ class ResourceColumns:
         """
         for name in before:
             if name not in amounts:
-                self._set(name, row, 0)
+                self._set_allocatable_amount(name, row, 0)
         for name, amount in amounts.items():
-            self._set(name, row, amount)
-        return [name for name in amounts if len(self._rare.get(name, ((),))[0]) > self._capacity * _MANY]
+            self._set_allocatable_amount(name, row, amount)
+        return [
+            name for name in amounts if len(self._rare.get(name, ((),))[0]) > self._capacity * _DENSE_FRACTION
+        ]
 
-    def _set(self, name: str, row: int, amount: int) -> None:
+    def _set_allocatable_amount(self, name: str, row: int, amount: int) -> None:
         pair = self.common.get(name)
         if pair is not None:
             pair[0][row] = amount
         elif amount:
-            self._few(name)[0][row] = amount
+            self._sparse_columns(name)[0][row] = amount
         else:
-            self._few(name)[0].pop(row, None)
+            self._sparse_columns(name)[0].pop(row, None)
 
-    def request(self, name: str, row: int, amount: int) -> None:
+    def add_requested(self, name: str, row: int, amount: int) -> None:
         """Adds to a row's requested amount. ``amount`` is negative when a pod is removed."""
         pair = self.common.get(name)
         if pair is not None:
             pair[1][row] += amount
             return
-        requested = self._few(name)[1]
+        requested = self._sparse_columns(name)[1]
         requested[row] += amount
         if not requested[row]:
             del requested[row]
 
-    def _few(self, name: str) -> tuple[_Few, _Few]:
+    def _sparse_columns(self, name: str) -> tuple[_SparseColumn, _SparseColumn]:
         pair = self._rare.get(name)
         if pair is None:
-            pair = self._rare[name] = _Few(), _Few()
+            pair = self._rare[name] = _SparseColumn(), _SparseColumn()
         return pair
 
-    def make_common(self, name: str) -> bool:
+    def ensure_dense(self, name: str) -> bool:
         """Converts a resource to dense columns, and returns whether it was sparse before. If so, its
         ``cells`` become stale.
         """
         if name in self.common:
             return False
-        self.common[name] = self.of_rows(name, slice(0, self._capacity))
+        self.common[name] = self.amounts_for_rows(name, slice(0, self._capacity))
         self._rare.pop(name, None)
         return True
 
@@ -108,21 +110,21 @@ class ResourceColumns:
             if pair is not None and not any(pair):
                 del self._rare[name]
 
-    def cells(self, name: str) -> tuple[Cells, Cells]:
+    def cell_views(self, name: str) -> tuple[Cells, Cells]:
         """Returns live views of the allocatable and requested amounts. They stay valid until rows are added,
         or the resource becomes common or is dropped.
         """
         pair = self.common.get(name)
-        return self._few(name) if pair is None else (cells(pair[0]), cells(pair[1]))
+        return self._sparse_columns(name) if pair is None else (to_cell_view(pair[0]), to_cell_view(pair[1]))
 
-    def of_rows(self, name: str, rows: slice | Ints) -> tuple[Ints, Ints]:
+    def amounts_for_rows(self, name: str, rows: slice | Ints) -> tuple[Ints, Ints]:
         pair = self.common.get(name)
         if pair is not None:
             return pair[0][rows], pair[1][rows]
-        allocatable, requested = self._rare.get(name, (_Few(), _Few()))
-        return self._column(allocatable)[rows], self._column(requested)[rows]
+        allocatable, requested = self._rare.get(name, (_SparseColumn(), _SparseColumn()))
+        return self._to_dense_column(allocatable)[rows], self._to_dense_column(requested)[rows]
 
-    def _column(self, few: Mapping[int, int]) -> Ints:
+    def _to_dense_column(self, few: Mapping[int, int]) -> Ints:
         column = np.zeros(self._capacity, np.int64)
         for row, amount in few.items():
             column[row] = amount

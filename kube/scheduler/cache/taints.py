@@ -16,10 +16,10 @@ class TaintSets:
         self._users = 0
 
     @property
-    def none(self) -> bool:
+    def is_empty(self) -> bool:
         return self._users == 0
 
-    def put(self, row: int, taints: tuple[Taint, ...]) -> None:
+    def update_row(self, row: int, taints: tuple[Taint, ...]) -> None:
         key = tuple((taint.key, taint.value, taint.effect) for taint in taints)
         code = self._codes.get(key)
         if code is None:

@@ -11,12 +11,12 @@ from msgspec import Struct, json
 from msgspec.structs import fields, replace
 
 from kube.api.validation_base.field import Field
-from kube.apimachinery.config_files import ConfigFile, ConfigurationError, hint, path
+from kube.apimachinery.config_files import ConfigFile, ConfigurationError, parse_path, suggest_name
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import duration_seconds
 from kube.base.callbacks import require_sync
 from kube.client.leaderelection.candidate import ElectionConfig
-from kube.scheduler.config.plugin_args import FORMS
+from kube.scheduler.config.plugin_args import ARGS_SCHEMAS
 from kube.scheduler.config.types import (
     KIND,
     VERSION,
@@ -28,7 +28,7 @@ from kube.scheduler.config.types import (
 )
 from kube.scheduler.config.validation import validate
 from kube.scheduler.extenders import Extender
-from kube.scheduler.framework.extension_points import METHODS, PointPlugins
+from kube.scheduler.framework.extension_points import METHODS, ExtensionPointConfig
 from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, DEFAULT_SCHEDULER_NAME, Profile
 from kube.scheduler.plugins.registry import IN_TREE
@@ -57,7 +57,7 @@ class SchedulerConfiguration(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     """Warnings about settings that are valid but have no effect. The caller displays them."""
 
-    def document(self) -> bytes:
+    def to_configz_json(self) -> bytes:
         """Returns the JSON that kube-scheduler serves at ``/configz``, without the extenders' TLS keys."""
         extenders = [
             each
@@ -67,7 +67,7 @@ class SchedulerConfiguration(Struct, frozen=True):
         ]
         return json.encode({"componentconfig": replace(self.written, extenders=tuple(extenders))})
 
-    def options(self) -> dict[str, Any]:
+    def to_actor_kwargs(self) -> dict[str, Any]:
         """Returns the keyword arguments for ``SchedulerActor``."""
         return {
             "profiles": self.profiles,
@@ -77,7 +77,7 @@ class SchedulerConfiguration(Struct, frozen=True):
         }
 
 
-def load(
+def load_scheduler_config(
     source: bytes | Mapping[str, Any] | None, plugins: Mapping[str, PluginFactory] = EMPTY_MAP, name: str = ""
 ) -> SchedulerConfiguration:
     """Loads a scheduler configuration. Raises ConfigurationError, which lists the errors and refers to the
@@ -86,7 +86,7 @@ def load(
     ``plugins`` are out-of-tree plugins that profiles may enable. Without a source, the default profile
     enables all of them.
     """
-    registry = {**IN_TREE, **{each: _factory(plugin) for each, plugin in plugins.items()}}
+    registry = {**IN_TREE, **{each: _to_plugin_factory(plugin) for each, plugin in plugins.items()}}
     if taken := next((each for each in plugins if each in IN_TREE), None):
         raise ConfigurationError(f"a plugin named {taken} already exists")
     if source is None:
@@ -107,30 +107,30 @@ def load(
         if resource.ignored_by_scheduler
     )
     made = tuple(
-        _profile(profile, file, at, ignored, written.percentage_of_nodes_to_score)
-        for at, profile in field.child("profiles").each(written.profiles)
+        _convert_profile(profile, file, at, ignored, written.percentage_of_nodes_to_score)
+        for at, profile in field.child("profiles").iter_items(written.profiles)
     )
-    file.check(field.errors)
+    file.raise_for_errors(field.errors)
     try:
         Scheduler(
             random.Random(0), profiles=made, registry=registry
         )  # the plugins check the remaining rules themselves
     except ValueError as error:
-        raise file.fault(("profiles",), f"initializing profiles: {error}") from None
+        raise file.error_at(("profiles",), f"initializing profiles: {error}") from None
     return SchedulerConfiguration(
         profiles=made,
         extenders=written.extenders,
         backoff=(float(written.pod_initial_backoff_seconds), float(written.pod_max_backoff_seconds)),
-        leader_election=_election(written.leader_election, file),
+        leader_election=_convert_leader_election(written.leader_election, file),
         lease=(written.leader_election.resource_name, written.leader_election.resource_namespace),
         kubeconfig=written.client_connection.kubeconfig,
         registry=registry,
         written=written,
-        warnings=tuple(_unknown_plugins(written, file, [*registry])),
+        warnings=tuple(_unknown_plugin_warnings(written, file, [*registry])),
     )
 
 
-def _unknown_plugins(
+def _unknown_plugin_warnings(
     written: KubeSchedulerConfiguration, file: ConfigFile, known: list[str]
 ) -> Iterator[str]:
     """Yields a warning for each unknown plugin that is configured or disabled, which kube-scheduler accepts
@@ -143,11 +143,11 @@ def _unknown_plugins(
         for steps, entries in lists.items():
             for index, each in enumerate(entries):
                 if each.name not in (*known, "*"):
-                    why = f"there is no plugin {each.name}, so this has no effect: {hint(each.name, known, 'plugins')}"
-                    yield str(file.fault(("profiles", number, *steps, index, "name"), why))
+                    why = f"there is no plugin {each.name}, so this has no effect: {suggest_name(each.name, known, 'plugins')}"
+                    yield str(file.error_at(("profiles", number, *steps, index, "name"), why))
 
 
-def _factory(plugin: PluginFactory) -> PluginFactory:
+def _to_plugin_factory(plugin: PluginFactory) -> PluginFactory:
     """Returns a factory for the plugin. A class without its own constructor is called without arguments or a handle."""
     require_sync("the factory of a scheduler plugin", plugin)
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):
@@ -156,7 +156,7 @@ def _factory(plugin: PluginFactory) -> PluginFactory:
     return plugin
 
 
-def _profile(
+def _convert_profile(
     written: SchedulerProfile,
     file: ConfigFile,
     field: Field,
@@ -166,8 +166,8 @@ def _profile(
     """Converts a profile. Errors are reported to ``field``, and the result is usable only if there are no errors."""
     args: dict[str, Any] = {}
     timeouts: dict[str, float] = {}
-    for at, each in field.child("pluginConfig").each(written.plugin_config):
-        form = FORMS.get(each.name)
+    for at, each in field.child("pluginConfig").iter_items(written.plugin_config):
+        form = ARGS_SCHEMAS.get(each.name)
         if form is None:
             args[each.name] = each.args
             continue
@@ -177,16 +177,18 @@ def _profile(
             if hasattr(found, "timeout"):
                 timeouts[each.name] = found.timeout()
     if ignored_resources:
-        fit = args.get(_FIT) or FORMS[_FIT]().args()
+        fit = args.get(_FIT) or ARGS_SCHEMAS[_FIT]().args()
         args[_FIT] = replace(fit, ignored_resources=ignored_resources)
     own = written.percentage_of_nodes_to_score
     sets = {point: getattr(written.plugins, attribute) for point, attribute in _ATTRIBUTES.items()}
     return Profile(
         scheduler_name=written.scheduler_name,
-        plugins=_merge(written.plugins.multi_point),
+        plugins=_merge_default_plugins(written.plugins.multi_point),
         args=args,
         points={
-            point: PointPlugins(_weights(each), frozenset(plugin.name for plugin in each.disabled))
+            point: ExtensionPointConfig(
+                _enabled_plugin_weights(each), frozenset(plugin.name for plugin in each.disabled)
+            )
             for point, each in sets.items()
             if each != PluginSet()
         },
@@ -203,27 +205,27 @@ def _decode_args(name: str, args: dict[str, Any], form: type[Any], file: ConfigF
     if (args.get("kind") or kind) != kind:
         field.child("kind").invalid(args["kind"], f"args for plugin {name} were not of type {kind}")
         return None
-    found = file.decode_part(own, path(str(field)), form)
+    found = file.decode_part(own, parse_path(str(field)), form)
     found.validate(field)
     return found if len(field.errors) == before else None
 
 
-def _merge(chosen: PluginSet) -> dict[str, int]:
+def _merge_default_plugins(chosen: PluginSet) -> dict[str, int]:
     """Merges multiPoint plugins with the defaults. Default plugins keep their order, minus those disabled and
     with weights overridden; additional plugins follow.
     """
     disabled = {plugin.name for plugin in chosen.disabled}
-    enabled = _weights(chosen)
+    enabled = _enabled_plugin_weights(chosen)
     kept = {} if "*" in disabled else DEFAULT_PLUGINS
     merged = {name: enabled.get(name, weight) for name, weight in kept.items() if name not in disabled}
     return merged | enabled
 
 
-def _weights(chosen: PluginSet) -> dict[str, int]:
+def _enabled_plugin_weights(chosen: PluginSet) -> dict[str, int]:
     return {plugin.name: plugin.weight for plugin in chosen.enabled}
 
 
-def _election(written: LeaderElection, file: ConfigFile) -> ElectionConfig | None:
+def _convert_leader_election(written: LeaderElection, file: ConfigFile) -> ElectionConfig | None:
     """Converts the leader election settings, whose three durations have already been validated."""
     if not written.leader_elect:
         return None
@@ -233,4 +235,4 @@ def _election(written: LeaderElection, file: ConfigFile) -> ElectionConfig | Non
             seconds(written.lease_duration), seconds(written.renew_deadline), seconds(written.retry_period)
         )
     except ValueError as error:
-        raise file.fault(("leaderElection",), str(error)) from None
+        raise file.error_at(("leaderElection",), str(error)) from None

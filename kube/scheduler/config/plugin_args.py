@@ -26,7 +26,7 @@ _RATIO: Final = "RequestedToCapacityRatio"
 _MAX_SCORE: Final = 10
 
 
-class _Preemption(Struct, frozen=True, rename="camel"):
+class _PreemptionConfig(Struct, frozen=True, rename="camel"):
     min_candidate_nodes_percentage: int = 10
     min_candidate_nodes_absolute: int = 100
 
@@ -45,7 +45,7 @@ class _Preemption(Struct, frozen=True, rename="camel"):
         return DefaultPreemptionArgs(self.min_candidate_nodes_percentage, self.min_candidate_nodes_absolute)
 
 
-class _InterPodAffinity(Struct, frozen=True, rename="camel"):
+class _InterPodAffinityConfig(Struct, frozen=True, rename="camel"):
     hard_pod_affinity_weight: int = 1
     ignore_preferred_terms_of_existing_pods: bool = False
 
@@ -60,7 +60,7 @@ class _InterPodAffinity(Struct, frozen=True, rename="camel"):
         )
 
 
-class _NodeAffinity(Struct, frozen=True, rename="camel"):
+class _NodeAffinityConfig(Struct, frozen=True, rename="camel"):
     added_affinity: NodeAffinity | None = None
 
     def validate(self, field: Field) -> None:
@@ -71,7 +71,7 @@ class _NodeAffinity(Struct, frozen=True, rename="camel"):
         if required is not None:
             validate_node_selector(required, field.child("requiredDuringSchedulingIgnoredDuringExecution"))
         preferred = field.child("preferredDuringSchedulingIgnoredDuringExecution")
-        for at, term in preferred.each(
+        for at, term in preferred.iter_items(
             self.added_affinity.preferred_during_scheduling_ignored_during_execution
         ):
             validate_node_selector_term(term.preference, at.child("preference"), any_value=True)
@@ -80,12 +80,12 @@ class _NodeAffinity(Struct, frozen=True, rename="camel"):
         return self.added_affinity
 
 
-class _Balanced(Struct, frozen=True):
+class _BalancedAllocationConfig(Struct, frozen=True):
     resources: tuple[ResourceSpec, ...] = DEFAULT_RESOURCES
 
     def validate(self, field: Field) -> None:
         seen = set()
-        for at, resource in field.child("resources").each(_weighed(self.resources)):
+        for at, resource in field.child("resources").iter_items(_apply_default_weights(self.resources)):
             if resource.name in seen:
                 at.child("name").duplicate(resource.name)
             seen.add(resource.name)
@@ -93,34 +93,34 @@ class _Balanced(Struct, frozen=True):
                 at.child("weight").invalid(resource.weight, "must be 1")
 
     def args(self) -> NodeResourcesBalancedAllocationArgs:
-        return NodeResourcesBalancedAllocationArgs(_weighed(self.resources))
+        return NodeResourcesBalancedAllocationArgs(_apply_default_weights(self.resources))
 
 
-class _Ratio(Struct, frozen=True):
+class _RequestedToCapacityRatio(Struct, frozen=True):
     shape: tuple[UtilizationShapePoint, ...] = ()
 
 
-class _Strategy(Struct, frozen=True, rename="camel"):
+class _ScoringStrategy(Struct, frozen=True, rename="camel"):
     type: str = "LeastAllocated"
     resources: tuple[ResourceSpec, ...] = DEFAULT_RESOURCES
-    requested_to_capacity_ratio: _Ratio | None = None
+    requested_to_capacity_ratio: _RequestedToCapacityRatio | None = None
 
 
-class _Fit(Struct, frozen=True, rename="camel"):
+class _NodeResourcesFitConfig(Struct, frozen=True, rename="camel"):
     ignored_resources: tuple[str, ...] = ()
     ignored_resource_groups: tuple[str, ...] = ()
-    scoring_strategy: _Strategy = _Strategy()
+    scoring_strategy: _ScoringStrategy = _ScoringStrategy()
 
     def validate(self, field: Field) -> None:
-        for at, name in field.child("ignoredResources").each(self.ignored_resources):
-            at.check(name, names.label_key)
-        for at, group in field.child("ignoredResourceGroups").each(self.ignored_resource_groups):
+        for at, name in field.child("ignoredResources").iter_items(self.ignored_resources):
+            at.check(name, names.check_label_key)
+        for at, group in field.child("ignoredResourceGroups").iter_items(self.ignored_resource_groups):
             if "/" in group:
                 at.invalid(group, "resource group name can't contain '/'")
-            at.check(group, names.label_key)
+            at.check(group, names.check_label_key)
         strategy, field = self.scoring_strategy, field.child("scoringStrategy")
-        field.child("type").one_of(strategy.type, _STRATEGIES)
-        for at, resource in field.child("resources").each(_weighed(strategy.resources)):
+        field.child("type").require_one_of(strategy.type, _STRATEGIES)
+        for at, resource in field.child("resources").iter_items(_apply_default_weights(strategy.resources)):
             if not 0 < resource.weight <= 100:
                 detail = f"resource weight of {resource.name} not in valid range (0, 100]"
                 at.child("weight").invalid(resource.weight, detail)
@@ -138,14 +138,14 @@ class _Fit(Struct, frozen=True, rename="camel"):
         ratio = strategy.requested_to_capacity_ratio
         return NodeResourcesFitArgs(
             strategy=strategy.type,  # type: ignore[arg-type]  # ``validate`` has checked it
-            resources=_weighed(strategy.resources),
+            resources=_apply_default_weights(strategy.resources),
             shape=ratio.shape if ratio is not None else (),
             ignored_resources=frozenset(self.ignored_resources),
             ignored_resource_groups=frozenset(self.ignored_resource_groups),
         )
 
 
-class _Spread(Struct, frozen=True, rename="camel"):
+class _TopologySpreadConfig(Struct, frozen=True, rename="camel"):
     default_constraints: tuple[TopologySpreadConstraint, ...] = ()
     defaulting_type: str = "System"
 
@@ -156,17 +156,17 @@ class _Spread(Struct, frozen=True, rename="camel"):
         elif self.defaulting_type == "System" and self.default_constraints:
             kind.invalid(self.defaulting_type, "when .defaultConstraints are not empty")
         seen = set()
-        for at, constraint in field.child("defaultConstraints").each(self.default_constraints):
+        for at, constraint in field.child("defaultConstraints").iter_items(self.default_constraints):
             action = constraint.when_unsatisfiable
             if constraint.max_skew <= 0:
                 at.child("maxSkew").invalid(constraint.max_skew, "not in valid range (0, inf)")
             at.child("topologyKey").check_required(
-                constraint.topology_key, names.label_key, "can not be empty"
+                constraint.topology_key, names.check_label_key, "can not be empty"
             )
             if not action:
                 at.child("whenUnsatisfiable").required("can not be empty")
             else:
-                at.child("whenUnsatisfiable").one_of(action, ("DoNotSchedule", "ScheduleAnyway"))
+                at.child("whenUnsatisfiable").require_one_of(action, ("DoNotSchedule", "ScheduleAnyway"))
             if constraint.label_selector is not None:
                 detail = "constraint must not define a selector, as they deduced for each pod"
                 at.child("labelSelector").forbidden(detail)
@@ -178,7 +178,7 @@ class _Spread(Struct, frozen=True, rename="camel"):
         return PodTopologySpreadArgs(self.defaulting_type, self.default_constraints)  # type: ignore[arg-type]  # ``validate`` has checked it
 
 
-class _VolumeBinding(Struct, frozen=True, rename="camel"):
+class _VolumeBindingConfig(Struct, frozen=True, rename="camel"):
     bind_timeout_seconds: int = 600
     shape: tuple[UtilizationShapePoint, ...] = ()
 
@@ -198,7 +198,7 @@ class _VolumeBinding(Struct, frozen=True, rename="camel"):
         return float(self.bind_timeout_seconds)
 
 
-class _DynamicResources(Struct, frozen=True, rename="camel"):
+class _DynamicResourcesConfig(Struct, frozen=True, rename="camel"):
     filter_timeout: Duration = Duration("10s")
     binding_timeout: Duration = Duration("10m")
 
@@ -218,15 +218,15 @@ class _DynamicResources(Struct, frozen=True, rename="camel"):
         return duration_seconds(self.binding_timeout)
 
 
-FORMS: Final[Mapping[str, type[Any]]] = {
-    "DefaultPreemption": _Preemption,
-    "DynamicResources": _DynamicResources,
-    "InterPodAffinity": _InterPodAffinity,
-    "NodeAffinity": _NodeAffinity,
-    "NodeResourcesBalancedAllocation": _Balanced,
-    "NodeResourcesFit": _Fit,
-    "PodTopologySpread": _Spread,
-    "VolumeBinding": _VolumeBinding,
+ARGS_SCHEMAS: Final[Mapping[str, type[Any]]] = {
+    "DefaultPreemption": _PreemptionConfig,
+    "DynamicResources": _DynamicResourcesConfig,
+    "InterPodAffinity": _InterPodAffinityConfig,
+    "NodeAffinity": _NodeAffinityConfig,
+    "NodeResourcesBalancedAllocation": _BalancedAllocationConfig,
+    "NodeResourcesFit": _NodeResourcesFitConfig,
+    "PodTopologySpread": _TopologySpreadConfig,
+    "VolumeBinding": _VolumeBindingConfig,
 }
 """Maps each plugin name to its argument schema. Every schema has ``validate`` and ``args``, which returns the
 plugin's arguments. Schemas of plugins that wait in PreBind also have ``timeout``, in seconds.
@@ -242,7 +242,7 @@ def check_duration(text: Duration, field: Field) -> float | None:
         return None
 
 
-def _weighed(resources: tuple[ResourceSpec, ...]) -> tuple[ResourceSpec, ...]:
+def _apply_default_weights(resources: tuple[ResourceSpec, ...]) -> tuple[ResourceSpec, ...]:
     """Applies defaults: an empty list means the default resources, and a weight of 0 means 1."""
     return tuple(each if each.weight else replace(each, weight=1) for each in resources) or DEFAULT_RESOURCES
 
@@ -250,11 +250,11 @@ def _weighed(resources: tuple[ResourceSpec, ...]) -> tuple[ResourceSpec, ...]:
 def _validate_shape(shape: tuple[UtilizationShapePoint, ...], field: Field) -> None:
     if not shape:
         field.required("at least one point must be specified")
-    for (at, point), before in zip(list(field.each(shape))[1:], shape, strict=False):
+    for (at, point), before in zip(list(field.iter_items(shape))[1:], shape, strict=False):
         if before.utilization >= point.utilization:
             at.child("utilization").invalid(point.utilization, "values must be sorted in increasing order")
             break
-    for at, point in field.each(shape):
+    for at, point in field.iter_items(shape):
         if not 0 <= point.utilization <= 100:
             at.child("utilization").invalid(point.utilization, "not in valid range [0, 100]")
         if not 0 <= point.score <= _MAX_SCORE:

@@ -80,7 +80,7 @@ def _validate_percentage(percentage: int | None, field: Field) -> None:
 
 def _validate_profiles(profiles: tuple[SchedulerProfile, ...], field: Field, plugins: Container[str]) -> None:
     seen: dict[str, Field] = {}
-    for at, profile in field.each(profiles):
+    for at, profile in field.iter_items(profiles):
         name = at.child("schedulerName")
         if not profile.scheduler_name:
             name.required()
@@ -99,39 +99,39 @@ def _validate_plugins(chosen: Plugins, field: Field, plugins: Container[str]) ->
     for point in fields(Plugins):
         enabled = field.child(point.encode_name, "enabled")
         seen = set()
-        for at, plugin in enabled.each(getattr(chosen, point.name).enabled):
+        for at, plugin in enabled.iter_items(getattr(chosen, point.name).enabled):
             if plugin.name in seen:
                 at.child("name").duplicate(plugin.name)
             seen.add(plugin.name)
             if plugin.name in _REMOVED:
-                at.invalid(plugin.name, _was_removed())
+                at.invalid(plugin.name, _removed_plugin_message())
             elif plugin.name not in plugins:
                 at.child("name").not_found(plugin.name, "does not exist in the plugin registry")
 
 
 def _validate_plugin_config(profile: SchedulerProfile, field: Field) -> None:
     seen = set()
-    for at, each in field.each(profile.plugin_config):
+    for at, each in field.iter_items(profile.plugin_config):
         if each.name in seen:
             at.duplicate(each.name)
         seen.add(each.name)
         if each.name in _REMOVED:
-            at.invalid(each.name, _was_removed())
+            at.invalid(each.name, _removed_plugin_message())
 
 
-def _was_removed() -> str:
+def _removed_plugin_message() -> str:
     return f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{VERSION}")'
 
 
 def _validate_extenders(extenders: tuple[Extender, ...], field: Field) -> None:
     managed = set()
-    for at, extender in field.each(extenders):
+    for at, extender in field.iter_items(extenders):
         if extender.prioritize_verb and extender.weight <= 0:
             at.child("weight").invalid(extender.weight, "must have a positive weight applied to it")
         check_duration(extender.http_timeout, at.child("httpTimeout"))
-        for resource_at, resource in at.child("managedResources").each(extender.managed_resources):
+        for resource_at, resource in at.child("managedResources").iter_items(extender.managed_resources):
             name = resource_at.child("name")
-            if complaints := names.label_key(resource.name):
+            if complaints := names.check_label_key(resource.name):
                 name.invalid(resource.name, *complaints)
             elif not is_extended(resource.name):
                 name.invalid(resource.name, "is an invalid extended resource name")

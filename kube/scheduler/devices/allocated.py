@@ -10,7 +10,7 @@ from kube.scheduler.devices.change_log import ChangeLog
 from kube.scheduler.devices.inventory import DeviceId
 
 
-class _Decision(Struct, eq=False):
+class _InFlightAllocation(Struct, eq=False):
     allocation: AllocationResult
     group: str
     """The PodGroup (``namespace/name``) whose pods can share this allocation before it is written."""
@@ -28,61 +28,63 @@ class AllocatedDevices:
         self._shares: dict[DeviceId, list[Mapping[str, int]]] = {}
         self._written: dict[str, AllocationResult] = {}
         """The allocations stored in the API, by claim UID."""
-        self._decided: dict[str, _Decision] = {}
+        self._decided: dict[str, _InFlightAllocation] = {}
         self.changes: ChangeLog[DeviceId] = ChangeLog()
         """The devices that were allocated or released."""
 
-    def note(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
+    def on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
         claim = old if new is None else new
         assert claim is not None
         uid = claim.metadata.uid
         allocation = None if new is None else new.status.allocation
         if allocation is not None:
-            self._drop(uid)
+            self._remove_in_flight(uid)
         before = self._written.pop(uid, None)
         if before is not None:
-            self._count(before, -1)
+            self._update_device_usage(before, -1)
         if allocation is not None:
             self._written[uid] = allocation
-            self._count(allocation, 1)
+            self._update_device_usage(allocation, 1)
 
-    def decide(self, uid: str, allocation: AllocationResult, group: str = "") -> None:
-        self._decided[uid] = _Decision(allocation, group)
-        self._count(allocation, 1)
+    def add_in_flight(self, uid: str, allocation: AllocationResult, group: str = "") -> None:
+        self._decided[uid] = _InFlightAllocation(allocation, group)
+        self._update_device_usage(allocation, 1)
 
-    def decision(self, uid: str) -> AllocationResult | None:
+    def get_in_flight(self, uid: str) -> AllocationResult | None:
         """Returns a claim's in-flight allocation, which exists until the informer cache shows it."""
         found = self._decided.get(uid)
         return None if found is None else found.allocation
 
-    def may_share(self, uid: str, group: str | None) -> bool:
+    def can_share_in_flight(self, uid: str, group: str | None) -> bool:
         """Returns whether the in-flight allocation was made for a pod of the same PodGroup."""
         return bool(group) and self._decided[uid].group == group
 
-    def share(self, uid: str) -> None:
-        """Adds a reference to an in-flight allocation, which the pod must later drop with ``forget``."""
+    def retain_in_flight(self, uid: str) -> None:
+        """Adds a reference to an in-flight allocation, which the pod must later drop with
+        ``release_in_flight``.
+        """
         if uid in self._decided:
             self._decided[uid].holders += 1
 
-    def forget(self, uid: str) -> None:
+    def release_in_flight(self, uid: str) -> None:
         """Drops a reference to an in-flight allocation that was written or abandoned."""
         found = self._decided.get(uid)
         if found is not None:
             found.holders -= 1
             if not found.holders:
-                self._drop(uid)
+                self._remove_in_flight(uid)
 
-    def _drop(self, uid: str) -> None:
+    def _remove_in_flight(self, uid: str) -> None:
         before = self._decided.pop(uid, None)
         if before is not None:
-            self._count(before.allocation, -1)
+            self._update_device_usage(before.allocation, -1)
 
-    def _count(self, allocation: AllocationResult, sign: int) -> None:
+    def _update_device_usage(self, allocation: AllocationResult, sign: int) -> None:
         for result in allocation.devices.results:
             key = result.driver, result.pool, result.device
             if result.admin_access:
                 continue
-            self.changes.note(key)
+            self.changes.record(key)
             if result.share_id is None:
                 self._owners[key] = self._owners.get(key, 0) + sign
                 if not self._owners[key]:
@@ -106,7 +108,7 @@ class AllocatedDevices:
     def is_used(self, key: DeviceId) -> bool:
         return key in self._owners or key in self._shares
 
-    def taken(self, key: DeviceId) -> dict[str, int]:
+    def consumed_capacity(self, key: DeviceId) -> dict[str, int]:
         found: dict[str, int] = {}
         for share in self._shares.get(key, ()):
             for name, amount in share.items():

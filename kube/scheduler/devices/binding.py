@@ -27,7 +27,7 @@ TRIES: Final = 5
 class ClaimBinder:
     def __init__(self, handle: Handle) -> None:
         self._handle = handle
-        self._made = handle.metrics.counter(
+        self._creates_counter = handle.metrics.counter(
             "scheduler_resourceclaim_creates_total",
             "Requests of the scheduler to create ResourceClaims.",
             ("status",),
@@ -58,7 +58,9 @@ class ClaimBinder:
                     claim = await client.update(
                         replace(claim, metadata=replace(claim.metadata, finalizers=finalizers))
                     )
-                return await client.update_status(_reserved(claim, decided, consumer, self._handle.now()))
+                return await client.update_status(
+                    _add_reservation(claim, decided, consumer, self._handle.now())
+                )
             except ApiError as error:
                 if not left or not is_conflict(error):
                     raise
@@ -73,7 +75,7 @@ class ClaimBinder:
                 raise AllocationError(f"claim {name} got {how} elsewhere in the meantime")
         raise AssertionError("the last try returns or raises")
 
-    async def create(
+    async def create_extended_claim(
         self, claim: ResourceClaim, pod: Pod, mappings: Sequence[ContainerExtendedResourceRequest]
     ) -> ResourceClaim:
         """Creates the ResourceClaim for a pod's extended resources, and records it in the pod's status for
@@ -83,9 +85,9 @@ class ClaimBinder:
         try:
             made = await client.create(replace(claim, metadata=metadata))
         except ApiError:
-            self._made.child("failure").inc()
+            self._creates_counter.child("failure").inc()
             raise
-        self._made.child("success").inc()
+        self._creates_counter.child("success").inc()
         status = PodExtendedResourceClaimStatus(
             request_mappings=tuple(mappings), resource_claim_name=made.metadata.name
         )
@@ -102,7 +104,7 @@ class ClaimBinder:
         )
         return made
 
-    async def release(self, pod: Pod, claim: ResourceClaim) -> None:
+    async def unreserve(self, pod: Pod, claim: ResourceClaim) -> None:
         """Removes the pod's reservation from the claim, because the pod was not bound. Raises ApiError."""
         client, metadata = self._client, claim.metadata
         patch = {
@@ -122,14 +124,14 @@ class ClaimBinder:
         """Free the devices of a claim that no pod uses. Raises ApiError."""
         await self._client.update_status(replace(claim, status=ResourceClaimStatus()))
 
-    async def discard(self, claim: ResourceClaim) -> None:
+    async def deallocate_and_delete(self, claim: ResourceClaim) -> None:
         """Deallocates and deletes the claim. The controller then removes its finalizer. Raises ApiError."""
         client, metadata = self._client, claim.metadata
         await self.deallocate(await client.get(ResourceClaim, metadata.name, namespace=metadata.namespace))
         await client.delete(ResourceClaim, metadata.name, namespace=metadata.namespace)
 
 
-def _reserved(
+def _add_reservation(
     claim: ResourceClaim,
     decided: AllocationResult | None,
     consumer: ResourceClaimConsumerReference,

@@ -11,7 +11,7 @@ from kube.apimachinery.quantity import Format, Quantity, from_nano, parse_quanti
 Amounts = Mapping[str, int]
 
 
-def taken_capacity(device: Device, wanted: Mapping[str, Quantity]) -> dict[str, Quantity] | None:
+def compute_consumed_capacity(device: Device, wanted: Mapping[str, Quantity]) -> dict[str, Quantity] | None:
     """Returns the capacity that the request consumes, rounded up by the device's request policy, or None if
     the device can't provide it.
     """
@@ -19,23 +19,23 @@ def taken_capacity(device: Device, wanted: Mapping[str, Quantity]) -> dict[str, 
         return None
     found = {}
     for name, capacity in device.capacity.items():
-        amount = _rounded(wanted.get(name), capacity)
+        amount = _round_up_request(wanted.get(name), capacity)
         if parse_quantity(amount) < 0:  # a negative amount would increase the capacity left for other claims
             return None
-        if capacity.request_policy is not None and _is_against(amount, capacity.request_policy):
+        if capacity.request_policy is not None and _violates_policy(amount, capacity.request_policy):
             return None
         found[name] = amount
     return found
 
 
-def is_left(device: Device, wanted: Mapping[str, Quantity], taken: Amounts) -> bool:
+def has_free_capacity(device: Device, wanted: Mapping[str, Quantity], taken: Amounts) -> bool:
     return all(
         taken.get(name, 0) + parse_quantity(amount) <= parse_quantity(device.capacity[name].value)
         for name, amount in wanted.items()
     )
 
 
-def _rounded(wanted: Quantity | None, capacity: DeviceCapacity) -> Quantity:
+def _round_up_request(wanted: Quantity | None, capacity: DeviceCapacity) -> Quantity:
     policy = capacity.request_policy
     if wanted is None:
         return capacity.value if policy is None or policy.default is None else policy.default
@@ -52,7 +52,7 @@ def _rounded(wanted: Quantity | None, capacity: DeviceCapacity) -> Quantity:
     return next((each for each in policy.valid_values if amount <= parse_quantity(each)), wanted)
 
 
-def _is_against(amount: Quantity, policy: CapacityRequestPolicy) -> bool:
+def _violates_policy(amount: Quantity, policy: CapacityRequestPolicy) -> bool:
     if amount == policy.default:
         return False
     limits = policy.valid_range

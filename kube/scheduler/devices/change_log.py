@@ -5,11 +5,13 @@ from typing import Final, Generic, TypeVar
 
 K = TypeVar("K", bound=Hashable)
 
-MOST_THINGS: Final = 100_000
+MAX_ENTRIES: Final = 100_000
 
 
 class ChangeLog(Generic[K]):
-    """A change log with one entry per key, not per change. Beyond ``MOST_THINGS`` entries, the oldest are dropped."""
+    """A change log with one entry per key, not per change. Beyond ``MAX_ENTRIES`` entries, the oldest are
+    dropped.
+    """
 
     def __init__(self) -> None:
         self.position = 0
@@ -18,18 +20,18 @@ class ChangeLog(Generic[K]):
         self._last: dict[K, int] = {}
         """Maps each key to the position of its last change, in ascending order."""
 
-    def note(self, key: K) -> None:
+    def record(self, key: K) -> None:
         self.position += 1
         self._last.pop(key, None)
         self._last[key] = self.position
-        if len(self._last) > MOST_THINGS:
+        if len(self._last) > MAX_ENTRIES:
             self._forgotten = self._last.pop(next(iter(self._last)))
 
-    def reaches(self, position: int) -> bool:
+    def is_complete_since(self, position: int) -> bool:
         """Returns whether the log still has every change after ``position``."""
         return self._forgotten <= position
 
-    def since(self, position: int) -> Iterator[K]:
+    def keys_changed_since(self, position: int) -> Iterator[K]:
         for key, number in reversed(self._last.items()):
             if number <= position:
                 return

@@ -7,14 +7,14 @@ from msgspec import Struct
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.scheduler.devices.allocated import AllocatedDevices
-from kube.scheduler.devices.capacity import is_left, taken_capacity
+from kube.scheduler.devices.capacity import compute_consumed_capacity, has_free_capacity
 from kube.scheduler.devices.constraints import Constraint
 from kube.scheduler.devices.inventory import Counters, DeviceId, Pool, PooledDevice, PoolId
-from kube.scheduler.devices.requests import AllocationError, Request, which_request
+from kube.scheduler.devices.requests import AllocationError, ResolvedRequest, describe_request
 
 
-class Chosen(Struct, frozen=True, eq=False):
-    request: Request
+class ChosenDevice(Struct, frozen=True, eq=False):
+    request: ResolvedRequest
     device: PooledDevice
     capacity: dict[str, Quantity]
     """The capacity consumed from a shareable device."""
@@ -25,7 +25,7 @@ class Chosen(Struct, frozen=True, eq=False):
         return bool(self.device.device.allow_multiple_allocations)
 
 
-class Choice:
+class PartialAllocation:
     """A partial allocation during the search. Claims are identified by their index in the pod."""
 
     def __init__(self, claims: Sequence[ResourceClaim], allocated: AllocatedDevices) -> None:
@@ -36,78 +36,79 @@ class Choice:
         """Each pool's shared counters, minus what other claims consume."""
         self._counters: dict[PoolId, Counters] = {}
         """Each pool's free counters, minus what the chosen devices consume."""
-        self.chosen: list[list[Chosen]] = [[] for _ in claims]
+        self.chosen: list[list[ChosenDevice]] = [[] for _ in claims]
 
-    def constraints(self, claim: int, request: Request) -> list[Constraint]:
-        return [each for each in self._constraints[claim] if each.covers(request.name)]
+    def constraints_for_request(self, claim: int, request: ResolvedRequest) -> list[Constraint]:
+        return [each for each in self._constraints[claim] if each.applies_to(request.name)]
 
-    def has(self, claim: int, request: Request, key: DeviceId) -> bool:
+    def is_already_chosen(self, claim: int, request: ResolvedRequest, key: DeviceId) -> bool:
         """Returns whether the device has already been chosen exclusively. An admin access request conflicts
         only with devices in its own claim.
         """
-        found = self.chosen[claim] if request.has_admin_access else self._all()
+        found = self.chosen[claim] if request.has_admin_access else self._all_chosen_devices()
         return any(chosen.device.id == key and not chosen.is_shared for chosen in found)
 
-    def _all(self) -> Iterator[Chosen]:
+    def _all_chosen_devices(self) -> Iterator[ChosenDevice]:
         return (chosen for of_claim in self.chosen for chosen in of_claim)
 
-    def take(self, claim: int, request: Request, pooled: PooledDevice) -> bool:
+    def reserve_device(self, claim: int, request: ResolvedRequest, pooled: PooledDevice) -> bool:
         """Reserves a device for a request. Returns False without changing anything if the device doesn't fit.
         Raises AllocationError.
         """
         device = pooled.device
-        share = self.share(request, pooled)
+        share = self.compute_share(request, pooled)
         if share is None:
             return False
         is_shared = bool(device.allow_multiple_allocations)
         is_counted = is_shared and (
-            self._allocated.is_shared(pooled.id) or any(each.device.id == pooled.id for each in self._all())
+            self._allocated.is_shared(pooled.id)
+            or any(each.device.id == pooled.id for each in self._all_chosen_devices())
         )
         counters = {} if is_counted else pooled.counters
-        left = self._counters_left(pooled.pool) if counters else {}
+        left = self._remaining_counters(pooled.pool) if counters else {}
         if any(left[name] < amount for name, amount in counters.items()):
             return False
-        if not self._constrain(claim, request, pooled):
+        if not self._add_to_constraints(claim, request, pooled):
             return False
         for name, amount in counters.items():
             left[name] -= amount
-        self.chosen[claim].append(Chosen(request, pooled, share if is_shared else {}, counters))
+        self.chosen[claim].append(ChosenDevice(request, pooled, share if is_shared else {}, counters))
         return True
 
-    def give_back(self, claim: int) -> None:
+    def unreserve_last_device(self, claim: int) -> None:
         chosen = self.chosen[claim].pop()
         for name, amount in chosen.counters.items():
             self._counters[chosen.device.pool.id][name] += amount
-        for constraint in self.constraints(claim, chosen.request):
+        for constraint in self.constraints_for_request(claim, chosen.request):
             constraint.remove_last()
 
-    def share(
-        self, request: Request, pooled: PooledDevice, *, alone: bool = False
+    def compute_share(
+        self, request: ResolvedRequest, pooled: PooledDevice, *, alone: bool = False
     ) -> dict[str, Quantity] | None:
         """Returns the capacity that the request consumes, or None if too little is left. If ``alone`` is
         true, devices chosen so far are ignored.
         """
         if not request.capacity and not pooled.device.allow_multiple_allocations:
             return {}
-        share = taken_capacity(pooled.device, request.capacity)
+        share = compute_consumed_capacity(pooled.device, request.capacity)
         if share is None:
             return None
-        taken = self._allocated.taken(pooled.id)
-        for chosen in () if alone else self._all():
+        taken = self._allocated.consumed_capacity(pooled.id)
+        for chosen in () if alone else self._all_chosen_devices():
             if chosen.device.id == pooled.id:
                 for name, amount in chosen.capacity.items():
                     taken[name] = taken.get(name, 0) + parse_quantity(amount)
-        return share if is_left(pooled.device, share, taken) else None
+        return share if has_free_capacity(pooled.device, share, taken) else None
 
-    def could_have(self, pooled: PooledDevice) -> bool:
+    def has_free_counters(self, pooled: PooledDevice) -> bool:
         """Returns whether other claims leave enough of the counters that the device needs."""
         if not pooled.counters or pooled.device.allow_multiple_allocations:
             return True
-        self._counters_left(pooled.pool)
+        self._remaining_counters(pooled.pool)
         free = self._free[pooled.pool.id]
         return all(free[name] >= amount for name, amount in pooled.counters.items())
 
-    def _counters_left(self, pool: Pool) -> Counters:
+    def _remaining_counters(self, pool: Pool) -> Counters:
         left = self._counters.get(pool.id)
         if left is None:
             free = self._free[pool.id] = dict(pool.counters)
@@ -118,14 +119,14 @@ class Choice:
             left = self._counters[pool.id] = dict(free)
         return left
 
-    def _constrain(self, claim: int, request: Request, pooled: PooledDevice) -> bool:
+    def _add_to_constraints(self, claim: int, request: ResolvedRequest, pooled: PooledDevice) -> bool:
         added: list[Constraint] = []
-        for constraint in self.constraints(claim, request):
+        for constraint in self.constraints_for_request(claim, request):
             if not constraint.add(pooled):
                 for each in added:
                     each.remove_last()
                 if not request.count:
-                    which = f"{which_request(self._claims[claim], request.name)}: cannot add device"
+                    which = f"{describe_request(self._claims[claim], request.name)}: cannot add device"
                     why = "because a claim constraint would not be satisfied"
                     raise AllocationError(f"{which} {'/'.join(pooled.id)} {why}")
                 return False
@@ -133,7 +134,7 @@ class Choice:
         return True
 
 
-def is_large_enough(request: Request, pooled: PooledDevice) -> bool:
+def has_enough_capacity(request: ResolvedRequest, pooled: PooledDevice) -> bool:
     """Returns whether the device would have enough capacity for the request if no other claim used it."""
-    share = taken_capacity(pooled.device, request.capacity)
-    return share is not None and is_left(pooled.device, share, {})
+    share = compute_consumed_capacity(pooled.device, request.capacity)
+    return share is not None and has_free_capacity(pooled.device, share, {})

@@ -15,21 +15,21 @@ class Constraint:
         self._values: list[Any] = []
         """The attribute's (type, value) for each chosen device."""
 
-    def covers(self, request: str) -> bool:
+    def applies_to(self, request: str) -> bool:
         """Returns whether the constraint applies to a request, or to a subrequest named ``request/subrequest``."""
         return not self._requests or not self._requests.isdisjoint((request, request.partition("/")[0]))
 
-    def positions(self, inventory: Inventory) -> Sequence[int] | None:
+    def matching_positions(self, inventory: Inventory) -> Sequence[int] | None:
         """Returns the inventory positions of devices with the same value as the chosen devices, or None if
         other values are also allowed.
         """
         if self._is_distinct or not self._values:
             return None
-        return inventory.having(self._attribute, self._values[0])
+        return inventory.positions_with_value(self._attribute, self._values[0])
 
     def allows(self, device: PooledDevice) -> bool:
         """Returns whether the device satisfies the constraint, given the devices already chosen."""
-        value = self._value(device)
+        value = self._attribute_value(device)
         if value is None:
             return False
         if not self._values:
@@ -40,11 +40,11 @@ class Constraint:
         """Adds the device, or returns False without changing anything if it violates the constraint."""
         if not self.allows(device):
             return False
-        self._values.append(self._value(device))
+        self._values.append(self._attribute_value(device))
         return True
 
     def remove_last(self) -> None:
         self._values.pop()
 
-    def _value(self, device: PooledDevice) -> tuple[str, Any] | None:
-        return device.pool.value(self._attribute, device)
+    def _attribute_value(self, device: PooledDevice) -> tuple[str, Any] | None:
+        return device.pool.get_attribute(self._attribute, device)

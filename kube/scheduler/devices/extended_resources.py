@@ -8,7 +8,7 @@ node. Semantics: pkg/scheduler/framework/plugins/dynamicresources/extendeddynami
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX, OF_EXTENDED_RESOURCE
+from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX, EXTENDED_RESOURCE_CLAIM_ANNOTATION
 from kube.api.types.core_v1 import Container, ContainerExtendedResourceRequest, Pod
 from kube.api.types.resource_v1 import (
     DeviceClaim,
@@ -26,7 +26,7 @@ _NAME: Final = "<extended-resources>"
 """The placeholder name of a claim that has not been created yet."""
 
 
-def classes_of_resources(classes: Iterable[DeviceClass]) -> dict[str, str]:
+def classes_by_resource_name(classes: Iterable[DeviceClass]) -> dict[str, str]:
     """Maps each extended resource name to its DeviceClass. If several classes name the same resource, the
     newest wins.
     """
@@ -38,32 +38,36 @@ def classes_of_resources(classes: Iterable[DeviceClass]) -> dict[str, str]:
     return found
 
 
-def owner_of(claim: ResourceClaim) -> str | None:
+def extended_claim_owner_uid(claim: ResourceClaim) -> str | None:
     """Returns the UID of the pod that owns an extended resource claim, or None for other claims."""
-    owner = controller_of(claim.metadata) if OF_EXTENDED_RESOURCE in claim.metadata.annotations else None
+    owner = (
+        controller_of(claim.metadata)
+        if EXTENDED_RESOURCE_CLAIM_ANNOTATION in claim.metadata.annotations
+        else None
+    )
     return None if owner is None else owner.uid
 
 
-def is_planned(claim: ResourceClaim) -> bool:
+def is_placeholder_claim(claim: ResourceClaim) -> bool:
     """Whether the claim has yet to be created."""
     return claim.metadata.name == _NAME
 
 
-def planned_claim(pod: Pod, requests: Iterable[DeviceRequest]) -> ResourceClaim:
+def build_placeholder_claim(pod: Pod, requests: Iterable[DeviceRequest]) -> ResourceClaim:
     metadata = ObjectMeta(
         name=_NAME,
         namespace=pod.metadata.namespace,
         uid=f"{pod.metadata.uid}/{_NAME}",
         generate_name=f"{pod.metadata.name}-extended-resources-",
         owner_references=(owner_reference(pod, block_owner_deletion=False),),
-        annotations={OF_EXTENDED_RESOURCE: "true"},
+        annotations={EXTENDED_RESOURCE_CLAIM_ANNOTATION: "true"},
     )
     return ResourceClaim(
         metadata=metadata, spec=ResourceClaimSpec(devices=DeviceClaim(requests=tuple(requests)))
     )
 
 
-def requests_for(
+def build_device_requests(
     pod: Pod, classes: Mapping[str, str]
 ) -> tuple[list[DeviceRequest], list[ContainerExtendedResourceRequest]]:
     """Returns the device requests that replace the pod's extended resources, and the mapping from containers
@@ -75,7 +79,7 @@ def requests_for(
     requests: dict[str, DeviceRequest] = {}
     mappings: list[ContainerExtendedResourceRequest] = []
     for resource, device_class in sorted(classes.items()):
-        lasting, brief = _amounts(pod, resource)
+        lasting, brief = _container_request_counts(pod, resource)
         counts = {_request_name(at, container, resource): count for at, container, count in lasting}
         used = [(container, _request_name(at, container, resource)) for at, container, _ in lasting]
         beyond: list[tuple[int, str]] = []
@@ -110,7 +114,7 @@ _Amounts = list[tuple[int, Container, int]]
 """A list of (container index, container, requested count)."""
 
 
-def _amounts(pod: Pod, resource: str) -> tuple[_Amounts, _Amounts]:
+def _container_request_counts(pod: Pod, resource: str) -> tuple[_Amounts, _Amounts]:
     """Returns the requests of the long-running containers, and of the non-sidecar init containers."""
     lasting: _Amounts = []
     brief: _Amounts = []

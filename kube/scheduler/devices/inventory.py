@@ -44,12 +44,12 @@ class Pool(Struct, eq=False):
     pools are tried last.
     """
 
-    def value(self, attribute: str, device: PooledDevice) -> tuple[str, Any] | None:
+    def get_attribute(self, attribute: str, device: PooledDevice) -> tuple[str, Any] | None:
         """Returns the (type, value) of a fully qualified attribute, or None if the device lacks it."""
         values = self.attributes.setdefault(attribute, {})
         name = device.id[2]
         if name not in values:
-            values[name] = _value(attribute, device)
+            values[name] = _lookup_attribute(attribute, device)
         return values[name]
 
 
@@ -67,16 +67,16 @@ class Inventory:
         """Each pool with the position of its first device."""
         self._alike: dict[str, Mapping[Any, Sequence[int]]] = {}
 
-    def having(self, attribute: str, value: tuple[str, Any]) -> Sequence[int]:
+    def positions_with_value(self, attribute: str, value: tuple[str, Any]) -> Sequence[int]:
         found = self._alike.get(attribute)
         if found is None:
             positions = defaultdict[Any, list[int]](list)
             for position, device in enumerate(self.devices):
-                positions[device.pool.value(attribute, device)].append(position)
+                positions[device.pool.get_attribute(attribute, device)].append(position)
             found = self._alike[attribute] = dict(positions)
         return found.get(value, ())
 
-    def beside(self, device: DeviceId) -> range:
+    def affected_positions(self, device: DeviceId) -> range:
         """Returns the positions of the devices whose availability may change when ``device`` is allocated or
         released.
         """
@@ -94,7 +94,7 @@ class Inventory:
         return range(0) if position is None else range(position, position + 1)
 
 
-class Candidates:
+class CandidateDevices:
     """Caches which devices of an inventory a request could have if no other device had been chosen."""
 
     def __init__(self, devices: int) -> None:
@@ -103,14 +103,14 @@ class Candidates:
         self.certain = bytearray(devices)
         """A flag per device that is 1 if the device is a confirmed candidate."""
 
-    def ask_again(self, positions: range) -> None:
+    def invalidate(self, positions: range) -> None:
         """Resets the cached flags of the devices at these positions."""
         part = slice(positions.start, positions.stop)
         self.open[part] = b"\1" * len(positions)
         self.certain[part] = bytes(len(positions))
 
 
-def _value(attribute: str, device: PooledDevice) -> tuple[str, Any] | None:
+def _lookup_attribute(attribute: str, device: PooledDevice) -> tuple[str, Any] | None:
     domain, _, name = attribute.partition("/")
     found = device.device.attributes.get(attribute)
     if found is None and domain == device.id[0]:

@@ -5,8 +5,8 @@ from typing import TypeVar
 import numpy as np
 from numpy.typing import NDArray
 
-from kube.scheduler.cache.columns import Columns, Ints
-from kube.scheduler.devices.pools import Pools
+from kube.scheduler.cache.columns import Ints, NodeColumns
+from kube.scheduler.devices.pools import DevicePools
 
 S = TypeVar("S", bound=np.generic)
 
@@ -14,27 +14,29 @@ S = TypeVar("S", bound=np.generic)
 class InventoryNumbers:
     """The inventory number of each node row. After a change, only the affected nodes are recomputed."""
 
-    def __init__(self, columns: Columns, pools: Pools) -> None:
+    def __init__(self, columns: NodeColumns, pools: DevicePools) -> None:
         self._columns = columns
         self._pools = pools
         self._numbers: Ints = np.zeros(0, np.int64)
         self._position = 0
 
-    def of_rows(self) -> Ints:
+    def numbers_by_row(self) -> Ints:
         """Returns each row's ``Inventory.number``, which is 0 if the node's inventory is not shared."""
         columns, log = self._columns, self._pools.changes
-        changed = set(log.since(self._position)) if log.reaches(self._position) else {""}
+        changed = (
+            set(log.keys_changed_since(self._position)) if log.is_complete_since(self._position) else {""}
+        )
         self._position = log.position
-        self._numbers = lengthened(self._numbers, columns.size)
+        self._numbers = pad_column(self._numbers, columns.size)
         for name in columns.row_of if "" in changed else changed:
             row = columns.row_of.get(name)
             node = None if row is None else columns.nodes[row]
             if node is not None:
-                self._numbers[row] = self._pools.of(node).number
+                self._numbers[row] = self._pools.get_inventory(node).number
         return self._numbers
 
 
-def lengthened(column: NDArray[S], size: int) -> NDArray[S]:
+def pad_column(column: NDArray[S], size: int) -> NDArray[S]:
     """Pads the column with zeros up to ``size``."""
     missing = size - len(column)
     return np.concatenate([column, np.zeros(missing, column.dtype)]) if missing > 0 else column

@@ -3,15 +3,15 @@
 from collections.abc import Mapping
 from itertools import zip_longest
 
-from kube.scheduler.cache.columns import Columns
-from kube.scheduler.devices.pools import Pools
+from kube.scheduler.cache.columns import NodeColumns
+from kube.scheduler.devices.pools import DevicePools
 
 _FREE: tuple[str, None] = "", None
 """The placeholder for a row without a node."""
 
 
-class NodeChanges:
-    def __init__(self, columns: Columns, pools: Pools) -> None:
+class NodeChangeTracker:
+    def __init__(self, columns: NodeColumns, pools: DevicePools) -> None:
         self._columns = columns
         self._pools = pools
         self._structure = -1
@@ -31,6 +31,6 @@ class NodeChanges:
         for old, new in zip_longest(before, self._seen, fillvalue=_FREE):
             if old != new:
                 if new[0]:
-                    pools.changes.note(new[0])
+                    pools.changes.record(new[0])
                 if old[0] not in columns.row_of:
-                    pools.forget(old[0])
+                    pools.forget_node(old[0])

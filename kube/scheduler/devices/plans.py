@@ -13,32 +13,32 @@ from kube.api.types.resource_v1 import DeviceClass, ResourceClaim
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Ints
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.devices.answers import Answers, DeviceAnswers
+from kube.scheduler.devices.answers import AllocationCache, NodeAllocationResults
 from kube.scheduler.devices.extended_resources import (
-    classes_of_resources,
-    owner_of,
-    planned_claim,
-    requests_for,
+    build_device_requests,
+    build_placeholder_claim,
+    classes_by_resource_name,
+    extended_claim_owner_uid,
 )
 from kube.scheduler.framework.handle import Handle
 
 
-class Plan(Struct, eq=False):
+class AllocationPlan(Struct, eq=False):
     """The allocation plan for all nodes that provide a pod's extended resources in the same way."""
 
     waiting: list[ResourceClaim]
     """The claims to allocate. The extended resource claim, if any, comes last."""
-    answers: Answers
+    answers: NodeAllocationResults
     mappings: Sequence[ContainerExtendedResourceRequest] = ()
     """Maps containers to the requests of the extended resource claim."""
 
 
-class Plans(Struct, eq=False):
-    by_key: dict[int, Plan]
+class AllocationPlans(Struct, eq=False):
+    by_key: dict[int, AllocationPlan]
     key_of: Ints
     """The key of each row's plan."""
 
-    def of(self, row: int) -> Plan:
+    def plan_for_row(self, row: int) -> AllocationPlan:
         return self.by_key[int(self.key_of[row])]
 
     def __bool__(self) -> bool:
@@ -46,59 +46,61 @@ class Plans(Struct, eq=False):
         return any(plan.waiting for plan in self.by_key.values())
 
 
-class Planner:
+class AllocationPlanner:
     """Builds allocation plans from the DeviceClasses and the existing extended resource claims."""
 
-    def __init__(self, handle: Handle, answers: DeviceAnswers) -> None:
+    def __init__(self, handle: Handle, answers: AllocationCache) -> None:
         self._columns = handle.columns
         self._provided = handle.device_resources
         self._classes: Lister[DeviceClass] = handle.lister(DeviceClass)
         self._answers = answers
-        self._made: dict[str, ResourceClaim] = {}
+        self._claims_by_pod_uid: dict[str, ResourceClaim] = {}
         """The existing extended resource claims, by pod UID."""
-        self.note_classes()
+        self.on_classes_changed()
 
-    def note_classes(self) -> None:
+    def on_classes_changed(self) -> None:
         self._answers.clear()
-        found = classes_of_resources(self._classes)
+        found = classes_by_resource_name(self._classes)
         if found != self._provided:
             self._provided.clear()
             self._provided.update(found)
             self._columns.structure += 1  # cached results may say that a node lacks the resource
 
-    def note_claim(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
+    def on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
         claim = old if new is None else new
-        owner = None if claim is None else owner_of(claim)
+        owner = None if claim is None else extended_claim_owner_uid(claim)
         if owner is None:
             return
         if new is None:
-            self._made.pop(owner, None)
+            self._claims_by_pod_uid.pop(owner, None)
         else:
-            self._made[owner] = new
+            self._claims_by_pod_uid[owner] = new
 
-    def left_for(self, pod: Pod) -> ResourceClaim | None:
+    def find_leftover_claim(self, pod: Pod) -> ResourceClaim | None:
         """Returns the pod's extended resource claim if an earlier attempt left it allocated."""
-        claim = self._made.get(pod.metadata.uid)
+        claim = self._claims_by_pod_uid.get(pod.metadata.uid)
         return None if claim is None or claim.status.allocation is None else claim
 
-    def classes_for(self, pod: PodInfo) -> dict[str, str]:
+    def extended_resource_classes(self, pod: PodInfo) -> dict[str, str]:
         """Maps each of the pod's DRA-backed extended resources to its DeviceClass."""
         known = self._provided
         return {name: known[name] for name, amount in pod.facts.requests.items() if amount and name in known}
 
-    def plans(self, pod: PodInfo, waiting: list[ResourceClaim]) -> Plans:
+    def build_plans(self, pod: PodInfo, waiting: list[ResourceClaim]) -> AllocationPlans:
         """Builds the pod's allocation plans. ``waiting`` holds its unallocated claims. Raises AllocationError."""
-        columns, extended = self._columns, self.classes_for(pod)
+        columns, extended = self._columns, self.extended_resource_classes(pod)
         key_of = np.zeros(columns.size, np.int64)
         for i, name in enumerate(extended):
-            has_no_amount = columns.resources.of_rows(name, slice(0, columns.size))[0] == 0
+            has_no_amount = columns.resources.amounts_for_rows(name, slice(0, columns.size))[0] == 0
             key_of |= has_no_amount.astype(np.int64) << i
         plans = {}
         for key in np.unique(key_of).tolist():
             claims, mappings = waiting, list[ContainerExtendedResourceRequest]()
             if key:
                 classes = {name: extended[name] for i, name in enumerate(extended) if key >> i & 1}
-                requests, mappings = requests_for(pod.pod, classes)
-                claims = [*waiting, planned_claim(pod.pod, requests)]
-            plans[key] = Plan(claims, self._answers.of(claims, partial(self._classes.get, "")), mappings)
-        return Plans(plans, key_of)
+                requests, mappings = build_device_requests(pod.pod, classes)
+                claims = [*waiting, build_placeholder_claim(pod.pod, requests)]
+            plans[key] = AllocationPlan(
+                claims, self._answers.get_results(claims, partial(self._classes.get, "")), mappings
+            )
+        return AllocationPlans(plans, key_of)

@@ -12,7 +12,7 @@ class PodClaims:
     def __init__(self, claims: Lister[ResourceClaim]) -> None:
         self._claims = claims
 
-    def of(self, pod: Pod) -> Iterator[ResourceClaim]:
+    def iter_claims(self, pod: Pod) -> Iterator[ResourceClaim]:
         """Yields the pod's ResourceClaims. Raises NoClaimError if a claim is missing or being deleted."""
         for each in pod.spec.resource_claims:
             name = claim_name(pod, each)
@@ -34,10 +34,10 @@ class PodClaims:
         """
         return old is None or old.status.allocation is None or claim.status.allocation is not None
 
-    def is_helped(self, pod: Pod, old: ResourceClaim | None, claim: ResourceClaim) -> bool:
+    def may_become_schedulable(self, pod: Pod, old: ResourceClaim | None, claim: ResourceClaim) -> bool:
         """Returns whether devices were freed, or one of the pod's own claims was created or changed status."""
         try:
-            own = [each.metadata.uid for each in self.of(pod)]
+            own = [each.metadata.uid for each in self.iter_claims(pod)]
         except NoClaimError:
             return False
         if not self.helps_only_users(old, claim):

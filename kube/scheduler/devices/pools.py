@@ -33,7 +33,7 @@ it selects nodes per device.
 """
 
 
-class Pools:
+class DevicePools:
     """Indexes all ResourceSlices, and caches the inventory of each node that was queried since the last change."""
 
     def __init__(self, slices: Iterable[ResourceSlice]) -> None:
@@ -47,7 +47,7 @@ class Pools:
         """The node-local slices, by node name."""
         self._shared: dict[_Place, _Slices] = {}
         """The slices that several nodes can access."""
-        self._homes: dict[PoolId, Counter[str]] = {}
+        self._slice_counts_by_node: dict[PoolId, Counter[str]] = {}
         """Counts each pool's slices by node name. Slices for several nodes are counted under the empty string."""
         self._known: dict[str, tuple[Mapping[str, str], Inventory]] = {}
         """Caches each node's inventory, with the node labels that it was computed for."""
@@ -63,33 +63,33 @@ class Pools:
         """The pools whose validity must be checked again."""
         self._changes: ChangeLog[str] = ChangeLog()
         for each in slices:
-            self.note(None, each)
+            self.on_slice_changed(None, each)
 
     # Changes
 
-    def note(self, old: ResourceSlice | None, new: ResourceSlice | None) -> None:
+    def on_slice_changed(self, old: ResourceSlice | None, new: ResourceSlice | None) -> None:
         obj = old if new is None else new
         before = None if obj is None else self._slices.pop(obj.metadata.name, None)
         if before is not None:
-            self._changed(before)
-            self._count_home(before, -1)
-            for index, key in self._indexes(before):
+            self._invalidate_pool(before)
+            self._update_node_count(before, -1)
+            for index, key in self._index_entries(before):
                 del index[key][before.metadata.name]
                 if not index[key]:
                     del index[key]
         if new is not None:
             self._slices[new.metadata.name] = new
-            for index, key in self._indexes(new):
+            for index, key in self._index_entries(new):
                 index.setdefault(key, {})[new.metadata.name] = new
-            self._count_home(new, 1)
-            self._changed(new)
+            self._update_node_count(new, 1)
+            self._invalidate_pool(new)
 
-    def _indexes(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
+    def _index_entries(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
         """Yields (index, key) for each index that holds the slice."""
         spec = obj.spec
-        yield self._by_pool, _id(obj)
+        yield self._by_pool, _pool_id(obj)
         if spec.shared_counters:
-            yield self._counters, _id(obj)
+            yield self._counters, _pool_id(obj)
         elif spec.node_name:
             yield self._by_node, spec.node_name
         elif spec.per_device_node_selection:
@@ -97,99 +97,102 @@ class Pools:
         else:
             yield self._shared, None if spec.all_nodes else spec.node_selector or NodeSelector()
 
-    def _count_home(self, obj: ResourceSlice, sign: int) -> None:
-        home, homes = obj.spec.node_name or "", self._homes.setdefault(_id(obj), Counter())
+    def _update_node_count(self, obj: ResourceSlice, sign: int) -> None:
+        home, homes = (
+            obj.spec.node_name or "",
+            self._slice_counts_by_node.setdefault(_pool_id(obj), Counter()),
+        )
         homes[home] += sign
         if not homes[home]:
             del homes[home]
         if not homes:
-            del self._homes[_id(obj)]
+            del self._slice_counts_by_node[_pool_id(obj)]
 
-    def _changed(self, obj: ResourceSlice) -> None:
-        key = _id(obj)
+    def _invalidate_pool(self, obj: ResourceSlice) -> None:
+        key = _pool_id(obj)
         self._built.pop(key, None)
-        name = self.node_of(key)
+        name = self.exclusive_node(key)
         if name:
             self._known.pop(name, None)
         else:
-            self._forget()
-        self._changes.note(name)
+            self._clear_inventories()
+        self._changes.record(name)
         if key in self._counters:
             self._unchecked.add(key)
 
-    def _forget(self) -> None:
+    def _clear_inventories(self) -> None:
         self._known.clear()
         self._common.clear()
 
-    def _find_faults(self) -> None:
+    def _check_pool_validity(self) -> None:
         while self._unchecked:
             key = self._unchecked.pop()
-            slices = _latest(self._counters.get(key, {}).values())
+            slices = _latest_generation_slices(self._counters.get(key, {}).values())
             before = self._faulty.pop(key, None)
             now = (
-                self._pool(key, slices, lambda _: False) if slices else None
+                self._resolve_pool(key, slices, lambda _: False) if slices else None
             )  # as seen by a node that can't access its devices
             if now is not None and now.fault:
                 self._faulty[key] = now
             if before is not None or key in self._faulty:
-                self._forget()
-                self._changes.note("")
+                self._clear_inventories()
+                self._changes.record("")
 
     @property
     def changes(self) -> ChangeLog[str]:
         """The log of node names whose pools changed. An empty string means all nodes."""
-        self._find_faults()
+        self._check_pool_validity()
         return self._changes
 
-    def forget(self, node_name: str) -> None:
+    def forget_node(self, node_name: str) -> None:
         """Drops the cached inventory of a deleted node."""
         self._known.pop(node_name, None)
 
     # Queries
 
-    def node_of(self, pool: PoolId) -> str:
+    def exclusive_node(self, pool: PoolId) -> str:
         """Returns the only node that can access the pool, or an empty string if there may be several."""
-        homes = self._homes.get(pool, ())
+        homes = self._slice_counts_by_node.get(pool, ())
         return next(iter(homes)) if len(homes) == 1 else ""
 
-    def of(self, node: Node) -> Inventory:
-        self._find_faults()
+    def get_inventory(self, node: Node) -> Inventory:
+        self._check_pool_validity()
         name, labels = node.metadata.name, node.metadata.labels
         known = self._known.get(name)
         if known is None or known[0] != labels:
-            places = tuple(place for place in self._shared if self._has(place, node))
+            places = tuple(place for place in self._shared if self._matches_node(place, node))
             if name in self._by_node or any(isinstance(place, str) for place in places):
-                inventory = Inventory(self._reached(places, node))
+                inventory = Inventory(self._accessible_pools(places, node))
             elif places in self._common:
                 inventory = self._common[places]
             else:
-                inventory = Inventory(self._reached(places, node), len(self._common) + 1)
+                inventory = Inventory(self._accessible_pools(places, node), len(self._common) + 1)
                 self._common[places] = inventory
             known = self._known[name] = labels, inventory
         return known[1]
 
-    def _has(self, place: _Place, node: Node) -> bool:
+    def _matches_node(self, place: _Place, node: Node) -> bool:
         if isinstance(place, str):
-            return any(reaches(node, device) for device in self._slices[place].spec.devices)
+            return any(can_access_device(node, device) for device in self._slices[place].spec.devices)
         return place is None or matches_selector(place, node)
 
-    def _reached(self, places: Iterable[_Place], node: Node) -> Iterable[Pool]:
+    def _accessible_pools(self, places: Iterable[_Place], node: Node) -> Iterable[Pool]:
         pools: dict[PoolId, list[ResourceSlice]] = {}
         own = self._by_node.get(node.metadata.name, {})
         for index in (own, *(self._shared[place] for place in places)):
             for each in index.values():
-                pools.setdefault(_id(each), []).append(each)
+                pools.setdefault(_pool_id(each), []).append(each)
         for key, reached in pools.items():
             built, view = self._built.setdefault(key, {}), tuple(map(id, reached))
             if view not in built or any(each.spec.per_device_node_selection for each in reached):
-                slices = _latest((*reached, *self._counters.get(key, {}).values()))
-                built[view] = self._pool(key, slices, partial(reaches, node))
+                slices = _latest_generation_slices((*reached, *self._counters.get(key, {}).values()))
+                built[view] = self._resolve_pool(key, slices, partial(can_access_device, node))
             pool = built[view]
             if pool is not None:
                 yield pool
         yield from (pool for key, pool in self._faulty.items() if key not in pools)
 
-    def _pool(
+    def _resolve_pool(
         self, key: PoolId, slices: list[ResourceSlice], is_reached: Callable[[Device], bool]
     ) -> Pool | None:
         """Builds a pool from the latest relevant ``slices``. Returns None if they belong to an outdated
@@ -198,21 +201,21 @@ class Pools:
         others: Sequence[ResourceSlice] = ()
         count, generation = slices[0].spec.pool.resource_slice_count, slices[0].spec.pool.generation
         if len(slices) != count:
-            everything = _latest(self._by_pool[key].values())
+            everything = _latest_generation_slices(self._by_pool[key].values())
             if everything[0].spec.pool.generation > generation:
                 return None
             if len(everything) != count:
                 return Pool(key, INCOMPLETE)
             names = {each.metadata.name for each in slices}
             others = [each for each in everything if each.metadata.name not in names]
-        return _build(key, sorted(slices, key=lambda each: each.metadata.name), others, is_reached)
+        return _build_pool(key, sorted(slices, key=lambda each: each.metadata.name), others, is_reached)
 
 
-def _id(obj: ResourceSlice) -> PoolId:
+def _pool_id(obj: ResourceSlice) -> PoolId:
     return obj.spec.driver, obj.spec.pool.name
 
 
-def _latest(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
+def _latest_generation_slices(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
     """Returns the slices with the highest pool generation."""
     found: list[ResourceSlice] = []
     for each in slices:
@@ -223,7 +226,7 @@ def _latest(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
     return found
 
 
-def _build(
+def _build_pool(
     key: PoolId,
     slices: Sequence[ResourceSlice],
     others: Sequence[ResourceSlice],
@@ -234,7 +237,7 @@ def _build(
         for counter_set in each.spec.shared_counters:
             if any(name == counter_set.name for name, _ in pool.counters):
                 return Pool(key, INVALID)
-            pool.counters |= amounts(counter_set.name, counter_set.counters)
+            pool.counters |= parse_counters(counter_set.name, counter_set.counters)
     names = set()
     for i, each in enumerate((*slices, *others)):
         for device in each.spec.devices:
@@ -255,18 +258,18 @@ def _build(
     return pool
 
 
-def amounts(counter_set: str, counters: Mapping[str, Amount]) -> Counters:
+def parse_counters(counter_set: str, counters: Mapping[str, Amount]) -> Counters:
     return {(counter_set, name): parse_quantity(counter.value) for name, counter in counters.items()}
 
 
 def _consumed_counters(device: Device) -> Counters:
     found: Counters = {}
     for each in device.consumes_counters:
-        found |= amounts(each.counter_set, each.counters)
+        found |= parse_counters(each.counter_set, each.counters)
     return found
 
 
-def reaches(node: Node, device: Device) -> bool:
+def can_access_device(node: Node, device: Device) -> bool:
     """Returns whether the node can access a device in a slice with per-device node selection."""
     if device.node_name:
         return device.node_name == node.metadata.name

@@ -18,7 +18,7 @@ _LABELS: Final = ("profile", "driver", "status")
 _BUCKETS: Final = tuple(0.1 * 2**i for i in range(14))
 
 
-class _Wait(Struct, frozen=True):
+class _BindingWait(Struct, frozen=True):
     """A pod's wait for binding conditions. ``keys`` are the keys of the claims that it waits for."""
 
     keys: list[str]
@@ -26,12 +26,12 @@ class _Wait(Struct, frozen=True):
     profile: str
 
 
-class Readiness:
+class BindingConditionWaiter:
     def __init__(self, handle: Handle, claims: Lister[ResourceClaim], plugin: str) -> None:
         self._handle = handle
         self._claims = claims
         self._plugin = plugin
-        self._waiting: dict[str, _Wait] = {}
+        self._waiting: dict[str, _BindingWait] = {}
         """The current waits, by pod UID."""
         self._late: set[str] = set()
         """The UIDs of claims whose devices were not ready in time."""
@@ -47,15 +47,17 @@ class Readiness:
             _LABELS,
         )
 
-    def wait(self, pod: Pod, claims: Sequence[ResourceClaim], node_name: str) -> Status:
-        late = [claim for claim in claims if not _is_ready(claim)]
+    def start_wait(self, pod: Pod, claims: Sequence[ResourceClaim], node_name: str) -> Status:
+        late = [claim for claim in claims if not _binding_conditions_met(claim)]
         if not late:
             return SUCCESS
         keys = [meta_namespace_key(claim) for claim in late]
-        found = self._waiting[pod.metadata.uid] = _Wait(keys, self._handle.now(), pod.spec.scheduler_name)
+        found = self._waiting[pod.metadata.uid] = _BindingWait(
+            keys, self._handle.now(), pod.spec.scheduler_name
+        )
         text = f"waiting for binding conditions for device on node {node_name}"
         self._handle.record(pod, NORMAL, "BindingConditionsPending", text)
-        return self._state(found)
+        return self._wait_status(found)
 
     def claim_changed(self, claim: ResourceClaim) -> None:
         """Allows or rejects the pods that are waiting for a claim that changed."""
@@ -64,71 +66,74 @@ class Readiness:
         for uid, wait in tuple(self._waiting.items()):
             if meta_namespace_key(claim) not in wait.keys:
                 continue
-            status, pod = self._state(wait), self._handle.waiting_pods.get(uid)
+            status, pod = self._wait_status(wait), self._handle.waiting_pods.get(uid)
             if pod is None or status.code is Code.WAIT:
                 continue
             del self._waiting[uid]
-            self._count(wait, "success" if status.is_success else "failed")
+            self._record_metrics(wait, "success" if status.is_success else "failed")
             if status.is_success:
                 pod.allow(self._plugin)
             else:
                 pod.reject(self._plugin, status.message)
 
-    def _count(self, wait: _Wait, status: str) -> None:
+    def _record_metrics(self, wait: _BindingWait, status: str) -> None:
         seconds = self._handle.now() - wait.since
         for claim in filter(None, map(self._claims.get_by_key, wait.keys)):
-            for result in _results(claim):
+            for result in _allocation_results(claim):
                 self._seconds.child(wait.profile, result.driver, status).observe(seconds)
                 if result.binding_conditions:
                     self._allocations.child(wait.profile, result.driver, status).inc()
 
-    def _state(self, wait: _Wait) -> Status:
+    def _wait_status(self, wait: _BindingWait) -> Status:
         claims = [self._claims.get_by_key(key) for key in wait.keys]
         for claim in claims:
-            if claim is not None and (fault := binding_fault(claim)):
+            if claim is not None and (fault := binding_failure_message(claim)):
                 return Status(Code.ERROR, (fault,))
         is_ready = all(
-            claim is not None and claim.status.allocation is not None and _is_ready(claim) for claim in claims
+            claim is not None and claim.status.allocation is not None and _binding_conditions_met(claim)
+            for claim in claims
         )
         return SUCCESS if is_ready else Status(Code.WAIT)
 
-    def end(self, pod: Pod) -> None:
+    def finish_wait(self, pod: Pod) -> None:
         """Ends the pod's wait. If it was still waiting, its unready claims are marked as timed out."""
         wait = self._waiting.pop(pod.metadata.uid, None)
         if wait is None:
             return
         claims = filter(None, map(self._claims.get_by_key, wait.keys))
-        late = {claim.metadata.uid for claim in claims if not _is_ready(claim)}
+        late = {claim.metadata.uid for claim in claims if not _binding_conditions_met(claim)}
         self._late |= late
-        self._count(wait, "timeout" if late else "success")
+        self._record_metrics(wait, "timeout" if late else "success")
 
-    def is_late(self, claim: ResourceClaim) -> bool:
+    def has_timed_out(self, claim: ResourceClaim) -> bool:
         return claim.metadata.uid in self._late
 
 
-def _conditions(claim: ResourceClaim, result: DeviceRequestAllocationResult) -> dict[str, Condition]:
+def _true_device_conditions(
+    claim: ResourceClaim, result: DeviceRequestAllocationResult
+) -> dict[str, Condition]:
     for each in claim.status.devices:
         if (each.driver, each.pool, each.device) == (result.driver, result.pool, result.device):
             return {condition.type: condition for condition in each.conditions if condition.status == "True"}
     return {}
 
 
-def _results(claim: ResourceClaim) -> Sequence[DeviceRequestAllocationResult]:
+def _allocation_results(claim: ResourceClaim) -> Sequence[DeviceRequestAllocationResult]:
     return () if claim.status.allocation is None else claim.status.allocation.devices.results
 
 
-def _is_ready(claim: ResourceClaim) -> bool:
+def _binding_conditions_met(claim: ResourceClaim) -> bool:
     return all(
-        _conditions(claim, result).keys() >= set(result.binding_conditions)
-        for result in _results(claim)
+        _true_device_conditions(claim, result).keys() >= set(result.binding_conditions)
+        for result in _allocation_results(claim)
         if result.binding_conditions
     )
 
 
-def binding_fault(claim: ResourceClaim) -> str:
+def binding_failure_message(claim: ResourceClaim) -> str:
     """Returns the reason that a device's binding failed, or an empty string."""
-    for result in _results(claim):
-        found = _conditions(claim, result) if result.binding_conditions else {}
+    for result in _allocation_results(claim):
+        found = _true_device_conditions(claim, result) if result.binding_conditions else {}
         for name in result.binding_failure_conditions:
             if name in found:
                 why = f'reason={found[name].reason}, message="{found[name].message}"'

@@ -14,17 +14,17 @@ from kube.api.types.resource_v1 import (
 )
 from kube.apimachinery.quantity import Quantity
 
-MOST_DEVICES: Final = 32
+MAX_DEVICES_PER_CLAIM: Final = 32
 """The maximum number of devices per claim."""
 
-ClassOf = Callable[[str], DeviceClass | None]
+DeviceClassLookup = Callable[[str], DeviceClass | None]
 
 
 class AllocationError(Exception):
     """An error in a claim or device, which no other node would fix. The message matches Kubernetes."""
 
 
-class Request(Struct, frozen=True, eq=False):
+class ResolvedRequest(Struct, frozen=True, eq=False):
     """An exact request, or one alternative of a ``firstAvailable`` request. ``name`` is the name used in the
     claim's status.
     """
@@ -45,40 +45,44 @@ class Request(Struct, frozen=True, eq=False):
         return isinstance(self.wanted, ExactDeviceRequest) and bool(self.wanted.admin_access)
 
 
-def which_request(claim: ResourceClaim, name: str) -> str:
-    """Describes a request for error messages. ``name`` is a ``Request.name``."""
-    return f"claim {name_of(claim)}, request {name.rpartition('/')[2]}"
+def describe_request(claim: ResourceClaim, name: str) -> str:
+    """Describes a request for error messages. ``name`` is a ``ResolvedRequest.name``."""
+    return f"claim {namespaced_name(claim)}, request {name.rpartition('/')[2]}"
 
 
-def name_of(claim: ResourceClaim) -> str:
+def namespaced_name(claim: ResourceClaim) -> str:
     return f"{claim.metadata.namespace}/{claim.metadata.name}"
 
 
-def requests_of(claim: ResourceClaim, class_of: ClassOf) -> list[tuple[Request, ...]]:
+def resolve_requests(claim: ResourceClaim, class_of: DeviceClassLookup) -> list[tuple[ResolvedRequest, ...]]:
     """Returns the alternatives for each of the claim's requests; an exact request has just one. Raises
     AllocationError.
     """
-    return [tuple(_alternatives(claim, request, class_of)) for request in claim.spec.devices.requests]
+    return [tuple(_resolve_alternatives(claim, request, class_of)) for request in claim.spec.devices.requests]
 
 
-def _alternatives(claim: ResourceClaim, request: DeviceRequest, class_of: ClassOf) -> Iterator[Request]:
+def _resolve_alternatives(
+    claim: ResourceClaim, request: DeviceRequest, class_of: DeviceClassLookup
+) -> Iterator[ResolvedRequest]:
     if request.exactly is not None:
-        yield _request(claim, request.name, "", request.exactly, class_of)
+        yield _resolve_request(claim, request.name, "", request.exactly, class_of)
     for each in request.first_available:
-        yield _request(claim, f"{request.name}/{each.name}", request.name, each, class_of)
+        yield _resolve_request(claim, f"{request.name}/{each.name}", request.name, each, class_of)
 
 
-def _request(
+def _resolve_request(
     claim: ResourceClaim,
     name: str,
     parent: str,
     wanted: ExactDeviceRequest | DeviceSubRequest,
-    class_of: ClassOf,
-) -> Request:
+    class_of: DeviceClassLookup,
+) -> ResolvedRequest:
     found = class_of(wanted.device_class_name)
     if found is None:
         raise AllocationError(f"request {name}: device class {wanted.device_class_name} does not exist")
     mode = wanted.allocation_mode or "ExactCount"
     if mode not in ("ExactCount", "All"):
-        raise AllocationError(f"claim {name_of(claim)}, request {name}: unsupported count mode {mode}")
-    return Request(name, parent, found, wanted, 0 if mode == "All" else wanted.count or 1)
+        raise AllocationError(
+            f"claim {namespaced_name(claim)}, request {name}: unsupported count mode {mode}"
+        )
+    return ResolvedRequest(name, parent, found, wanted, 0 if mode == "All" else wanted.count or 1)

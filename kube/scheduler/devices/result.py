@@ -13,28 +13,28 @@ from kube.api.types.resource_v1 import (
     DeviceRequestAllocationResult,
     ResourceClaim,
 )
-from kube.scheduler.devices.choice import Chosen
-from kube.scheduler.devices.requests import Request
+from kube.scheduler.devices.choice import ChosenDevice
+from kube.scheduler.devices.requests import ResolvedRequest
 
 
-def allocation(
+def build_allocation_result(
     claim: ResourceClaim,
-    requests: Sequence[Sequence[Request]],
-    devices: Sequence[Chosen],
+    requests: Sequence[Sequence[ResolvedRequest]],
+    devices: Sequence[ChosenDevice],
     node: str,
     chance: Random,
 ) -> AllocationResult:
     """Builds a claim's AllocationResult. Each share of a device gets a random UUID."""
     return AllocationResult(
         devices=DeviceAllocationResult(
-            results=tuple(_result(each, chance) for each in devices),
-            config=tuple(_configurations(claim, _selected(requests, devices))),
+            results=tuple(_build_device_result(each, chance) for each in devices),
+            config=tuple(_allocation_configs(claim, _selected_requests(requests, devices))),
         ),
         node_selector=_node_selector(devices, node),
     )
 
 
-def _result(chosen: Chosen, chance: Random) -> DeviceRequestAllocationResult:
+def _build_device_result(chosen: ChosenDevice, chance: Random) -> DeviceRequestAllocationResult:
     driver, pool, name = chosen.device.id
     device = chosen.device.device
     return DeviceRequestAllocationResult(
@@ -51,38 +51,40 @@ def _result(chosen: Chosen, chance: Random) -> DeviceRequestAllocationResult:
     )
 
 
-def _selected(requests: Sequence[Sequence[Request]], devices: Sequence[Chosen]) -> list[Request]:
+def _selected_requests(
+    requests: Sequence[Sequence[ResolvedRequest]], devices: Sequence[ChosenDevice]
+) -> list[ResolvedRequest]:
     """Returns the chosen alternative of each request."""
     names = {chosen.request.name for chosen in devices}
     return [next((each for each in options if each.name in names), options[0]) for options in requests]
 
 
-def _configurations(
-    claim: ResourceClaim, requests: Sequence[Request]
+def _allocation_configs(
+    claim: ResourceClaim, requests: Sequence[ResolvedRequest]
 ) -> Iterator[DeviceAllocationConfiguration]:
     """Yields each class's configuration once, followed by the claim's configurations. A configuration that
     applies to all requests lists no request names.
     """
 
-    def abridged(names: tuple[str, ...]) -> tuple[str, ...]:
+    def omit_if_all_requests(names: tuple[str, ...]) -> tuple[str, ...]:
         return () if len(names) == len(requests) else names
 
-    classes: dict[str, list[Request]] = {}
+    classes: dict[str, list[ResolvedRequest]] = {}
     for request in requests:
         classes.setdefault(request.device_class.metadata.name, []).append(request)
     for of_class in classes.values():
-        names = abridged(tuple(request.name for request in of_class))
+        names = omit_if_all_requests(tuple(request.name for request in of_class))
         for config in of_class[0].device_class.spec.config:
             yield DeviceAllocationConfiguration(source="FromClass", requests=names, opaque=config.opaque)
     for given in claim.spec.devices.config:
         names = given.requests
         if not names or any(request.name in names or request.parent in names for request in requests):
             yield DeviceAllocationConfiguration(
-                source="FromClaim", requests=abridged(names), opaque=given.opaque
+                source="FromClaim", requests=omit_if_all_requests(names), opaque=given.opaque
             )
 
 
-def _node_selector(devices: Sequence[Chosen], node: str) -> NodeSelector | None:
+def _node_selector(devices: Sequence[ChosenDevice], node: str) -> NodeSelector | None:
     """Returns a selector for the nodes that can use all the devices, or None if every node can."""
     fields: list[NodeSelectorRequirement] = []
     expressions: list[NodeSelectorRequirement] = []

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kube.api.types.resource_v1 import Device, DeviceAttribute, DeviceSelector
-from kube.api.validation.device_selectors import MOST_COST, environment
+from kube.api.validation.device_selectors import MAX_COST, cel_environment
 from kube.base.cache import LruCache
 from kube.cel.environment import Program
 from kube.cel.errors import CompileError, EvaluationError
@@ -24,7 +24,7 @@ class SelectorError(Exception):
     """A selector could not be compiled or evaluated. The message matches Kubernetes."""
 
 
-class Selectors:
+class SelectorEvaluator:
     """Evaluates selectors and caches the result per device and expression, because most pods use the same selectors."""
 
     def __init__(self) -> None:
@@ -60,27 +60,27 @@ class Selectors:
         """Evaluates one CEL expression for a device. Raises CompileError or EvaluationError."""
         program = self._programs.get(expression)
         if program is None:
-            program = self._programs[expression] = environment().compile(expression)
-        value, _ = program.evaluate({"device": _as_value(pooled.device, pooled.id[0])}, MOST_COST)
+            program = self._programs[expression] = cel_environment().compile(expression)
+        value, _ = program.evaluate({"device": _device_to_cel_value(pooled.device, pooled.id[0])}, MAX_COST)
         if type(value) is not bool:
             raise EvaluationError(f"CEL result of type {type(value).__name__} could not be converted to bool")
         return value
 
 
-def _as_value(device: Device, driver: str) -> dict[str, Any]:
+def _device_to_cel_value(device: Device, driver: str) -> dict[str, Any]:
     return {
         "driver": driver,
         "allowMultipleAllocations": bool(device.allow_multiple_allocations),
-        "attributes": _by_domain(
-            {name: _attribute(each) for name, each in device.attributes.items()}, driver
+        "attributes": _group_by_domain(
+            {name: _attribute_to_cel_value(each) for name, each in device.attributes.items()}, driver
         ),
-        "capacity": _by_domain(
+        "capacity": _group_by_domain(
             {name: quantity.parse(each.value) for name, each in device.capacity.items()}, driver
         ),
     }
 
 
-def _by_domain(values: Mapping[str, Any], driver: str) -> DefaultMap:
+def _group_by_domain(values: Mapping[str, Any], driver: str) -> DefaultMap:
     """Groups values by domain. A name without a domain belongs to the driver's domain."""
     found: dict[str, dict[str, Any]] = {}
     for name, value in values.items():
@@ -89,7 +89,7 @@ def _by_domain(values: Mapping[str, Any], driver: str) -> DefaultMap:
     return DefaultMap(found, {})
 
 
-def _attribute(attribute: DeviceAttribute) -> Any:
+def _attribute_to_cel_value(attribute: DeviceAttribute) -> Any:
     if attribute.version is not None:
         return semver.parse(attribute.version)
     return next(

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from kube.scheduler.cache.columns import Columns, Ints, View
+from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.failures import PluginError
@@ -18,7 +18,7 @@ from kube.scheduler.framework.status import Status
 _STATUSES: Final = "statuses of "
 
 
-class PerNodePlugin(VectorPlugin):
+class PerNodePluginAdapter(VectorPlugin):
     reads_pods = True
 
     def __init__(self, plugin: Plugin) -> None:
@@ -26,12 +26,12 @@ class PerNodePlugin(VectorPlugin):
         self._normalizes = hasattr(plugin, "normalize_score")
         self.name = plugin.name
 
-    def _ask(
+    def _call_for_each_row(
         self,
-        ask: Callable[[CycleState, PodInfo, Columns, int], int],
+        ask: Callable[[CycleState, PodInfo, NodeColumns, int], int],
         state: CycleState,
         pod: PodInfo,
-        view: View,
+        view: RowView,
     ) -> Ints:
         columns, answers = view.columns, np.zeros(view.size, np.int64)
         for index, row in enumerate(view.row_numbers()):
@@ -39,12 +39,12 @@ class PerNodePlugin(VectorPlugin):
                 answers[index] = ask(state, pod, columns, row)
         return answers
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:
-        return self._ask(self.filter_row, state, pod, view)
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
+        return self._call_for_each_row(self.filter_row, state, pod, view)
 
     codes_of = filter_all
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         """Returns 0 if the pod fits, or else a code for the status. Statuses are numbered in order of first
         appearance.
         """
@@ -66,10 +66,10 @@ class PerNodePlugin(VectorPlugin):
         statuses: dict[Status, int] = state.data[_STATUSES + self.name]
         return next(islice(statuses, code - 1, None))
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:
-        return self._ask(self.score_row, state, pod, view)
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
+        return self._call_for_each_row(self.score_row, state, pod, view)
 
-    def score_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+    def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         score = self._plugin.score(state, pod.pod, NodeInfo(columns, row))
         if not self._normalizes:
             check_score(self.name, score, score)

@@ -11,7 +11,7 @@ import numpy as np
 from msgspec import Struct, field
 
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.cache.columns import Columns, Ints, View
+from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.interface import VectorPlugin
@@ -46,7 +46,7 @@ class Diagnosis(Struct):
         statuses = (self.absent, *(rejection.status for rejection in self.rejections))
         return frozenset(status.plugin for status in statuses if status.code is Code.PENDING)
 
-    def rows_with(self, code: Code, columns: Columns) -> Ints:
+    def rows_with_code(self, code: Code, columns: NodeColumns) -> Ints:
         """The rows of the nodes that were rejected with this code, ascending."""
         found = [rejection.rows for rejection in self.rejections if rejection.status.code is code]
         if self.absent.code is code:
@@ -54,7 +54,7 @@ class Diagnosis(Struct):
             found.append(np.setdiff1d(np.flatnonzero(columns.valid[: columns.size]), rejected))
         return np.sort(np.concatenate(found)) if found else np.zeros(0, np.int64)
 
-    def status_of(self, row: int) -> Status:
+    def status_for_row(self, row: int) -> Status:
         for rejection in self.rejections:
             if np.any(rejection.rows == row):
                 return rejection.status
@@ -62,28 +62,28 @@ class Diagnosis(Struct):
 
 
 def diagnose(
-    filters: Iterable[VectorPlugin], state: CycleState, pod: PodInfo, columns: Columns, rows: Ints
+    filters: Iterable[VectorPlugin], state: CycleState, pod: PodInfo, columns: NodeColumns, rows: Ints
 ) -> Diagnosis:
     """Find the first plugin that rejects each row, and its reason."""
     found = Diagnosis()
     plugins = set()
     for plugin in filters:
-        rejected = plugin.filter_all(state, pod, View(columns, rows)) if len(rows) else None
+        rejected = plugin.filter_all(state, pod, RowView(columns, rows)) if len(rows) else None
         if rejected is None:
             continue
         is_rejected = rejected != 0
         if is_rejected.any():
             plugins.add(plugin.name)
-            found.rejections += _rejections(plugin, state, pod, columns, rows[is_rejected])
+            found.rejections += _group_rejections(plugin, state, pod, columns, rows[is_rejected])
             rows = rows[~is_rejected]
     found.unschedulable_plugins = frozenset(plugins)
     return found
 
 
-def _rejections(
-    plugin: VectorPlugin, state: CycleState, pod: PodInfo, columns: Columns, rows: Ints
+def _group_rejections(
+    plugin: VectorPlugin, state: CycleState, pod: PodInfo, columns: NodeColumns, rows: Ints
 ) -> list[Rejection]:
-    codes = plugin.codes_of(state, pod, View(columns, rows))
+    codes = plugin.codes_of(state, pod, RowView(columns, rows))
     statuses: dict[Status, list[Ints]] = {}
     for code in np.unique(codes).tolist():
         status = plugin.status_of(state, pod, code).said_by(plugin.name)
@@ -104,13 +104,13 @@ class FitError(Exception):
         text = f"0/{self.num_all_nodes} nodes are available:"
         if diagnosis.pre_filter_message:
             text += f" {diagnosis.pre_filter_message}."
-        elif reasons := self._reasons():
+        elif reasons := self._format_reason_counts():
             text += f" {', '.join(reasons)}."
         if diagnosis.post_filter_message:
             text += f" {diagnosis.post_filter_message}"
         return text
 
-    def _reasons(self) -> list[str]:
+    def _format_reason_counts(self) -> list[str]:
         counts = Counter[str]()
         known = 0
         for rejection in self.diagnosis.rejections:

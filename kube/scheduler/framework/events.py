@@ -129,7 +129,7 @@ def object_event(old: Any, new: Any) -> ClusterEvent:
     return ClusterEvent(type(old if new is None else new).__name__, action)
 
 
-def node_changes(old: Node, new: Node) -> Action:
+def classify_node_update(old: Node, new: Node) -> Action:
     action = _NOTHING
     if old.status.allocatable != new.status.allocatable:
         action |= Action.UPDATE_NODE_ALLOCATABLE
@@ -138,7 +138,7 @@ def node_changes(old: Node, new: Node) -> Action:
     if old.spec.taints != new.spec.taints or (old.spec.unschedulable and not new.spec.unschedulable):
         action |= Action.UPDATE_NODE_TAINT
     if old.status.conditions is not new.status.conditions and (
-        _states(old.status.conditions) != _states(new.status.conditions)
+        _condition_statuses(old.status.conditions) != _condition_statuses(new.status.conditions)
     ):
         action |= Action.UPDATE_NODE_CONDITION
     if old.metadata.annotations != new.metadata.annotations:
@@ -148,7 +148,7 @@ def node_changes(old: Node, new: Node) -> Action:
     return action
 
 
-def _states(conditions: tuple[NodeCondition, ...]) -> dict[str, str]:
+def _condition_statuses(conditions: tuple[NodeCondition, ...]) -> dict[str, str]:
     return {condition.type: condition.status for condition in conditions}
 
 
@@ -173,7 +173,7 @@ def _relevant_metadata(pod: Pod) -> ObjectMeta:
     return replace(pod.metadata, resource_version="", generation=0, managed_fields=(), finalizers=())
 
 
-def pod_changes(resource: Resource, old: Pod, new: Pod) -> tuple[ClusterEvent, ...]:
+def classify_pod_update(resource: Resource, old: Pod, new: Pod) -> tuple[ClusterEvent, ...]:
     """Returns the events for a pod update. An unclassified change is reported as UPDATE_OTHER."""
     found = _NOTHING
     if old.metadata.labels != new.metadata.labels:
@@ -185,12 +185,12 @@ def pod_changes(resource: Resource, old: Pod, new: Pod) -> tuple[ClusterEvent, .
             found |= Action.UPDATE_POD_TOLERATIONS
     if _has_new_claims(old, new):
         found |= Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM
-    if _is_smaller(old, new):
+    if _is_scaled_down(old, new):
         found |= Action.UPDATE_POD_SCALE_DOWN
     return (ClusterEvent(resource, found or Action.UPDATE_OTHER),)
 
 
-def _is_smaller(old: Pod, new: Pod) -> bool:
+def _is_scaled_down(old: Pod, new: Pod) -> bool:
     if (
         old.spec.containers is new.spec.containers
         and old.status.container_statuses is new.status.container_statuses

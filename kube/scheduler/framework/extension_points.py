@@ -30,7 +30,7 @@ _NOT_AWAITED: Final = (
     *(method for methods in METHODS.values() for method in methods if method not in ("pre_bind", "bind")),
     *("events_to_register", "normalize_score", "unreserve"),
 )
-_ELSEWHERE: Final[Mapping[str, frozenset[str]]] = {
+_UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
 }
@@ -39,7 +39,7 @@ exhaustive configuration files list them.
 """
 
 
-class PointPlugins(Struct, frozen=True):
+class ExtensionPointConfig(Struct, frozen=True):
     """A profile's settings for one extension point. ``enabled`` maps names to weights, and ``disabled`` may
     contain ``*`` for all plugins.
     """
@@ -48,11 +48,11 @@ class PointPlugins(Struct, frozen=True):
     disabled: frozenset[str] = frozenset()
 
 
-NOTHING_SAID: Final = PointPlugins()
+DEFAULT_POINT_CONFIG: Final = ExtensionPointConfig()
 
 
-def plugins_at(
-    point: str, plugins: Mapping[str, Plugin], everywhere: Mapping[str, int], chosen: PointPlugins
+def plugins_for_point(
+    point: str, plugins: Mapping[str, Plugin], everywhere: Mapping[str, int], chosen: ExtensionPointConfig
 ) -> Iterator[Plugin]:
     """Returns the plugins for an extension point, in order. ``everywhere`` holds the profile's multiPoint
     plugins.
@@ -64,32 +64,32 @@ def plugins_at(
     general = [
         name
         for name in everywhere
-        if name in plugins and _has(plugins[name], methods) and not chosen.disabled & {name, "*"}
+        if name in plugins and _has_any_method(plugins[name], methods) and not chosen.disabled & {name, "*"}
     ]
-    here = [name for name in chosen.enabled if name in plugins and _has(plugins[name], methods)]
+    here = [name for name in chosen.enabled if name in plugins and _has_any_method(plugins[name], methods)]
     first = [name for name in here if name in general]
     return (plugins[name] for name in dict.fromkeys((*first, *general, *here)))
 
 
-def check(points: Mapping[str, PointPlugins], plugins: Mapping[str, Plugin]) -> None:
+def validate_plugins(points: Mapping[str, ExtensionPointConfig], plugins: Mapping[str, Plugin]) -> None:
     """Raises ValueError for a plugin that is enabled at a point that it doesn't implement, or that implements
     no point at all.
     """
     for name, plugin in plugins.items():
-        if not any(_has(plugin, methods) for methods in METHODS.values()):
+        if not any(_has_any_method(plugin, methods) for methods in METHODS.values()):
             known = ", ".join(methods[-1] for methods in METHODS.values())
             raise ValueError(f'plugin "{name}" has no method of an extension point: {known}')
         for method in _NOT_AWAITED:
             require_sync(f'the method {method} of plugin "{name}"', getattr(plugin, method, None))
     for point, chosen in points.items():
         for name in chosen.enabled:
-            is_elsewhere = point in _ELSEWHERE.get(name, ())
-            if name in plugins and not _has(plugins[name], METHODS[point]) and not is_elsewhere:
+            is_elsewhere = point in _UPSTREAM_ONLY_POINTS.get(name, ())
+            if name in plugins and not _has_any_method(plugins[name], METHODS[point]) and not is_elsewhere:
                 raise ValueError(
                     f'plugin "{name}" does not extend {point[0].upper()}{point[1:]}Plugin plugin'
                 )
 
 
-def _has(plugin: Plugin, methods: tuple[str, ...]) -> bool:
+def _has_any_method(plugin: Plugin, methods: tuple[str, ...]) -> bool:
     """Uses hasattr, because an isinstance check against a Protocol takes 15 µs."""
     return any(hasattr(plugin, method) for method in methods)

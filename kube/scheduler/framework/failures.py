@@ -12,7 +12,7 @@ class PluginError(Exception):
     """A plugin returned an error. The message is worded as in Kubernetes."""
 
 
-def describe(error: Exception, plugins: Container[str]) -> str:
+def describe_plugin_error(error: Exception, plugins: Container[str]) -> str:
     """Returns the user-facing message for an error raised in a scheduling or binding cycle."""
     if isinstance(error, PluginError):
         return str(error)

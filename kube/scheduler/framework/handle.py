@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Pod
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
-from kube.scheduler.cache.columns import Columns
+from kube.scheduler.cache.columns import NodeColumns
 
 if TYPE_CHECKING:
     from kube.scheduler.framework.waiting_pods import WaitingPod
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 ListerOf = Callable[[type[Any]], Lister[Any]]
 
 
-async def no_wait(_seconds: float) -> None:
+async def no_op_sleep(_seconds: float) -> None:
     """The ``sleep`` of a scheduler without a clock."""
 
 
@@ -31,7 +31,7 @@ class Handle(Struct, frozen=True):
     requested caches are synced.
     """
 
-    columns: Columns
+    columns: NodeColumns
     client: TypedClient | None
     lister: ListerOf
     chance: random.Random
@@ -49,7 +49,7 @@ class Handle(Struct, frozen=True):
     """Maps each PodGroup's ``namespace/name`` to its pods, by UID."""
     device_resources: dict[str, str] = field(default_factory=dict)
     """Maps each DRA-backed extended resource to its DeviceClass."""
-    sleep: Callable[[float], Awaitable[None]] = no_wait
+    sleep: Callable[[float], Awaitable[None]] = no_op_sleep
     """Sleeps on the scheduler's clock. It is meant for plugins in the binding cycle."""
 
 
@@ -57,7 +57,7 @@ PluginFactory = Callable[[Any, Handle], Any]
 """Creates a plugin from its arguments (None if it has no arguments) and the handle."""
 
 
-class RarePlugin(Struct, frozen=True):
+class LazyPluginFactory(Struct, frozen=True):
     """A factory for a plugin that few clusters need. The plugin is imported, added to its profile and starts
     its watches when the first pod needs it. ``home`` is its import path, as in ``package.module:Class``.
     """

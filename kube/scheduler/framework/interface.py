@@ -1,7 +1,7 @@
 """The extension points (KEP-624): a plugin is an object with a ``name`` and the methods of its points.
 
 Filter and Score have two forms. The per-node form is upstream's: it handles one node at a time, and is all
-that an out-of-tree plugin needs. The vector form handles all rows of a ``View`` at once, and declares with
+that an out-of-tree plugin needs. The vector form handles all rows of a ``RowView`` at once, and declares with
 ``reads_pods`` whether a row's result depends on the pods on that node.
 
 Results are cached and reused for equivalent pods. A vector plugin therefore guarantees that its results
@@ -16,7 +16,7 @@ from typing import Any, Protocol
 import numpy as np
 
 from kube.api.types.core_v1 import Node, Pod
-from kube.scheduler.cache.columns import AnyArray, Columns, Ints, View
+from kube.scheduler.cache.columns import AnyArray, Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import ClusterEventWithHint
@@ -28,7 +28,7 @@ class NodeInfo:
 
     __slots__ = ("_columns", "_row")
 
-    def __init__(self, columns: Columns, row: int) -> None:
+    def __init__(self, columns: NodeColumns, row: int) -> None:
         self._columns = columns
         self._row = row
 
@@ -51,11 +51,11 @@ class NodeInfo:
 
     def allocatable(self, resource: str) -> int:
         """Return the node's allocatable amount of a resource. CPU is in millicores."""
-        return self._columns.resources.cells(resource)[0][self._row]
+        return self._columns.resources.cell_views(resource)[0][self._row]
 
     def requested(self, resource: str) -> int:
         """Return the total that the node's pods request of a resource. CPU is in millicores."""
-        return self._columns.resources.cells(resource)[1][self._row]
+        return self._columns.resources.cell_views(resource)[1][self._row]
 
 
 class Plugin(Protocol):
@@ -158,25 +158,25 @@ class VectorPlugin:
     reads_pods: bool = False
     """Whether a node's result depends on the pods on that node."""
     reads_only_amounts: bool = False
-    """Whether a node's result depends only on its resource amounts (``Columns.amounts``)."""
+    """Whether a node's result depends only on its resource amounts (``NodeColumns.amounts``)."""
     rejection: Status
     """The status of rejected nodes, for a plugin that has only one rejection reason."""
-    filter_all: Callable[[CycleState, PodInfo, View], AnyArray | None]
+    filter_all: Callable[[CycleState, PodInfo, RowView], AnyArray | None]
     """Returns a code for each row, which is 0 or false if the pod fits. Returns None if it fits everywhere."""
-    score_all: Callable[[CycleState, PodInfo, View], Ints | None]
+    score_all: Callable[[CycleState, PodInfo, RowView], Ints | None]
     """Returns a score for each row, or None if all scores are 0."""
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         """Return the result of ``filter_all`` for one node."""
-        rejected = self.filter_all(state, pod, View(columns, np.array([row])))
+        rejected = self.filter_all(state, pod, RowView(columns, np.array([row])))
         return 0 if rejected is None else int(rejected[0])
 
-    def score_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+    def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         """Return the result of ``score_all`` for one node."""
-        scores = self.score_all(state, pod, View(columns, np.array([row])))
+        scores = self.score_all(state, pod, RowView(columns, np.array([row])))
         return 0 if scores is None else int(scores[0])
 
-    def codes_of(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray:  # noqa: ARG002  # used by subclasses
+    def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # used by subclasses
         """Return the rejection codes of rejected rows, for ``status_of``. Called only if no node fits."""
         return np.ones(view.size, np.int64)
 

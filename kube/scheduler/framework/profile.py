@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from msgspec import Struct, field
 
-from kube.scheduler.framework.extension_points import PointPlugins
+from kube.scheduler.framework.extension_points import ExtensionPointConfig
 
 DEFAULT_SCHEDULER_NAME: Final = "default-scheduler"
 
@@ -44,7 +44,7 @@ class Profile(Struct, frozen=True):
     scheduler_name: str = DEFAULT_SCHEDULER_NAME
     plugins: Mapping[str, int] = field(default_factory=lambda: DEFAULT_PLUGINS)
     args: Mapping[str, Any] = field(default_factory=dict)
-    points: Mapping[str, PointPlugins] = field(default_factory=dict)
+    points: Mapping[str, ExtensionPointConfig] = field(default_factory=dict)
     percentage_of_nodes_to_score: int = 0
     """Limits only the number of nodes that are sent to extenders. 0 selects a default based on the cluster size."""
     timeouts: Mapping[str, float] = field(default_factory=dict)

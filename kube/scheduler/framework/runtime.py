@@ -9,11 +9,15 @@ from typing import Any, Final, cast
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.base.logging import get_logger
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.framework.adapters import PerNodePlugin
+from kube.scheduler.framework.adapters import PerNodePluginAdapter
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.extension_points import NOTHING_SAID, check, plugins_at
+from kube.scheduler.framework.extension_points import (
+    DEFAULT_POINT_CONFIG,
+    plugins_for_point,
+    validate_plugins,
+)
 from kube.scheduler.framework.failures import PluginError
-from kube.scheduler.framework.handle import Handle, PluginFactory, RarePlugin
+from kube.scheduler.framework.handle import Handle, LazyPluginFactory, PluginFactory
 from kube.scheduler.framework.interface import Plugin, VectorPlugin
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.framework.selection import Filters, Scorer
@@ -38,12 +42,12 @@ class Framework:
         self.percentage = profile.percentage_of_nodes_to_score
         self._profile = profile
         own = {name: weight for point in profile.points.values() for name, weight in point.enabled.items()}
-        score = profile.points.get("score", NOTHING_SAID).enabled
+        score = profile.points.get("score", DEFAULT_POINT_CONFIG).enabled
         self.weights = {**own, **profile.plugins, **score}
         self.waiting_pods = handle.waiting_pods
         self._handle = handle
-        self._made: dict[str, Plugin] = {}
-        self._rare: dict[Callable[[Pod], bool], dict[str, RarePlugin]] = {}
+        self._plugins_by_name: dict[str, Plugin] = {}
+        self._lazy_plugins: dict[Callable[[Pod], bool], dict[str, LazyPluginFactory]] = {}
         """The plugins that are not loaded yet, keyed by the predicate that says which pods need them."""
         self._admitted: PodSpec | None = None
         """The spec of the last pod checked, which other pods from its template share."""
@@ -51,15 +55,15 @@ class Framework:
             factory = registry.get(name)
             if factory is None:
                 raise LookupError(f"{name} does not exist in the plugin registry")
-            if isinstance(factory, RarePlugin):
-                self._rare.setdefault(factory.needed, {})[name] = factory
+            if isinstance(factory, LazyPluginFactory):
+                self._lazy_plugins.setdefault(factory.needed, {})[name] = factory
             else:
-                made = self._made[name] = factory(profile.args.get(name), handle)
+                made = self._plugins_by_name[name] = factory(profile.args.get(name), handle)
                 if (given := getattr(made, "name", "")) != name:
                     other = f'has another name: "{given}"' if given else "has no attribute name"
                     raise ValueError(f'plugin "{name}" {other}')
-        check(profile.points, self._made)
-        self._arrange()
+        validate_plugins(profile.points, self._plugins_by_name)
+        self._group_by_extension_point()
         if len(self.queue_sort) != 1:
             number = len(self.queue_sort)
             raise ValueError(
@@ -70,40 +74,44 @@ class Framework:
                 f'at least one bind plugin is needed for profile with scheduler name "{self.name}"'
             )
 
-    def admit(self, pod: Pod) -> bool:
+    def load_plugins_for_pod(self, pod: Pod) -> bool:
         """Creates the lazily loaded plugins that this pod is the first to need, and returns whether there were any."""
         if pod.spec is self._admitted:
             return False
-        needed = [is_needed for is_needed in self._rare if is_needed(pod)]
+        needed = [is_needed for is_needed in self._lazy_plugins if is_needed(pod)]
         for is_needed in needed:
-            for name, factory in self._rare.pop(is_needed).items():
-                self._made[name] = factory(None, self._handle)
+            for name, factory in self._lazy_plugins.pop(is_needed).items():
+                self._plugins_by_name[name] = factory(None, self._handle)
         if needed:
-            self._arrange()
+            self._group_by_extension_point()
         self._admitted = pod.spec
         return bool(needed)
 
-    def _arrange(self) -> None:
-        self.plugins = tuple(self._made[name] for name in self.weights if name in self._made)
-        self.pre_enqueue = self._at("preEnqueue")
-        self.queue_sort = self._at("queueSort")
-        self.pre_filter = self._at("preFilter")
+    def _group_by_extension_point(self) -> None:
+        self.plugins = tuple(
+            self._plugins_by_name[name] for name in self.weights if name in self._plugins_by_name
+        )
+        self.pre_enqueue = self._plugins_for_point("preEnqueue")
+        self.queue_sort = self._plugins_for_point("queueSort")
+        self.pre_filter = self._plugins_for_point("preFilter")
         self.extensions = tuple(plugin for plugin in self.pre_filter if hasattr(plugin, "add_pod"))
-        self.filters = tuple(_in_vector_form(plugin, "filter_all") for plugin in self._at("filter"))
-        self.post_filter = self._at("postFilter")
-        rare = [plugin for plugins in self._rare.values() for plugin in plugins.values()]
+        self.filters = tuple(
+            _to_vector_plugin(plugin, "filter_all") for plugin in self._plugins_for_point("filter")
+        )
+        self.post_filter = self._plugins_for_point("postFilter")
+        rare = [plugin for plugins in self._lazy_plugins.values() for plugin in plugins.values()]
         self.idle_reasons = tuple(plugin.idle for plugin in rare if plugin.idle)
-        self.pre_score = self._at("preScore")
-        self.scorers = tuple(self._scorers())
-        self.reserve = self._at("reserve")
-        self.permit = self._at("permit")
-        self.pre_bind = self._at("preBind")
-        self.binders = self._at("bind")
-        self.post_bind = self._at("postBind")
+        self.pre_score = self._plugins_for_point("preScore")
+        self.scorers = tuple(self._build_scorers())
+        self.reserve = self._plugins_for_point("reserve")
+        self.permit = self._plugins_for_point("permit")
+        self.pre_bind = self._plugins_for_point("preBind")
+        self.binders = self._plugins_for_point("bind")
+        self.post_bind = self._plugins_for_point("postBind")
         self._filters_without: dict[frozenset[str], Filters] = {}
-        self._observers = self._with("object_changed")
-        self._signers = self._with("sign_pod")
-        self.gangs: Any = next(iter(self._with("members")), None)
+        self._observers = self._plugins_with_method("object_changed")
+        self._signers = self._plugins_with_method("sign_pod")
+        self.gangs: Any = next(iter(self._plugins_with_method("members")), None)
         """The gang scheduling plugin, if any."""
         self._is_signed = all(
             any(hasattr(plugin, promise) for promise in ("filter_all", "score_all", "sign_pod"))
@@ -111,24 +119,24 @@ class Framework:
             if any(hasattr(plugin, point) for point in _REUSED_POINTS)
         )
 
-    def _with(self, method: str) -> tuple[Plugin, ...]:
+    def _plugins_with_method(self, method: str) -> tuple[Plugin, ...]:
         return tuple(plugin for plugin in self.plugins if hasattr(plugin, method))
 
-    def _at(self, point: str) -> tuple[Plugin, ...]:
+    def _plugins_for_point(self, point: str) -> tuple[Plugin, ...]:
         profile = self._profile
-        chosen = profile.points.get(point, NOTHING_SAID)
-        return tuple(plugins_at(point, self._made, profile.plugins, chosen))
+        chosen = profile.points.get(point, DEFAULT_POINT_CONFIG)
+        return tuple(plugins_for_point(point, self._plugins_by_name, profile.plugins, chosen))
 
-    def _scorers(self) -> Iterator[Scorer]:
-        for plugin in self._at("score"):
+    def _build_scorers(self) -> Iterator[Scorer]:
+        for plugin in self._plugins_for_point("score"):
             normalize = getattr(plugin, "normalize_score", None)
-            yield Scorer(_in_vector_form(plugin, "score_all"), self.weights[plugin.name] or 1, normalize)
+            yield Scorer(_to_vector_plugin(plugin, "score_all"), self.weights[plugin.name] or 1, normalize)
 
-    def is_grouped(self, pod: Pod) -> bool:
+    def is_gang_member(self, pod: Pod) -> bool:
         """Whether the pod is scheduled together with others."""
         return self.gangs is not None and self.gangs.is_member(pod)
 
-    def sign(self, pod: PodInfo) -> Any:
+    def pod_signature(self, pod: PodInfo) -> Any:
         """Returns a signature that is equal for pods that get the same results from all plugins, or None if
         the results must not be reused.
         """
@@ -175,11 +183,11 @@ class Framework:
                 narrowing.append(plugin.name)
                 names = result if names is None else names & result
                 if not names:
-                    return None, _nothing_left(narrowing), narrowing
+                    return None, _no_candidates_status(narrowing), narrowing
         state.skip_filter = frozenset(skipped)
         return names, answer, narrowing
 
-    def filters_without(self, skipped: frozenset[str]) -> Filters:
+    def get_active_filters(self, skipped: frozenset[str]) -> Filters:
         found = self._filters_without.get(skipped)
         if found is None:
             found = self._filters_without[skipped] = Filters(self.filters, self.extensions, skipped)
@@ -199,10 +207,10 @@ class Framework:
         for plugin in self.reserve:
             status = plugin.reserve(state, pod, node_name) or SUCCESS
             if not status.is_success:
-                return _attributed(status, "Reserve", plugin)
+                return _attribute_to_plugin(status, "Reserve", plugin)
         return SUCCESS
 
-    def wait(
+    def add_waiting_pod(
         self, pod: Pod, node_name: str, plugins: Iterable[str], done: Callable[[Status], None]
     ) -> "WaitingPod":
         """Adds the pod to ``waiting_pods`` until its plugins allow or reject it. ``done`` is called with the result."""
@@ -227,7 +235,7 @@ class Framework:
             if status.code is Code.WAIT:
                 waits[plugin.name] = timeout
             elif not status.is_success:
-                return _attributed(status, "Permit", plugin), {}
+                return _attribute_to_plugin(status, "Permit", plugin), {}
         return SUCCESS, waits
 
     def run_object_changed(self, old: Any, new: Any) -> None:
@@ -250,7 +258,7 @@ class Framework:
                 seconds = self._profile.timeouts.get(plugin.name, PRE_BIND_SECONDS)
                 status = await wait({plugin.name: seconds})
             if not status.is_success:
-                return _attributed(status, "PreBind", plugin)
+                return _attribute_to_plugin(status, "PreBind", plugin)
         return SUCCESS
 
     async def run_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status:
@@ -274,18 +282,18 @@ class Framework:
                 _LOG.error("PostBind failed", plugin=plugin.name, exc_info=error)
 
 
-def _in_vector_form(plugin: Any, method: str) -> VectorPlugin:
-    return cast("VectorPlugin", plugin) if hasattr(plugin, method) else PerNodePlugin(plugin)
+def _to_vector_plugin(plugin: Any, method: str) -> VectorPlugin:
+    return cast("VectorPlugin", plugin) if hasattr(plugin, method) else PerNodePluginAdapter(plugin)
 
 
-def _nothing_left(plugins: list[str]) -> Status:
+def _no_candidates_status(plugins: list[str]) -> Status:
     if len(plugins) == 1:
         return unresolvable(f"node(s) didn't satisfy plugin {plugins[0]}")
     names = " ".join(sorted(plugins))
     return unresolvable(f"node(s) didn't satisfy plugin(s) [{names}] simultaneously")
 
 
-def _attributed(status: Status, point: str, plugin: Plugin) -> Status:
+def _attribute_to_plugin(status: Status, point: str, plugin: Plugin) -> Status:
     """Attaches the plugin's name to a status. An error's message is also prefixed with the extension point
     and plugin.
     """

@@ -9,10 +9,10 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.errors import ConnectionFailedError
 from kube.client.typed import TypedClient
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.handle import no_wait
+from kube.scheduler.framework.handle import no_op_sleep
 from kube.scheduler.framework.status import SUCCESS, Code, Status
 
-_WAITS: Final = (0.01, 0.05, 0.25)
+_RETRY_DELAYS: Final = (0.01, 0.05, 0.25)
 """The delay in seconds before each retry after a transient error."""
 
 
@@ -20,7 +20,7 @@ class DefaultBinder:
     name = "DefaultBinder"
 
     def __init__(
-        self, client: TypedClient | None, sleep: Callable[[float], Awaitable[None]] = no_wait
+        self, client: TypedClient | None, sleep: Callable[[float], Awaitable[None]] = no_op_sleep
     ) -> None:
         self._client = client
         self._sleep = sleep
@@ -42,12 +42,12 @@ class DefaultBinder:
             try:
                 await self._client.bind(binding)
             except ApiError as error:
-                is_unknown = is_unknown or _may_have_happened(error)  # an earlier request may still arrive
-                if retries == len(_WAITS) or not _is_transient(error):
+                is_unknown = is_unknown or _may_have_succeeded(error)  # an earlier request may still arrive
+                if retries == len(_RETRY_DELAYS) or not _is_transient(error):
                     return Status(Code.UNKNOWN if is_unknown else Code.ERROR, (str(error),))
             else:
                 return SUCCESS
-            await self._sleep(_WAITS[retries])
+            await self._sleep(_RETRY_DELAYS[retries])
             retries += 1
 
 
@@ -57,6 +57,6 @@ def _is_transient(error: ApiError) -> bool:
     return is_internal_error(error) or is_service_unavailable(error)
 
 
-def _may_have_happened(error: ApiError) -> bool:
+def _may_have_succeeded(error: ApiError) -> bool:
     """Whether the API server may have bound the pod, or may still do so, although the request failed."""
     return error.code >= 500 and not (isinstance(error, ConnectionFailedError) and error.refused)

@@ -22,39 +22,41 @@ from kube.scheduler.framework.events import ClusterEventWithHint
 from kube.scheduler.framework.handle import Handle
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unresolvable, unschedulable
 from kube.scheduler.preemption.candidates import (
-    NEVER,
     NO_VICTIMS,
-    WAITS,
+    POLICY_NEVER_MESSAGE,
+    VICTIM_TERMINATING_MESSAGE,
     Candidate,
-    best,
     is_preempted,
-    most_important_first,
+    pick_best_candidate,
     priority_of,
-    split_by_budget,
+    sort_by_importance,
+    split_by_pdb_violation,
 )
-from kube.scheduler.preemption.gang import GangPreemption, GangTrial, Room
-from kube.scheduler.preemption.units import Units, victims_on
+from kube.scheduler.preemption.gang import GangPreemption, GangPreemptionResult, GangTrial
+from kube.scheduler.preemption.units import PreemptionUnitFinder, select_victims_on_node
 from kube.scheduler.trial import Trial
 
 GROUPED: Final = "not eligible due to workload aware preemption enabled"
 """The message for a pod in a PodGroup, because preemption handles the whole group at once."""
-_RUNS: Final = unresolvable("waiting for the preemption for this pod to be finished")
-_RUNS_FOR_GROUP: Final = unresolvable("waiting for the preemption for this pod group to be finished")
+_PREEMPTION_IN_PROGRESS: Final = unresolvable("waiting for the preemption for this pod to be finished")
+_GROUP_PREEMPTION_IN_PROGRESS: Final = unresolvable(
+    "waiting for the preemption for this pod group to be finished"
+)
 _CACHE_SIZE: Final = 16
 """The number of kinds of pods whose candidates are cached."""
 NOT_HELPFUL: Final = unresolvable("Preemption is not helpful for scheduling")
 
 
-def _is_room_coming(rejected: Diagnosis, node: str) -> bool:
+def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
     """Returns whether a preempted lower-priority pod is still terminating on the node. Returns False if the
     pod would not fit there anyway.
     """
     trial: Trial = rejected.trial
     row = trial.cache.columns.row_of.get(node)
-    if row is None or rejected.status_of(row).code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
+    if row is None or rejected.status_for_row(row).code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
         return False
     priority = priority_of(trial.info.pod)
-    return any(priority_of(other) < priority and is_preempted(other) for other in trial.pods(row))
+    return any(priority_of(other) < priority and is_preempted(other) for other in trial.pods_on_node(row))
 
 
 class DefaultPreemptionArgs(Struct, frozen=True):
@@ -66,7 +68,7 @@ class DefaultPreemptionArgs(Struct, frozen=True):
     min_candidate_nodes_absolute: int = 100
 
 
-class _Known(Struct):
+class _CandidateCache(Struct):
     """Caches (row version, candidate or rejection status) for each row. The search starts at row ``first``."""
 
     state: Any
@@ -86,13 +88,13 @@ class DefaultPreemption:
         self._budgets: Lister[PodDisruptionBudget] = handle.lister(PodDisruptionBudget)
         text = "Total preemption attempts in the cluster till now."
         self._attempts = handle.metrics.counter("scheduler_preemption_attempts_total", text).child()
-        self._known: LruCache[Any, _Known] = LruCache(_CACHE_SIZE)
+        self._known: LruCache[Any, _CandidateCache] = LruCache(_CACHE_SIZE)
 
     def pre_enqueue(self, pod: Pod) -> Status:
         """Gates a pod while its victims are being deleted, because another attempt would choose more victims."""
         if pod.metadata.uid not in self._handle.preempting:
             return SUCCESS
-        return _RUNS if pod.spec.scheduling_group is None else _RUNS_FOR_GROUP
+        return _PREEMPTION_IN_PROGRESS if pod.spec.scheduling_group is None else _GROUP_PREEMPTION_IN_PROGRESS
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         """No events are needed, because the scheduler requeues the pod once the deletion of its victims has begun."""
@@ -101,24 +103,26 @@ class DefaultPreemption:
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[str | None, Status]:  # noqa: ARG002  # required by the interface
         trial: Trial = rejected.trial
         self._attempts.inc()
-        if pod.spec.scheduling_group is not None and self._groups is not None:
+        if pod.spec.scheduling_group is not None and self._pod_group_lister is not None:
             return None, unschedulable(f"preemption: {GROUPED}")
         if pod.spec.preemption_policy == "Never":
-            return None, unschedulable(f"preemption: {NEVER}")
-        if pod.status.nominated_node_name and _is_room_coming(rejected, pod.status.nominated_node_name):
-            return None, unschedulable(f"preemption: {WAITS}")
-        candidates, why = self._candidates(trial, rejected)
+            return None, unschedulable(f"preemption: {POLICY_NEVER_MESSAGE}")
+        if pod.status.nominated_node_name and _has_terminating_victim(
+            rejected, pod.status.nominated_node_name
+        ):
+            return None, unschedulable(f"preemption: {VICTIM_TERMINATING_MESSAGE}")
+        candidates, why = self._find_candidates(trial, rejected)
         if not candidates:
             return "", unschedulable(f"preemption: {FitError(trial.cache.columns.count, why)}")
-        chosen = best(candidates)
+        chosen = pick_best_candidate(candidates)
         rejected.candidates, rejected.victims = candidates, chosen.victims
         found = f"found a potential placement for pod on node {chosen.node}"
         return chosen.node, Status(
             reasons=(f"preemption: {found}, preempting {len(chosen.victims)} victims",)
         )
 
-    def post_filter_group(self, gang: GangTrial) -> tuple[Room | None, Status]:
-        units = self._units(gang.cycle.cache)
+    def post_filter_group(self, gang: GangTrial) -> tuple[GangPreemptionResult | None, Status]:
+        units = self._preemption_units(gang.cycle.cache)
         assert units is not None
         room, status = GangPreemption(gang, units, self._budgets.list()).run()
         if status.reasons:
@@ -126,7 +130,7 @@ class DefaultPreemption:
         return room, status
 
     @cached_property
-    def _groups(self) -> Lister[PodGroup] | None:
+    def _pod_group_lister(self) -> Lister[PodGroup] | None:
         """The PodGroup lister, or None if the API does not serve PodGroups. It is created only when some pod
         has a group.
         """
@@ -135,37 +139,37 @@ class DefaultPreemption:
         except LookupError:
             return None
 
-    def _units(self, cache: Cache) -> Units | None:
+    def _preemption_units(self, cache: Cache) -> PreemptionUnitFinder | None:
         """Returns the preemption units, or None if no pod has a group and pods are preempted individually."""
-        if not self._handle.gangs or self._groups is None:
+        if not self._handle.gangs or self._pod_group_lister is None:
             return None
-        return Units(self._groups, self._handle.gangs, cache)
+        return PreemptionUnitFinder(self._pod_group_lister, self._handle.gangs, cache)
 
-    def _candidates(self, trial: "Trial", rejected: Diagnosis) -> tuple[list[Candidate], Diagnosis]:
+    def _find_candidates(self, trial: "Trial", rejected: Diagnosis) -> tuple[list[Candidate], Diagnosis]:
         """Finds enough candidate nodes, starting at a random row, and returns them with a diagnosis of the
         rejected nodes.
         """
         why = Diagnosis(absent=NOT_HELPFUL)
-        rows = rejected.rows_with(Code.UNSCHEDULABLE, trial.cache.columns)
+        rows = rejected.rows_with_code(Code.UNSCHEDULABLE, trial.cache.columns)
         number = len(rows)
         if not number:
             return [], why
-        if not trial.has_lower_priority():
+        if not trial.has_lower_priority_pods():
             why.rejections.append(Rejection(NO_VICTIMS, rows))
             return [], why
         args = self._args
         percentage, absolute = args.min_candidate_nodes_percentage, args.min_candidate_nodes_absolute
         enough = min(max(number * percentage // 100, absolute), number)
         found: list[Candidate] = []
-        columns, known = trial.cache.columns, self._known_for(trial)
+        columns, known = trial.cache.columns, self._get_candidate_cache(trial)
         versions, answers = columns.versions, known.answers
         offset = int(np.searchsorted(rows, known.first))
         is_free = False
-        with columns.undone():
+        with columns.suppress_change_log():
             for row in (*rows[offset:].tolist(), *rows[:offset].tolist()):
                 version, candidate = answers.get(row, _NEVER)
                 if version != versions[row]:
-                    candidate = self._victims(trial, row)
+                    candidate = self._select_victims_on_node(trial, row)
                     answers[row] = versions[row], candidate
                 if isinstance(candidate, Status):
                     why.rejections.append(Rejection(candidate, np.array([row])))
@@ -176,7 +180,7 @@ class DefaultPreemption:
                     break
         return found, why
 
-    def _known_for(self, trial: "Trial") -> "_Known":
+    def _get_candidate_cache(self, trial: "Trial") -> "_CandidateCache":
         """Returns the cached results for equivalent pods. They are valid until nodes or PodDisruptionBudgets change."""
         columns = trial.cache.columns
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
@@ -184,41 +188,41 @@ class DefaultPreemption:
         known = self._known.get(key) if trial.signature is not None else None
         # Nothing is reused when PodGroups exist, because their pods on other nodes matter too.
         if known is None or known.state != state or self._handle.gangs:
-            known = _Known(state, self._handle.chance.randrange(columns.size))
+            known = _CandidateCache(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:
                 self._known[key] = known
         return known
 
-    def _victims(self, trial: "Trial", row: int) -> Candidate | Status:
+    def _select_victims_on_node(self, trial: "Trial", row: int) -> Candidate | Status:
         """Selects victims on a node by removing all lower-priority pods and then reprieving as many as
         possible, most important first.
 
         Returns a rejection status if the pod does not fit even without those pods.
         """
-        units = self._units(trial.cache)
+        units = self._preemption_units(trial.cache)
         if units is not None:
-            return victims_on(trial, row, units, self._budgets.list())
-        lower = [pod for pod in trial.pods(row) if priority_of(pod) < priority_of(trial.info.pod)]
+            return select_victims_on_node(trial, row, units, self._budgets.list())
+        lower = [pod for pod in trial.pods_on_node(row) if priority_of(pod) < priority_of(trial.info.pod)]
         if not lower:
             return NO_VICTIMS
         removed = {pod.metadata.uid: pod for pod in lower}
         for pod in lower:
-            trial.remove(row, pod)
+            trial.remove_pod(row, pod)
         try:
-            status = trial.status(row)
+            status = trial.run_filters(row)
             if not status.is_success:
                 return status
-            violating, others = split_by_budget(most_important_first(lower), self._budgets.list())
+            violating, others = split_by_pdb_violation(sort_by_importance(lower), self._budgets.list())
             violations = 0
             for pods, violates in ((violating, True), (others, False)):
                 for pod in pods:
-                    trial.add(row, removed.pop(pod.metadata.uid))
+                    trial.add_pod(row, removed.pop(pod.metadata.uid))
                     if not trial.still_fits(row):
-                        trial.remove(row, pod)
+                        trial.remove_pod(row, pod)
                         removed[pod.metadata.uid] = pod
                         violations += violates
-            victims = tuple(most_important_first(removed.values()))
-            return Candidate(trial.node(row), victims, violations) if victims else NO_VICTIMS
+            victims = tuple(sort_by_importance(removed.values()))
+            return Candidate(trial.node_name(row), victims, violations) if victims else NO_VICTIMS
         finally:
             for pod in removed.values():
-                trial.add(row, pod)
+                trial.add_pod(row, pod)

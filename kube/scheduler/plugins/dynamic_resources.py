@@ -11,28 +11,28 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from kube.api.helpers.device_claims import NoClaimError, consumer, is_reserved_for
-from kube.api.helpers.pods import group_key
+from kube.api.helpers.device_claims import NoClaimError, consumer_reference, is_reserved_for
+from kube.api.helpers.pods import pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import DeviceClass, DeviceTaintRule, ResourceClaim, ResourceSlice
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery.errors import ApiError
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.columns import Ints, View
+from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.allocator import Allocator
-from kube.scheduler.devices.answers import HAS_INVALID, DeviceAnswers
+from kube.scheduler.devices.answers import HAS_INVALID, AllocationCache
 from kube.scheduler.devices.binding import ClaimBinder
-from kube.scheduler.devices.extended_resources import is_planned
-from kube.scheduler.devices.places import Places
-from kube.scheduler.devices.plans import Plan, Planner, Plans
+from kube.scheduler.devices.extended_resources import is_placeholder_claim
+from kube.scheduler.devices.places import ClaimAvailability
+from kube.scheduler.devices.plans import AllocationPlan, AllocationPlanner, AllocationPlans
 from kube.scheduler.devices.pod_claims import PodClaims
-from kube.scheduler.devices.pools import Pools
-from kube.scheduler.devices.readiness import Readiness
+from kube.scheduler.devices.pools import DevicePools
+from kube.scheduler.devices.readiness import BindingConditionWaiter
 from kube.scheduler.devices.requests import AllocationError
-from kube.scheduler.devices.result import allocation
-from kube.scheduler.devices.selectors import SelectorError, Selectors
+from kube.scheduler.devices.result import build_allocation_result
+from kube.scheduler.devices.selectors import SelectorError, SelectorEvaluator
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.diagnosis import Diagnosis
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
@@ -53,14 +53,14 @@ _STATUSES: Final = {
 _NO_DEVICES, _ELSEWHERE, _LEFT, _INVALID = _STATUSES
 
 
-class _Claims(Struct, eq=False):
+class _ClaimsState(Struct, eq=False):
     """The plugin's cycle state: a pod's claims and their allocation results."""
 
     allocated: list[ResourceClaim]
-    plans: Plans
+    plans: AllocationPlans
     left: ResourceClaim | None
     """An extended resource claim left over from an earlier attempt."""
-    plan: Plan | None = None
+    plan: AllocationPlan | None = None
     """The plan for the chosen node."""
     made: ResourceClaim | None = None
     """The extended resource claim, once it has been created."""
@@ -72,7 +72,7 @@ class _Claims(Struct, eq=False):
     """The claims that were reserved for the pod, by UID. The informer cache may not show them yet."""
 
     @property
-    def waiting(self) -> list[ResourceClaim]:
+    def claims_to_allocate(self) -> list[ResourceClaim]:
         return [] if self.plan is None else self.plan.waiting
 
 
@@ -83,40 +83,42 @@ class DynamicResources(VectorPlugin):
         self._handle = handle
         self._claims: Lister[ResourceClaim] = handle.lister(ResourceClaim)
         self._allocated = AllocatedDevices()
-        self._pools = Pools(handle.lister(ResourceSlice))
-        allocator = Allocator(self._pools, self._allocated, Selectors(), handle.lister(DeviceTaintRule))
-        self._answers = DeviceAnswers(handle.columns, allocator)
+        self._pools = DevicePools(handle.lister(ResourceSlice))
+        allocator = Allocator(
+            self._pools, self._allocated, SelectorEvaluator(), handle.lister(DeviceTaintRule)
+        )
+        self._answers = AllocationCache(handle.columns, allocator)
         self._binder = ClaimBinder(handle)
-        self._readiness = Readiness(handle, self._claims, self.name)
-        self._places = Places(handle, self._readiness)
+        self._readiness = BindingConditionWaiter(handle, self._claims, self.name)
+        self._places = ClaimAvailability(handle, self._readiness)
         self._pod_claims = PodClaims(self._claims)
-        self._planner = Planner(handle, self._answers)
+        self._planner = AllocationPlanner(handle, self._answers)
         for claim in self._claims:
-            self._note_claim(None, claim)
+            self._on_claim_changed(None, claim)
 
-    def _note_claim(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
-        self._allocated.note(old, new)
-        self._planner.note_claim(old, new)
+    def _on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
+        self._allocated.on_claim_changed(old, new)
+        self._planner.on_claim_changed(old, new)
 
     def object_changed(self, old: Any, new: Any) -> None:
         obj = old if new is None else new
         if isinstance(obj, ResourceSlice):
-            self._pools.note(old, new)
+            self._pools.on_slice_changed(old, new)
         elif isinstance(obj, ResourceClaim):
-            self._note_claim(old, new)
+            self._on_claim_changed(old, new)
             self._readiness.claim_changed(obj)
         elif isinstance(obj, DeviceClass):
-            self._planner.note_classes()
+            self._planner.on_classes_changed()
         elif isinstance(obj, DeviceTaintRule):
             self._answers.clear()
 
-    def _has_claims(self, pod: Pod, _: Any, __: Any) -> bool:
+    def _all_claims_exist(self, pod: Pod, _: Any, __: Any) -> bool:
         """Returns whether all of the pod's claims exist. No other event can help the pod until they do."""
         return self.pre_enqueue(pod).is_success
 
     def pre_enqueue(self, pod: Pod) -> Status:
         try:
-            list(self._pod_claims.of(pod))
+            list(self._pod_claims.iter_claims(pod))
         except NoClaimError as error:
             return unresolvable(str(error))
         return SUCCESS
@@ -124,21 +126,23 @@ class DynamicResources(VectorPlugin):
     # Filtering
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        return None if pod.pod.spec.resource_claims or self._planner.classes_for(pod) else ()
+        return None if pod.pod.spec.resource_claims or self._planner.extended_resource_classes(pod) else ()
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
-        if not pod.pod.spec.resource_claims and not self._planner.classes_for(pod):
+        if not pod.pod.spec.resource_claims and not self._planner.extended_resource_classes(pod):
             return None, SKIP
         allocated: list[ResourceClaim] = []
         waiting: list[ResourceClaim] = []
         shared: list[str] = []
         try:
-            for claim in self._pod_claims.of(pod.pod):
+            for claim in self._pod_claims.iter_claims(pod.pod):
                 if claim.status.allocation is not None:
                     allocated.append(claim)
                     continue
-                decided = self._allocated.decision(claim.metadata.uid)
-                if decided is not None and self._allocated.may_share(claim.metadata.uid, group_key(pod.pod)):
+                decided = self._allocated.get_in_flight(claim.metadata.uid)
+                if decided is not None and self._allocated.can_share_in_flight(
+                    claim.metadata.uid, pod_group_key(pod.pod)
+                ):
                     allocated.append(replace(claim, status=replace(claim.status, allocation=decided)))
                     shared.append(claim.metadata.uid)
                     continue
@@ -146,28 +150,31 @@ class DynamicResources(VectorPlugin):
                     name = f"{claim.metadata.namespace}/{claim.metadata.name}"
                     return None, unresolvable(f"resource claim {name} is in the process of being allocated")
                 waiting.append(claim)
-            plans = self._planner.plans(pod, waiting)
+            plans = self._planner.build_plans(pod, waiting)
         except (NoClaimError, AllocationError) as error:
             return None, unresolvable(str(error))
         if not allocated and not plans:
             return None, SKIP
-        state.write(self.name, _Claims(allocated, plans, self._planner.left_for(pod.pod), shared=shared))
+        state.write(
+            self.name,
+            _ClaimsState(allocated, plans, self._planner.find_leftover_claim(pod.pod), shared=shared),
+        )
         return None, SUCCESS
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         """Returns a rejection code for each row. Raises PluginError."""
-        claims: _Claims = state.read(self.name)
+        claims: _ClaimsState = state.read(self.name)
         codes = np.zeros(view.size, np.int64)
         if claims.left is not None:
             return codes + _LEFT
         for claim in claims.allocated:
-            codes[~self._places.reached(claim, view)] = _ELSEWHERE
+            codes[~self._places.usable_rows(claim, view)] = _ELSEWHERE
         for key, plan in claims.plans.by_key.items():
             if not plan.waiting:
                 continue
             asked = (codes == 0) & (claims.plans.key_of[view.rows] == key)
             try:
-                lacking = self._answers.lacking(plan.waiting, plan.answers, view, asked)
+                lacking = self._answers.rows_lacking_devices(plan.waiting, plan.answers, view, asked)
             except (AllocationError, SelectorError) as error:
                 raise PluginError(f'running "{self.name}" filter plugin: {error}') from None
             codes[lacking] = _NO_DEVICES
@@ -181,11 +188,11 @@ class DynamicResources(VectorPlugin):
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[None, Status]:
         """Deallocates a claim that no other pod uses, because different devices might let all claims be satisfied."""
-        claims: _Claims | None = state.data.get(self.name)
+        claims: _ClaimsState | None = state.data.get(self.name)
         if claims is None:
             return None, unschedulable("no new claims to deallocate")
         if claims.left is not None:
-            self._handle.later(partial(self._binder.discard, claims.left))
+            self._handle.later(partial(self._binder.deallocate_and_delete, claims.left))
             return None, unschedulable("deletion of ResourceClaim completed")
         if any(
             rejection.status == _STATUSES[_ELSEWHERE].said_by(self.name) for rejection in rejected.rejections
@@ -201,7 +208,11 @@ class DynamicResources(VectorPlugin):
         """Deallocates an unused claim when a PodGroup doesn't fit, as ``post_filter`` does for one pod."""
         for pod in gang.pods:
             try:
-                claims = [claim for claim in self._pod_claims.of(pod) if claim.status.allocation is not None]
+                claims = [
+                    claim
+                    for claim in self._pod_claims.iter_claims(pod)
+                    if claim.status.allocation is not None
+                ]
             except NoClaimError:
                 continue
             for claim in claims:
@@ -213,13 +224,13 @@ class DynamicResources(VectorPlugin):
     # Scoring
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
-        claims: _Claims | None = state.data.get(self.name)
+        claims: _ClaimsState | None = state.data.get(self.name)
         plans = () if claims is None else claims.plans.by_key.values()
-        return SUCCESS if any(plan.answers.have_alternatives for plan in plans) else SKIP
+        return SUCCESS if any(plan.answers.has_alternatives for plan in plans) else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
-        claims: _Claims = state.read(self.name)
-        scores = (claims.plans.of(row).answers.score(row) for row in view.row_numbers())
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
+        claims: _ClaimsState = state.read(self.name)
+        scores = (claims.plans.plan_for_row(row).answers.score(row) for row in view.row_numbers())
         return np.fromiter(scores, np.int64, view.size)
 
     def normalize_score(self, scores: Ints) -> Ints:
@@ -228,72 +239,77 @@ class DynamicResources(VectorPlugin):
     # Binding the claims
 
     def reserve(self, state: CycleState, pod: Pod, node_name: str) -> Status:
-        claims: _Claims | None = state.data.get(self.name)
+        claims: _ClaimsState | None = state.data.get(self.name)
         if claims is None:
             return SUCCESS
         for uid in claims.shared:
-            self._allocated.share(uid)
+            self._allocated.retain_in_flight(uid)
             claims.held.append(uid)
         row = self._handle.columns.row_of[node_name]
-        plan = claims.plans.of(row)
+        plan = claims.plans.plan_for_row(row)
         if not plan.waiting:
             return SUCCESS
         # Devices may have changed while extenders were being called.
-        self._answers.forget_changes(plan.answers)
-        found = self._answers.on(row, plan.waiting, plan.answers)
+        self._answers.invalidate_changed_nodes(plan.answers)
+        found = self._answers.allocate_on_row(row, plan.waiting, plan.answers)
         if found is None:
             return _STATUSES[_NO_DEVICES]
         claims.plan = plan
         for claim, requests, devices in zip(plan.waiting, plan.answers.requests, found, strict=True):
-            result = allocation(claim, requests, devices, node_name, self._handle.chance)
-            self._allocated.decide(claim.metadata.uid, result, group_key(pod) or "")
+            result = build_allocation_result(claim, requests, devices, node_name, self._handle.chance)
+            self._allocated.add_in_flight(claim.metadata.uid, result, pod_group_key(pod) or "")
             claims.held.append(claim.metadata.uid)
         return SUCCESS
 
     def unreserve(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # required by the interface
-        claims: _Claims | None = state.data.get(self.name)
+        claims: _ClaimsState | None = state.data.get(self.name)
         if claims is not None:
-            self._readiness.end(pod)
+            self._readiness.finish_wait(pod)
             for uid in claims.held:
                 if uid not in claims.written:
-                    self._allocated.forget(uid)
-            for claim in (*claims.allocated, *claims.waiting):
+                    self._allocated.release_in_flight(uid)
+            for claim in (*claims.allocated, *claims.claims_to_allocate):
                 held = claims.written.get(claim.metadata.uid, claim)
                 is_own = any(user.uid == pod.metadata.uid for user in held.status.reserved_for)
-                if is_own and not is_planned(claim):
-                    self._handle.later(partial(self._binder.release, pod, held))
+                if is_own and not is_placeholder_claim(claim):
+                    self._handle.later(partial(self._binder.unreserve, pod, held))
             if claims.made is not None:
-                self._handle.later(partial(self._binder.discard, claims.made))
+                self._handle.later(partial(self._binder.deallocate_and_delete, claims.made))
 
-    def _group_of(self, pod: Pod) -> PodGroup | None:
-        key = group_key(pod)
+    def _get_pod_group(self, pod: Pod) -> PodGroup | None:
+        key = pod_group_key(pod)
         return None if key is None else self._handle.lister(PodGroup).get_by_key(key)
 
     async def pre_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status:
-        claims: _Claims | None = state.data.get(self.name)
+        claims: _ClaimsState | None = state.data.get(self.name)
         if claims is None:
             return SUCCESS
-        group = self._group_of(pod)
+        group = self._get_pod_group(pod)
         try:
-            for claim in (*claims.allocated, *claims.waiting):
+            for claim in (*claims.allocated, *claims.claims_to_allocate):
                 uid = claim.metadata.uid
                 if not is_reserved_for(claim, pod):
                     held = claim
-                    if claims.plan is not None and is_planned(claim):
-                        held = claims.made = await self._binder.create(claim, pod, claims.plan.mappings)
+                    if claims.plan is not None and is_placeholder_claim(claim):
+                        held = claims.made = await self._binder.create_extended_claim(
+                            claim, pod, claims.plan.mappings
+                        )
                     written = await self._binder.bind(
-                        held, self._allocated.decision(uid), consumer(pod, group, held)
+                        held, self._allocated.get_in_flight(uid), consumer_reference(pod, group, held)
                     )
                     claims.written[uid] = written
-                    forget = partial(self._allocated.forget, uid)
+                    forget = partial(self._allocated.release_in_flight, uid)
                     self._claims.when_reached(written.metadata.resource_version, forget)
         except (ApiError, AllocationError) as error:
             return Status(Code.ERROR, (str(error),))
-        latest = [claims.written.get(each.metadata.uid, each) for each in claims.allocated + claims.waiting]
-        return self._readiness.wait(pod, latest, node_name)
+        latest = [
+            claims.written.get(each.metadata.uid, each)
+            for each in claims.allocated + claims.claims_to_allocate
+        ]
+        return self._readiness.start_wait(pod, latest, node_name)
 
     def post_bind(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # required by the interface
-        self._readiness.end(pod)
+        self._readiness.finish_wait(pod)
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         changed = Action.ADD | Action.UPDATE_OTHER
@@ -307,7 +323,9 @@ class DynamicResources(VectorPlugin):
             ClusterEvent(DeviceTaintRule.__name__, Action.UPDATE_OTHER | Action.DELETE),
         )
         return (
-            ClusterEventWithHint(claims, self._pod_claims.is_helped, self._pod_claims.helps_only_users),
-            ClusterEventWithHint(own, self._has_claims),
-            *(ClusterEventWithHint(event, self._has_claims, helps_gated=False) for event in devices),
+            ClusterEventWithHint(
+                claims, self._pod_claims.may_become_schedulable, self._pod_claims.helps_only_users
+            ),
+            ClusterEventWithHint(own, self._all_claims_exist),
+            *(ClusterEventWithHint(event, self._all_claims_exist, helps_gated=False) for event in devices),
         )

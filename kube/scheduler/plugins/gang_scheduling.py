@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import group_key
+from kube.api.helpers.pods import pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery.meta.accessor import find_condition, set_condition
@@ -61,30 +61,30 @@ class GangScheduling:
             self._groups = handle.lister(PodGroup)
 
     def group_of(self, pod: Pod) -> PodGroup | None:
-        key = group_key(pod)
+        key = pod_group_key(pod)
         return None if self._groups is None or key is None else self._groups.get_by_key(key)
 
     def is_member(self, pod: Pod) -> bool:
-        return self._groups is not None and group_key(pod) is not None
+        return self._groups is not None and pod_group_key(pod) is not None
 
     def members(self, pod: Pod) -> Mapping[str, Pod]:
         """The pods of the pod's group by uid, with or without a node."""
-        return self._handle.gangs.get(group_key(pod) or "", {})
+        return self._handle.gangs.get(pod_group_key(pod) or "", {})
 
-    def minimum(self, pod: Pod) -> int:
+    def min_count(self, pod: Pod) -> int:
         """Returns how many pods of the group must be scheduled at the same time."""
         group = self.group_of(pod)
         gang = None if group is None else group.spec.scheduling_policy.gang
         return 1 if gang is None else gang.min_count
 
-    def priority(self, pod: Pod) -> int:
+    def group_priority(self, pod: Pod) -> int:
         """Returns the priority of the pod's group."""
         group = self.group_of(pod)
         return 0 if group is None else group.spec.priority or 0
 
-    def fault(self, pod: Pod) -> str:
+    def validate_group(self, pod: Pod) -> str:
         """Returns the reason that the group's pods can't be scheduled together, or an empty string."""
-        spec, priority = pod.spec, self.priority(pod)
+        spec, priority = pod.spec, self.group_priority(pod)
         alike = "all pods in a single pod group should have the same"
         for other in (each.spec for each in self.members(pod).values()):
             if other.scheduler_name != spec.scheduler_name:
@@ -105,17 +105,17 @@ class GangScheduling:
             assert pod.spec.scheduling_group is not None
             name = pod.spec.scheduling_group.pod_group_name
             return unresolvable(f'waiting for pods\'s pod group "{name}" to appear in scheduling queue')
-        if len(self.members(pod)) < self.minimum(pod):
+        if len(self.members(pod)) < self.min_count(pod):
             return unresolvable("waiting for minCount pods from a gang to appear in scheduling queue")
         return SUCCESS
 
     def events_to_register(self) -> Iterator[ClusterEventWithHint]:
-        yield ClusterEventWithHint(UNSCHEDULED_POD_ADD, self._is_completed_by_pod)
-        yield ClusterEventWithHint(ASSIGNED_POD_ADD, self._is_completed_by_pod)
+        yield ClusterEventWithHint(UNSCHEDULED_POD_ADD, self._completes_gang)
+        yield ClusterEventWithHint(ASSIGNED_POD_ADD, self._completes_gang)
         changes = Action.ADD | Action.UPDATE_OTHER
-        yield ClusterEventWithHint(ClusterEvent(Resource.POD_GROUP, changes), self._is_own_group)
+        yield ClusterEventWithHint(ClusterEvent(Resource.POD_GROUP, changes), self._own_group_changed)
 
-    def _is_completed_by_pod(self, pod: Pod, _old: Any, new: Pod) -> bool:
+    def _completes_gang(self, pod: Pod, _old: Any, new: Pod) -> bool:
         """Returns whether the new pod completes the waiting pod's gang. The result is cached, because this
         runs for every waiting pod.
         """
@@ -124,20 +124,20 @@ class GangScheduling:
             members = self.members(new)
             is_complete = self.is_member(new) and self.pre_enqueue(new).is_success
             self._joined = new, members, len(members), is_complete
-        return is_complete and group_key(new) == group_key(pod)
+        return is_complete and pod_group_key(new) == pod_group_key(pod)
 
     def object_changed(self, _old: Any, _new: Any) -> None:
         self._joined = _NO_POD
 
     @staticmethod
-    def _is_own_group(pod: Pod, old: PodGroup | None, new: PodGroup) -> bool:
+    def _own_group_changed(pod: Pod, old: PodGroup | None, new: PodGroup) -> bool:
         """Returns whether the pod's own group was added or its spec changed, which may lower ``minCount``."""
         is_changed = old is None or old.spec != new.spec
-        return is_changed and meta_namespace_key(new) == group_key(pod)
+        return is_changed and meta_namespace_key(new) == pod_group_key(pod)
 
     # PodGroup status
 
-    def report(self, pod: Pod, result: str, message: str = "") -> None:
+    def record_attempt(self, pod: Pod, result: str, message: str = "") -> None:
         """Count an attempt, and write the condition of the pod's group if it changes."""
         self._attempts.child(result, pod.spec.scheduler_name).inc()
         reason, status = _REASONS[result], "True" if result == "scheduled" else "False"
@@ -156,9 +156,9 @@ class GangScheduling:
             message=message,
             observed_generation=group.metadata.generation,
         )
-        self._handle.later(partial(self._write, group, condition))
+        self._handle.later(partial(self._write_condition, group, condition))
 
-    async def _write(self, group: PodGroup, condition: Condition) -> None:
+    async def _write_condition(self, group: PodGroup, condition: Condition) -> None:
         conditions = set_condition(group.status.conditions, condition, from_seconds(self._handle.now()))
         assert self._handle.client is not None
         await self._handle.client.update_status(

@@ -4,7 +4,7 @@ from typing import Final
 
 import numpy as np
 
-from kube.scheduler.cache.columns import Ints, View
+from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.interface import VectorPlugin
@@ -18,7 +18,7 @@ MAX_CONTAINER_THRESHOLD: Final = 1000 * _MB
 class ImageLocality(VectorPlugin):
     name = "ImageLocality"
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         columns = view.columns
         highest = MAX_CONTAINER_THRESHOLD * len(pod.facts.images)
         sums: Ints | None = None

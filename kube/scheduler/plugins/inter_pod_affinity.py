@@ -11,7 +11,7 @@ import numpy as np
 from msgspec import Struct
 
 from kube.api.types.core_v1 import Node, Pod
-from kube.scheduler.cache.columns import Columns, Ints, View
+from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
 from kube.scheduler.cache.derived import Floats
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -19,7 +19,7 @@ from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWi
 from kube.scheduler.framework.handle import Handle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Status, unresolvable, unschedulable
-from kube.scheduler.plugins.inter_pod_affinity_counts import Neighbours
+from kube.scheduler.plugins.inter_pod_affinity_counts import AffinityCounts
 
 _STATUSES: Final = (
     SUCCESS,
@@ -27,7 +27,7 @@ _STATUSES: Final = (
     unschedulable("node(s) didn't match pod anti-affinity rules"),
     unschedulable("node(s) didn't satisfy existing pods anti-affinity rules"),
 )
-_ALONE, _UNWELCOME, _BANNED = 1, 2, 3
+_AFFINITY_MISMATCH, _ANTI_AFFINITY_MISMATCH, _EXISTING_ANTI_AFFINITY = 1, 2, 3
 
 _ASSIGNED_POD: Final = ClusterEvent(
     Resource.ASSIGNED_POD, Action.ADD | Action.DELETE | Action.UPDATE_POD_LABEL
@@ -63,7 +63,7 @@ class InterPodAffinity(VectorPlugin):
     def pre_enqueue(self, pod: Pod) -> Status:
         """Parses the pod's terms early, so that the namespace watch is ready by the time the pod is scheduled."""
         if pod.spec.affinity is not None:
-            self._terms.of(pod)
+            self._terms.get_pod_terms(pod)
         return SUCCESS
 
     def sign_pod(self, pod: PodInfo) -> Any:
@@ -71,20 +71,20 @@ class InterPodAffinity(VectorPlugin):
         known = self._terms
         if pod.pod.spec.affinity is None and not known.by_label:
             return ()
-        terms = known.of(pod.pod)
-        others = known.that_select(pod.pod)
+        terms = known.get_pod_terms(pod.pod)
+        others = known.terms_matching_pod(pod.pod)
         names = frozenset([each.name for each in others]) if others else ()
         if terms is None:
             return names
-        return terms.key, known.select_all(terms.affinity, pod.pod), names, known.namespaces_version
+        return terms.key, known.all_match_pod(terms.affinity, pod.pod), names, known.namespaces_version
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:
-        terms = self._terms.of(pod.pod)
+        terms = self._terms.get_pod_terms(pod.pod)
         if terms is not None and terms.error:
             return None, unresolvable(f"parsing pod: {terms.error}")
-        if terms is None and not self._terms.that_select(pod.pod):
+        if terms is None and not self._terms.terms_matching_pod(pod.pod):
             return None, SKIP
-        neighbours = Neighbours(
+        neighbours = AffinityCounts(
             self._columns,
             pod.pod,
             hard_weight=self._args.hard_pod_affinity_weight,
@@ -94,38 +94,44 @@ class InterPodAffinity(VectorPlugin):
         return None, SUCCESS
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        found: Neighbours = state.read(self.name)
-        return found.change(added, row, 1)
+        found: AffinityCounts = state.read(self.name)
+        return found.update_for_pod(added, row, 1)
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        found: Neighbours = state.read(self.name)
-        return found.change(removed, row, -1)
+        found: AffinityCounts = state.read(self.name)
+        return found.update_for_pod(removed, row, -1)
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         """Returns a rejection code for each row. If several reasons apply, the lowest code wins."""
-        found: Neighbours = state.read(self.name)
+        found: AffinityCounts = state.read(self.name)
         codes = np.zeros(view.size, np.int64)
-        for by_key, code in ((found.hostile, _BANNED), (found.unwanted, _UNWELCOME)):
+        for by_key, code in (
+            (found.hostile, _EXISTING_ANTI_AFFINITY),
+            (found.unwanted, _ANTI_AFFINITY_MISMATCH),
+        ):
             for domains in by_key.values():
                 codes[(domains.numbers > 0)[domains.of_row[view.rows]]] = code
-        is_first = found.is_first
+        is_first = found.is_first_of_group
         for domains in found.wanted.values():
             lacks = domains.numbers <= 0
             if is_first:
                 lacks[1:] = False
-            codes[lacks[domains.of_row[view.rows]]] = _ALONE
+            codes[lacks[domains.of_row[view.rows]]] = _AFFINITY_MISMATCH
         return codes
 
     codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # required by the interface
-        found: Neighbours = state.read(self.name)
-        is_first = found.is_first
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
+        found: AffinityCounts = state.read(self.name)
+        is_first = found.is_first_of_group
         for domains in found.wanted.values():
             domain = domains.of_row.item(row)
             if not domain or not (is_first or domains.numbers.item(domain) > 0):
-                return _ALONE
-        for by_key, code in ((found.unwanted, _UNWELCOME), (found.hostile, _BANNED)):
+                return _AFFINITY_MISMATCH
+        for by_key, code in (
+            (found.unwanted, _ANTI_AFFINITY_MISMATCH),
+            (found.hostile, _EXISTING_ANTI_AFFINITY),
+        ):
             for domains in by_key.values():
                 if domains.numbers.item(domains.of_row.item(row)) > 0:
                     return code
@@ -137,7 +143,7 @@ class InterPodAffinity(VectorPlugin):
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         return SUCCESS if self.name in state.data and state.read(self.name).liked else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         total: Ints | None = None
         for domains in state.read(self.name).liked.values():
             part = domains.numbers[domains.of_row[view.rows]]
@@ -156,39 +162,42 @@ class InterPodAffinity(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(_ASSIGNED_POD, self._pod_changed),
+            ClusterEventWithHint(_ASSIGNED_POD, self._pod_change_may_help),
             ClusterEventWithHint(_POD),
-            ClusterEventWithHint(_NODE, self._node_changed),
+            ClusterEventWithHint(_NODE, self._node_change_may_help),
         )
 
-    def _pod_changed(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
+    def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
         """Returns whether an assigned pod now satisfies the pod's affinity or no longer conflicts with it.
         Removing a matching pod also counts, because the first pod of a self-affine group can go to any node.
         """
-        before, after = self._is_wanted(pod, old), self._is_wanted(pod, new)
+        before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (
             (after and not before)
-            or (before and not after and self._is_wanted(pod, pod))
-            or (self._is_in_the_way(pod, old) and not self._is_in_the_way(pod, new))
+            or (before and not after and self._satisfies_affinity(pod, pod))
+            or (self._has_anti_affinity_conflict(pod, old) and not self._has_anti_affinity_conflict(pod, new))
         )
 
-    def _is_wanted(self, pod: Pod, other: Pod | None) -> bool:
-        terms = self._terms.of(pod)
+    def _satisfies_affinity(self, pod: Pod, other: Pod | None) -> bool:
+        terms = self._terms.get_pod_terms(pod)
         if other is None or terms is None or not terms.affinity:
             return False
-        return self._terms.select_all(terms.affinity, other)
+        return self._terms.all_match_pod(terms.affinity, other)
 
-    def _is_in_the_way(self, pod: Pod, other: Pod | None) -> bool:
+    def _has_anti_affinity_conflict(self, pod: Pod, other: Pod | None) -> bool:
         if other is None:
             return False
         return any(
-            terms is not None and any(self._terms.selects(each, selected) for each in terms.anti_affinity)
-            for terms, selected in ((self._terms.of(pod), other), (self._terms.of(other), pod))
+            terms is not None and any(self._terms.matches_pod(each, selected) for each in terms.anti_affinity)
+            for terms, selected in (
+                (self._terms.get_pod_terms(pod), other),
+                (self._terms.get_pod_terms(other), pod),
+            )
         )
 
-    def _node_changed(self, pod: Pod, old: Node | None, new: Node) -> bool:
+    def _node_change_may_help(self, pod: Pod, old: Node | None, new: Node) -> bool:
         """Returns whether the node joined a topology domain, or left a domain that the pod must avoid."""
-        terms = self._terms.of(pod)
+        terms = self._terms.get_pod_terms(pod)
         if terms is None:
             # The pod was rejected by other pods' anti-affinity, and a new node has no pods.
             return old is None

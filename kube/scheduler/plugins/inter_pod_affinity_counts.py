@@ -8,13 +8,13 @@ import numpy as np
 
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.cache.affinity_terms import Key, PodTerms, Term
-from kube.scheduler.cache.columns import Columns, Ints
+from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.cache.labels import LabelColumn
 
 _NEVER: Final = 1 << 40
 
 
-class Domains:
+class DomainCounts:
     """A count for each domain of a topology key. Nodes without the key are in domain 0, whose count is always
     0.
 
@@ -45,85 +45,95 @@ class Domains:
         self.numbers[0] = 0
 
 
-Share = tuple[Domains, int]
+Contribution = tuple[DomainCounts, int]
 """The counts that a pod contributes to, and the weight that it adds to its domain."""
 
 
-class Neighbours:
+class AffinityCounts:
     """The affinity counts for one kind of pod. They are built once and then updated as pods are added or removed."""
 
     def __init__(
-        self, columns: Columns, pod: Pod, *, hard_weight: int, ignores_preferences_of_others: bool
+        self, columns: NodeColumns, pod: Pod, *, hard_weight: int, ignores_preferences_of_others: bool
     ) -> None:
         self._columns = columns
         self._known = known = columns.affinity
-        self.wanted: dict[str, Domains] = {}
+        self.wanted: dict[str, DomainCounts] = {}
         """Counts the pods that match all required affinity terms, by topology key."""
-        self.unwanted: dict[str, Domains] = {}
+        self.unwanted: dict[str, DomainCounts] = {}
         """Counts the pods that match a required anti-affinity term."""
-        self.hostile: dict[str, Domains] = {}
+        self.hostile: dict[str, DomainCounts] = {}
         """Counts the pods whose required anti-affinity matches this pod."""
-        self.liked: dict[str, Domains] = {}
+        self.liked: dict[str, DomainCounts] = {}
         """Sums the weights of the preferred terms that match."""
-        self._of_selected: list[tuple[tuple[Term, ...], list[Share]]] = []
+        self._of_selected: list[tuple[tuple[Term, ...], list[Contribution]]] = []
         """Pairs this pod's terms with the contributions of any pod that matches all of those terms."""
-        self._of_owners: dict[Key, list[Share]] = {}
+        self._of_owners: dict[Key, list[Contribution]] = {}
         """The contributions of existing pods whose own terms match this pod, keyed by those terms."""
-        terms = known.of(pod)
-        self._matches_itself = terms is not None and known.select_all(terms.affinity, pod)
+        terms = known.get_pod_terms(pod)
+        self._matches_itself = terms is not None and known.all_match_pod(terms.affinity, pod)
         if terms is not None:
-            self._read_own(terms)
+            self._count_own_terms(terms)
         ignores = ignores_preferences_of_others and not (terms and terms.preferred)
-        for each in known.that_select(pod):
+        for each in known.terms_matching_pod(pod):
             weight = 1 if each.forbids else 0 if ignores else each.term.weight or hard_weight
             if weight:
-                share = self._share(self.hostile if each.forbids else self.liked, each.term, weight)
+                share = self._make_contribution(
+                    self.hostile if each.forbids else self.liked, each.term, weight
+                )
                 share[0].add_all(each.rows, weight)
                 self._of_owners.setdefault(each.name[0], []).append(share)
 
     @property
-    def is_first(self) -> bool:
+    def is_first_of_group(self) -> bool:
         """Whether this is the first pod of a group with affinity to itself. Such a pod may go to any node
         that has the topology keys.
         """
         return self._matches_itself and not any(each.numbers.any() for each in self.wanted.values())
 
-    def _share(self, by_key: dict[str, Domains], term: Term, weight: int = 1) -> Share:
+    def _make_contribution(
+        self, by_key: dict[str, DomainCounts], term: Term, weight: int = 1
+    ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
             # The first-pod rule depends on all domains, so every change to ``wanted`` affects other nodes.
             reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
-            by_key[key] = Domains(self._columns.labels.column(key), reach)
+            by_key[key] = DomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
 
-    def _read_own(self, terms: PodTerms) -> None:
+    def _count_own_terms(self, terms: PodTerms) -> None:
         selected = self._of_selected
         if terms.affinity:
             by_key = {each.topology_key: each for each in terms.affinity}
-            selected.append((terms.affinity, [self._share(self.wanted, each) for each in by_key.values()]))
-        selected += [((each,), [self._share(self.unwanted, each)]) for each in terms.anti_affinity]
-        selected += [((each,), [self._share(self.liked, each, each.weight)]) for each in terms.preferred]
+            selected.append(
+                (terms.affinity, [self._make_contribution(self.wanted, each) for each in by_key.values()])
+            )
+        selected += [
+            ((each,), [self._make_contribution(self.unwanted, each)]) for each in terms.anti_affinity
+        ]
+        selected += [
+            ((each,), [self._make_contribution(self.liked, each, each.weight)]) for each in terms.preferred
+        ]
         for selecting, shares in selected:
-            for rows in self._rows(selecting):
+            for rows in self._matching_row_counts(selecting):
                 for domains, weight in shares:
                     domains.add_all(rows, weight)
 
-    def _rows(self, terms: tuple[Term, ...]) -> Iterable[Mapping[int, int]]:
+    def _matching_row_counts(self, terms: tuple[Term, ...]) -> Iterable[Mapping[int, int]]:
         """Yields the per-row pod counts of each pod group that matches all of these terms."""
         first, groups = terms[0], self._columns.groups
         names = groups.namespaces if first.namespace_selector.selectable else first.namespaces
         for namespace in names:
-            if self._known.reaches(first, namespace):
-                yield from groups.matching(namespace, partial(self._known.select_all, terms))
+            if self._known.matches_namespace(first, namespace):
+                yield from groups.matching_row_counts(namespace, partial(self._known.all_match_pod, terms))
 
-    def change(self, pod: Pod, row: int, number: int) -> bool:
+    def update_for_pod(self, pod: Pod, row: int, number: int) -> bool:
         """Counts an added (1) or removed (-1) pod. Returns whether that affects nodes other than its own."""
         reaches_far = False
         for terms, shares in self._of_selected:
-            if self._known.select_all(terms, pod):
+            if self._known.all_match_pod(terms, pod):
                 for domains, weight in shares:
                     reaches_far |= domains.add(row, number * weight)
-        if self._of_owners and (own := self._known.of(pod)) is not None:
+        if self._of_owners and (own := self._known.get_pod_terms(pod)) is not None:
             for domains, weight in self._of_owners.get(own.key, ()):
                 reaches_far |= domains.add(row, number * weight)
         return reaches_far

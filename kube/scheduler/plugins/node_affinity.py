@@ -7,7 +7,7 @@ import numpy as np
 from kube.api.helpers.node_affinity import NAME_FIELD, matches_node, matches_selector
 from kube.api.types.core_v1 import Node, NodeSelectorTerm, Pod
 from kube.api.types.core_v1 import NodeAffinity as Affinity
-from kube.scheduler.cache.columns import AnyArray, Bools, Ints, View
+from kube.scheduler.cache.columns import AnyArray, Bools, Ints, RowView
 from kube.scheduler.cache.node_selectors import match_selector, match_term
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -39,7 +39,7 @@ class NodeAffinity(VectorPlugin):
             return None, SUCCESS if facts.node_selector or self._required is not None else SKIP
         names: set[str] = set()
         for term in facts.affinity.node_selector_terms:
-            of_term = _names_of(term)
+            of_term = _selected_node_names(term)
             if of_term is None:
                 return None, SUCCESS
             names |= of_term
@@ -47,8 +47,8 @@ class NodeAffinity(VectorPlugin):
             return None, SUCCESS
         return (frozenset(names), SUCCESS) if names else (None, _CONFLICT)
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray | None:  # noqa: ARG002  # required by the interface
-        rejected = self._filter(pod, view)
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray | None:  # noqa: ARG002  # required by the interface
+        rejected = self._unmatched_rows(pod, view)
         if self._required is None:
             return rejected
         enforced = match_selector(self._required, view.columns)[view.rows]
@@ -60,7 +60,7 @@ class NodeAffinity(VectorPlugin):
         return _ENFORCED if code == _NOT_ENFORCED else self.rejection
 
     @staticmethod
-    def _filter(pod: PodInfo, view: View) -> Bools | None:
+    def _unmatched_rows(pod: PodInfo, view: RowView) -> Bools | None:
         facts, columns = pod.facts, view.columns
         fits: Bools | None = None
         for key, value in facts.node_selector.items():
@@ -75,7 +75,7 @@ class NodeAffinity(VectorPlugin):
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         return SUCCESS if pod.facts.preferred or self._preferred else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         columns = view.columns
         scores: Ints | None = None
         for preferred in (*pod.facts.preferred, *self._preferred):
@@ -88,15 +88,15 @@ class NodeAffinity(VectorPlugin):
         return default_normalize_score(scores, reverse=False)
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        return (ClusterEventWithHint(_NODE, self._node_changed),)
+        return (ClusterEventWithHint(_NODE, self._node_change_may_help),)
 
-    def _node_changed(self, pod: Pod, old: Node | None, node: Node) -> bool:
+    def _node_change_may_help(self, pod: Pod, old: Node | None, node: Node) -> bool:
         if self._required is not None and not matches_selector(self._required, node):
             return False
         return matches_node(pod.spec, node) and not (old is not None and matches_node(pod.spec, old))
 
 
-def _names_of(term: NodeSelectorTerm) -> frozenset[str] | None:
+def _selected_node_names(term: NodeSelectorTerm) -> frozenset[str] | None:
     """Returns the node names that the term is restricted to, or None if it does not select by name."""
     names: frozenset[str] | None = None
     for field in term.match_fields:

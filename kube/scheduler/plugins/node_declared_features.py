@@ -9,7 +9,7 @@ from typing import Final
 import numpy as np
 
 from kube.api.helpers.restarts import could_restart_all
-from kube.scheduler.cache.columns import Bools, View
+from kube.scheduler.cache.columns import Bools, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
@@ -31,7 +31,7 @@ class NodeDeclaredFeatures(VectorPlugin):
     def sign_pod(self, pod: PodInfo) -> bool:
         return could_restart_all(pod.pod.spec)
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         if not could_restart_all(pod.pod.spec):
             return None
         nodes = view.columns.nodes

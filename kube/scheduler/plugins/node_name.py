@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from kube.scheduler.cache.columns import Bools, View
+from kube.scheduler.cache.columns import Bools, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import NODE_ADD, ClusterEventWithHint
@@ -14,7 +14,7 @@ class NodeName(VectorPlugin):
     name = "NodeName"
     rejection = unresolvable("node(s) didn't match the requested node name")
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         wanted = pod.pod.spec.node_name
         if not wanted:
             return None

@@ -13,8 +13,8 @@ import numpy.typing as npt
 from msgspec import Struct
 
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
-from kube.scheduler.cache.columns import Columns, Ints, View
-from kube.scheduler.cache.derived import Usage
+from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
+from kube.scheduler.cache.derived import FloatUsage
 from kube.scheduler.cache.pod_facts import PodFacts, PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.interface import VectorPlugin
@@ -47,7 +47,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         self._native = len(self._names) > 1 and all(
             name in (CPU, MEMORY, EPHEMERAL_STORAGE) for name in self._names
         )
-        self._usage = Usage()
+        self._usage = FloatUsage()
         self._before: Ints = np.zeros(0, np.int64)
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
@@ -55,31 +55,31 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         facts = pod.facts
         return SUCCESS if any(name in facts.requests for name in self._names) else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:
         facts, columns = pod.facts, view.columns
         if self._native and columns.exact:
             rows = self._usage.refresh(columns, [columns.resource(name) for name in self._names])
             if not self._usage.lacking:
-                self._refresh_before(rows)
-                return self._gain(facts, view)
-        return self._score_any(state, pod, view)
+                self._refresh_baseline(rows)
+                return self._score_fast_path(facts, view)
+        return self._score_general(state, pod, view)
 
-    def _refresh_before(self, rows: list[int] | None) -> None:
+    def _refresh_baseline(self, rows: list[int] | None) -> None:
         """Computes each row's balance without the pod, subtracted from a constant part of the score."""
         usage = self._usage
         if rows is None:
             fractions = [
                 np.minimum(used / whole, 1.0) for used, whole in zip(usage.used, usage.whole, strict=True)
             ]
-            self._before = _HALF - _evenness_all(fractions)
+            self._before = _HALF - _balance_scores(fractions)
             return
         for row in rows:
             parts = zip(usage.used, usage.whole, strict=True)
-            self._before[row] = _HALF - _evenness(
+            self._before[row] = _HALF - _balance_score(
                 [min(used.item(row) / whole.item(row), 1.0) for used, whole in parts]
             )
 
-    def _gain(self, facts: PodFacts, view: View) -> Ints:
+    def _score_fast_path(self, facts: PodFacts, view: RowView) -> Ints:
         """The fast scoring path, used when every node has all of the resources and they count for every pod."""
         rows = view.rows
         after = []
@@ -87,13 +87,13 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             part = self._usage.used[i][rows] + facts.requests.get(name, 0)
             part /= self._usage.whole[i][rows]
             after.append(np.minimum(part, 1.0, out=part))
-        score = _evenness_all(after)
+        score = _balance_scores(after)
         score += self._before[rows]
         np.right_shift(score, 1, out=score)
         score += _HALF
         return score
 
-    def _score_any(self, state: CycleState, pod: PodInfo, view: View) -> Ints:
+    def _score_general(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
         columns, rows = view.columns, view.rows
         after: list[Floats] = []
         before: list[Floats] = []
@@ -108,14 +108,14 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             fraction = requested / divisor
             before.append(np.minimum(fraction, 1.0))
             after.append(np.minimum((requested + float(added)) / divisor, 1.0) if added else before[-1])
-        scores = _HALF + (_HALF + _evenness_all(after) - _evenness_all(before)) // 2
+        scores = _HALF + (_HALF + _balance_scores(after) - _balance_scores(before)) // 2
         if special is not None:
             numbers = view.row_numbers()
             for index in np.flatnonzero(special).tolist():
                 scores[index] = self.score_row(state, pod, columns, numbers[index])
         return scores
 
-    def score_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+    def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         parts = state.data.get(self.name)
         if parts is None:
             parts = scored_cells(pod.facts, columns, self._resources, use_requested=True)
@@ -126,10 +126,10 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             if whole:
                 before.append(min(used / whole, 1.0))
                 after.append(min((used + added) / whole, 1.0))
-        return _HALF + (_HALF + _evenness(after) - _evenness(before)) // 2
+        return _HALF + (_HALF + _balance_score(after) - _balance_score(before)) // 2
 
 
-def _evenness(fractions: Sequence[float]) -> int:
+def _balance_score(fractions: Sequence[float]) -> int:
     deviation = 0.0
     if len(fractions) == 2:
         deviation = abs((fractions[0] - fractions[1]) / 2)
@@ -142,8 +142,8 @@ def _evenness(fractions: Sequence[float]) -> int:
     return int((1 - deviation) * MAX_NODE_SCORE)
 
 
-def _evenness_all(fractions: Sequence[Floats]) -> Ints:
-    """Computes the same as ``_evenness`` for all rows, with the same rounding."""
+def _balance_scores(fractions: Sequence[Floats]) -> Ints:
+    """Computes the same as ``_balance_score`` for all rows, with the same rounding."""
     if len(fractions) < 2:
         return np.full(len(fractions[0]) if fractions else 1, MAX_NODE_SCORE, np.int64)
     if len(fractions) == 2:

@@ -14,9 +14,9 @@ from msgspec import Struct
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import parse_quantity
-from kube.scheduler.cache.columns import EXACT_LIMIT, AnyArray, Bools, Columns, Ints, View
-from kube.scheduler.cache.derived import Usage
-from kube.scheduler.cache.pod_facts import PodFacts, PodInfo, units
+from kube.scheduler.cache.columns import EXACT_LIMIT, AnyArray, Bools, Ints, NodeColumns, RowView
+from kube.scheduler.cache.derived import FloatUsage
+from kube.scheduler.cache.pod_facts import PodFacts, PodInfo, to_scheduler_units
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.interface import VectorPlugin
@@ -86,11 +86,11 @@ class NodeResourcesFit(VectorPlugin):
         self._args = args or NodeResourcesFitArgs()
         self._resources = self._args.resources
         self._is_default = self._args.strategy == "LeastAllocated" and self._resources == DEFAULT_RESOURCES
-        self._usage = Usage()
+        self._usage = FloatUsage()
 
     # Filter
 
-    def _requests(self, facts: PodFacts) -> Collection[tuple[str, int]]:
+    def _checked_requests(self, facts: PodFacts) -> Collection[tuple[str, int]]:
         args = self._args
         if not args.ignored_resources and not args.ignored_resource_groups:
             return facts.requests.items()
@@ -104,27 +104,27 @@ class NodeResourcesFit(VectorPlugin):
             )
         ]
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         columns, rows = view.columns, view.rows
         rejected: Bools = columns.pod_count[rows] >= columns.allowed_pods[rows]
-        for name, amount in self._requests(pod.facts):
-            allocatable, requested = columns.resources.of_rows(name, rows)
+        for name, amount in self._checked_requests(pod.facts):
+            allocatable, requested = columns.resources.amounts_for_rows(name, rows)
             lacking = requested > allocatable - amount
             if name in self._devices:
                 lacking &= allocatable > 0
             rejected |= lacking
         return rejected
 
-    def codes_of(self, state: CycleState, pod: PodInfo, view: View) -> AnyArray:  # noqa: ARG002  # required by the interface
+    def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # required by the interface
         """Returns a bitmask per row: one bit for too many pods, one if even the empty node is too small, and
         one for each insufficient resource.
         """
         columns, rows = view.columns, view.rows
-        requests = self._requests(pod.facts)
+        requests = self._checked_requests(pod.facts)
         kind = np.int64 if len(requests) <= _BITS else np.object_
         codes: AnyArray = (columns.pod_count[rows] >= columns.allowed_pods[rows]).astype(kind)
         for i, (name, amount) in enumerate(requests):
-            allocatable, requested = columns.resources.of_rows(name, rows)
+            allocatable, requested = columns.resources.amounts_for_rows(name, rows)
             lacking = requested > allocatable - amount
             if name in self._devices:
                 lacking &= allocatable > 0
@@ -132,13 +132,14 @@ class NodeResourcesFit(VectorPlugin):
             codes |= (lacking & (allocatable < amount)).astype(kind) * _UNRESOLVABLE_BIT
         return codes
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         if columns.pod_count.item(row) >= columns.allowed_pods.item(row):
             return 1
         requests = state.data.get(_REQUESTS)
         if requests is None:
             requests = [
-                (*columns.resources.cells(name), name, amount) for name, amount in self._requests(pod.facts)
+                (*columns.resources.cell_views(name), name, amount)
+                for name, amount in self._checked_requests(pod.facts)
             ]
             state.write(_REQUESTS, requests)
         for whole, used, name, amount in requests:
@@ -149,7 +150,7 @@ class NodeResourcesFit(VectorPlugin):
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         reasons = [TOO_MANY_PODS] if code & _PODS_BIT else []
-        for i, (name, _) in enumerate(self._requests(pod.facts)):
+        for i, (name, _) in enumerate(self._checked_requests(pod.facts)):
             if code & (_FIRST_REQUEST_BIT << i):
                 reasons.append(f"Insufficient {name}")
         beyond = bool(code & _UNRESOLVABLE_BIT)
@@ -157,16 +158,16 @@ class NodeResourcesFit(VectorPlugin):
 
     # Score
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         usage, columns = self._usage, view.columns
         if self._is_default and columns.exact and max(pod.facts.requests.values(), default=0) < EXACT_LIMIT:
             cpu, memory = columns.resource(CPU)[0], columns.resource(MEMORY)[0]
             usage.refresh(columns, [(cpu, columns.non_zero_cpu), (memory, columns.non_zero_memory)])
             if not usage.lacking:
-                return self._least_of_two(pod.facts, view)
-        return self._score_any(pod.facts, view)
+                return self._score_least_allocated_fast(pod.facts, view)
+        return self._score_general(pod.facts, view)
 
-    def _least_of_two(self, facts: PodFacts, view: View) -> Ints:
+    def _score_least_allocated_fast(self, facts: PodFacts, view: RowView) -> Ints:
         """The fast path for the default strategy, used when every node has allocatable CPU and memory."""
         rows = view.rows
         total: Ints | None = None
@@ -182,7 +183,7 @@ class NodeResourcesFit(VectorPlugin):
         assert total is not None
         return np.right_shift(total, 1, out=total)
 
-    def _score_any(self, facts: PodFacts, view: View) -> Ints:
+    def _score_general(self, facts: PodFacts, view: RowView) -> Ints:
         score = np.zeros(view.size, np.int64)
         weights: Ints | None = None
         total = 0
@@ -194,7 +195,7 @@ class NodeResourcesFit(VectorPlugin):
             allocatable, requested = whole[rows], used[rows]
             absent = allocatable == 0
             free = np.maximum(np.maximum(allocatable - requested, 0) - added, 0)
-            part = self._part(allocatable, free, exact=exact)
+            part = self._score_resource(allocatable, free, exact=exact)
             if absent.any():
                 part[absent] = 0
                 weights = np.zeros(view.size, np.int64) if weights is None else weights
@@ -205,9 +206,9 @@ class NodeResourcesFit(VectorPlugin):
                 part = np.maximum(part, 0)
             score += part if weight == 1 else part * weight
             total += weight
-        return self._average(score, total if weights is None else weights + total)
+        return self._weighted_average(score, total if weights is None else weights + total)
 
-    def _part(self, allocatable: Ints, free: Ints, *, exact: bool) -> Ints:
+    def _score_resource(self, allocatable: Ints, free: Ints, *, exact: bool) -> Ints:
         """Returns one resource's score from 0 to 100. The score is undefined on nodes that lack the resource."""
         divisor = np.maximum(allocatable, 1)
         match self._args.strategy:
@@ -217,17 +218,17 @@ class NodeResourcesFit(VectorPlugin):
                 return percent(allocatable - free, divisor, exact=exact)
             case "RequestedToCapacityRatio":
                 used = percent(allocatable - free, divisor, exact=exact)
-                table = np.array([self._shape(i) for i in range(MAX_UTILIZATION + 1)], np.int64)
+                table = np.array([self._interpolate_shape(i) for i in range(MAX_UTILIZATION + 1)], np.int64)
                 return table[used]
 
-    def _average(self, score: Ints, weights: int | Ints) -> Ints:
+    def _weighted_average(self, score: Ints, weights: int | Ints) -> Ints:
         divisor = np.maximum(weights, 1)
         if self._args.strategy == "RequestedToCapacityRatio":
             score, divisor = 2 * score + divisor, 2 * divisor  # rounded to the nearest number
         result: Ints = score // divisor
         return result
 
-    def _shape(self, utilization: int) -> int:
+    def _interpolate_shape(self, utilization: int) -> int:
         """Interpolates the shape linearly and returns a score from 0 to 100."""
         shape, scale = self._args.shape, MAX_NODE_SCORE // MAX_SHAPE_SCORE
         for i, point in enumerate(shape):
@@ -240,7 +241,7 @@ class NodeResourcesFit(VectorPlugin):
                 return before.score * scale + (abs(rise) // run) * (1 if rise >= 0 else -1)
         return shape[-1].score * scale
 
-    def score_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:
+    def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         score = weights = 0
         strategy = self._args.strategy
         parts = state.data.get(self.name)
@@ -258,7 +259,7 @@ class NodeResourcesFit(VectorPlugin):
                 part = min(requested, allocatable) * 100 // allocatable
             else:
                 used = MAX_UTILIZATION if requested > allocatable else requested * 100 // allocatable
-                part = self._shape(used)
+                part = self._interpolate_shape(used)
                 if part <= 0:
                     continue
             score += part * weight
@@ -273,34 +274,42 @@ class NodeResourcesFit(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(_POD_GONE, self._pod_changed),
+            ClusterEventWithHint(_POD_GONE, self._pod_change_may_help),
             ClusterEventWithHint(_POD),
-            ClusterEventWithHint(_NODE, self._node_changed),
-            ClusterEventWithHint(_DEVICE_CLASS, self._class_changed),
+            ClusterEventWithHint(_NODE, self._node_change_may_help),
+            ClusterEventWithHint(_DEVICE_CLASS, self._class_change_may_help),
         )
 
-    def _pod_changed(self, pod: Pod, old: Pod, new: Pod | None) -> bool:
+    def _pod_change_may_help(self, pod: Pod, old: Pod, new: Pod | None) -> bool:
         """Returns whether resources were freed. A deletion always counts; a scale-down counts if it freed a
         resource that the pod requests.
         """
         if new is None:
             return True
         before, after = PodFacts(old).requests, PodFacts(new).requests
-        return any(before.get(name, 0) > after.get(name, 0) for name, _ in self._requests(PodFacts(pod)))
+        return any(
+            before.get(name, 0) > after.get(name, 0) for name, _ in self._checked_requests(PodFacts(pod))
+        )
 
-    def _class_changed(self, pod: Pod, _old: Any, _new: Any) -> bool:
+    def _class_change_may_help(self, pod: Pod, _old: Any, _new: Any) -> bool:
         """Returns whether one of the pod's resources may now be available as DRA devices."""
         return any(name in self._devices for name in PodFacts(pod).requests)
 
-    def _node_changed(self, pod: Pod, old: Node | None, node: Node) -> bool:
+    def _node_change_may_help(self, pod: Pod, old: Node | None, node: Node) -> bool:
         """Whether the pod would fit if the node were empty, and the node is new or has more of what the pod needs."""
-        requests = self._requests(PodFacts(pod))
-        if _amount(node, PODS) <= 0 or any(amount > _amount(node, name) for name, amount in requests):
+        requests = self._checked_requests(PodFacts(pod))
+        if _allocatable_amount(node, PODS) <= 0 or any(
+            amount > _allocatable_amount(node, name) for name, amount in requests
+        ):
             return False
         needed = (PODS, *(name for name, _ in requests))
-        return old is None or any(_amount(node, name) > _amount(old, name) for name in needed)
+        return old is None or any(
+            _allocatable_amount(node, name) > _allocatable_amount(old, name) for name in needed
+        )
 
 
-def _amount(node: Node, resource: str) -> int:
+def _allocatable_amount(node: Node, resource: str) -> int:
     allocatable = node.status.allocatable
-    return units(resource, parse_quantity(allocatable[resource])) if resource in allocatable else 0
+    return (
+        to_scheduler_units(resource, parse_quantity(allocatable[resource])) if resource in allocatable else 0
+    )

@@ -4,7 +4,7 @@ from typing import Final
 
 from kube.api.helpers.taints import NO_SCHEDULE, UNSCHEDULABLE, tolerates_taint
 from kube.api.types.core_v1 import Node, Pod, Taint
-from kube.scheduler.cache.columns import Bools, View
+from kube.scheduler.cache.columns import Bools, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
@@ -20,21 +20,24 @@ class NodeUnschedulable(VectorPlugin):
     name = "NodeUnschedulable"
     rejection = unresolvable("node(s) were unschedulable")
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         columns = view.columns
         if not columns.unschedulable_count or tolerates_taint(pod.facts.tolerations, _TAINT):
             return None
         return columns.unschedulable[view.rows]
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        return (ClusterEventWithHint(_NODE, _node_changed), ClusterEventWithHint(_POD, _pod_changed))
+        return (
+            ClusterEventWithHint(_NODE, _node_change_may_help),
+            ClusterEventWithHint(_POD, _pod_change_may_help),
+        )
 
 
-def _node_changed(pod: Pod, old: Node | None, node: Node) -> bool:
+def _node_change_may_help(pod: Pod, old: Node | None, node: Node) -> bool:
     was_closed = old is None or old.spec.unschedulable
     is_open = not node.spec.unschedulable or tolerates_taint(pod.spec.tolerations, _TAINT)
     return was_closed and is_open
 
 
-def _pod_changed(_pod: Pod, _old: Pod, new: Pod) -> bool:
+def _pod_change_may_help(_pod: Pod, _old: Pod, new: Pod) -> bool:
     return tolerates_taint(new.spec.tolerations, _TAINT)

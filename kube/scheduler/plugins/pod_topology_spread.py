@@ -12,7 +12,7 @@ import numpy as np
 
 from kube.api.helpers.nodes import HOSTNAME_LABEL
 from kube.api.types.core_v1 import Node, Pod, Taint
-from kube.scheduler.cache.columns import Bools, Columns, Ints, View, highest_of, lowest_of
+from kube.scheduler.cache.columns import Bools, Ints, NodeColumns, RowView, array_max, array_min
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
@@ -38,10 +38,10 @@ _NODE: Final = ClusterEvent(
 )
 
 
-class Spread:
+class SpreadCounts:
     """The number of pods in each domain for one constraint. Domain 0 holds the nodes without the topology key."""
 
-    def __init__(self, constraint: Constraint, namespace: str, columns: Columns, counted: Bools) -> None:
+    def __init__(self, constraint: Constraint, namespace: str, columns: NodeColumns, counted: Bools) -> None:
         """``counted`` is a mask of the rows whose pods count toward their domain."""
         self.constraint = constraint
         self._namespace = namespace
@@ -54,7 +54,7 @@ class Spread:
         self._domain_sizes = np.bincount(self.domains[valid], minlength=number)
         self.lacking = self._domain_sizes.item(0)
         """The number of nodes without the topology key."""
-        self.on_row = columns.groups.count_pods(namespace, self.selects, size)
+        self.on_row = columns.groups.count_pods(namespace, self.matches_pod, size)
         domains = self.domains[counted]
         self.pods: Ints = np.bincount(domains, self.on_row[counted], number).astype(np.int64)
         """The number of pods in each domain."""
@@ -70,10 +70,10 @@ class Spread:
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
-            self.verdicts = self._judge()
+            self.verdicts = self._compute_verdicts()
             """The index in _STATUSES for the nodes of each domain."""
 
-    def selects(self, pod: Pod) -> bool:
+    def matches_pod(self, pod: Pod) -> bool:
         """Returns whether the pod counts for the constraint. Terminating pods do not count, and an empty
         selector matches no pods.
         """
@@ -83,18 +83,18 @@ class Spread:
         )
 
     @property
-    def _most(self) -> int:
+    def _max_allowed_count(self) -> int:
         """The highest pod count at which a domain can still accept this pod."""
         return self.constraint.max_skew + (self._least or 0) - self.constraint.matches_itself
 
-    def _judge(self) -> Ints:
-        verdicts = np.where(self.pods > self._most, _SKEWED, 0)
+    def _compute_verdicts(self) -> Ints:
+        verdicts = np.where(self.pods > self._max_allowed_count, _SKEWED, 0)
         verdicts[0] = _MISSING
         return verdicts
 
-    def change(self, pod: Pod, row: int, number: int) -> bool:
+    def update_for_pod(self, pod: Pod, row: int, number: int) -> bool:
         """Add ``number`` to the pods on the row. Returns whether other rows must be filtered again."""
-        if pod.metadata.namespace != self._namespace or not self.selects(pod):
+        if pod.metadata.namespace != self._namespace or not self.matches_pod(pod):
             return False
         self.on_row[row] += number
         if not self._counted.item(row):
@@ -102,22 +102,22 @@ class Spread:
         domain = self.domains.item(row)
         before = self.pods.item(domain)
         self.pods[domain] = after = before + number
-        return self.constraint.is_hard and self._judge_again(domain, before, after)
+        return self.constraint.is_hard and self._update_verdicts(domain, before, after)
 
-    def _judge_again(self, domain: int, before: int, after: int) -> bool:
+    def _update_verdicts(self, domain: int, before: int, after: int) -> bool:
         """Updates the verdicts after a domain's count changed by one. Returns whether they changed for other rows."""
-        sizes, most = self._sizes, self._most
+        sizes, most = self._sizes, self._max_allowed_count
         sizes[after] += 1
         sizes[before] -= 1
         if not sizes[before]:
             del sizes[before]
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
-        now = self._most
+        now = self._max_allowed_count
         # The limit moves by at most one, so only domains whose count equals the larger limit can get a new
         # verdict.
         if now != most and max(now, most) in sizes:
-            old, self.verdicts = self.verdicts, self._judge()
+            old, self.verdicts = self.verdicts, self._compute_verdicts()
             changed = np.flatnonzero(old != self.verdicts).tolist()
             return any(each != domain or self._domain_sizes.item(domain) > 1 for each in changed)
         verdict = _SKEWED if after > now else 0
@@ -137,17 +137,17 @@ class PodTopologySpread(VectorPlugin):
         self._affinity, self._taints = NodeAffinity(), TaintToleration()
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        return self._reader.of(pod.pod) or ()
+        return self._reader.get_constraints(pod.pod) or ()
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:
-        constraints = self._reader.of(pod.pod)
+        constraints = self._reader.get_constraints(pod.pod)
         if constraints is None:
             return None, SKIP
         columns = self._columns
-        everything = View.everything(columns)
+        everything = RowView.all_rows(columns)
         unmatched = self._affinity.filter_all(state, pod, everything)
         intolerable = self._taints.filter_all(state, pod, everything)
-        spreads: dict[bool, list[Spread]] = {True: [], False: []}
+        spreads: dict[bool, list[SpreadCounts]] = {True: [], False: []}
         for is_hard, found in spreads.items():
             items = [each for each in constraints.items if each.is_hard is is_hard]
             eligible = columns.valid[: columns.size].copy()
@@ -160,26 +160,26 @@ class PodTopologySpread(VectorPlugin):
                     counted = counted & ~unmatched
                 if each.honors_taints and intolerable is not None:
                     counted = counted & ~intolerable
-                found.append(Spread(each, constraints.namespace, columns, counted))
+                found.append(SpreadCounts(each, constraints.namespace, columns, counted))
         state.write(self.name, (spreads[True], spreads[False], constraints.needs_all_keys))
         return None, SUCCESS
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._change(state, added, row, 1)
+        return self._update_counts(state, added, row, 1)
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._change(state, removed, row, -1)
+        return self._update_counts(state, removed, row, -1)
 
-    def _change(self, state: CycleState, pod: Pod, row: int, number: int) -> bool:
+    def _update_counts(self, state: CycleState, pod: Pod, row: int, number: int) -> bool:
         hard, soft, _ = state.read(self.name)
         reaches_far = False
         for spread in (*hard, *soft):
-            reaches_far |= spread.change(pod, row, number)
+            reaches_far |= spread.update_for_pod(pod, row, number)
         return reaches_far
 
     # Filter
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         """Returns a rejection code for each row. If a node violates several constraints, the first violation
         gives the reason.
         """
@@ -191,7 +191,7 @@ class PodTopologySpread(VectorPlugin):
 
     codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
 
-    def filter_row(self, state: CycleState, pod: PodInfo, columns: Columns, row: int) -> int:  # noqa: ARG002  # required by the interface
+    def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
         for spread in state.read(self.name)[0]:
             code: int = spread.verdicts.item(spread.domains.item(row))
             if code:
@@ -206,7 +206,7 @@ class PodTopologySpread(VectorPlugin):
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         return SUCCESS if self.name in state.data and state.read(self.name)[1] else SKIP
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         """Returns the weighted number of matching pods in each feasible row's domains."""
         _, soft, needs_all_keys = state.read(self.name)
         domains = [spread.domains[view.rows] for spread in soft]
@@ -231,29 +231,29 @@ class PodTopologySpread(VectorPlugin):
 
     def normalize_score(self, scores: Ints) -> Ints:
         """Fewer pods give a higher score."""
-        highest = highest_of(scores) if len(scores) else 0
+        highest = array_max(scores) if len(scores) else 0
         if highest <= 0:
             return np.where(scores == _IGNORED, 0, MAX_NODE_SCORE)
-        lowest = lowest_of(scores)
+        lowest = array_min(scores)
         if lowest != _IGNORED:
             return MAX_NODE_SCORE * (highest + lowest - scores) // highest
-        lowest = lowest_of(scores[scores != _IGNORED])
+        lowest = array_min(scores[scores != _IGNORED])
         return np.where(scores == _IGNORED, 0, MAX_NODE_SCORE * (highest + lowest - scores) // highest)
 
     # Queueing hints
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(_ASSIGNED_POD, self._pod_changed),
-            ClusterEventWithHint(_POD, self._pod_itself_changed),
-            ClusterEventWithHint(_NODE, self._node_changed),
+            ClusterEventWithHint(_ASSIGNED_POD, self._pod_change_may_help),
+            ClusterEventWithHint(_POD, self._own_change_may_help),
+            ClusterEventWithHint(_NODE, self._node_change_may_help),
         )
 
-    def _hard(self, pod: Pod) -> list[Constraint]:
-        constraints = self._reader.of(pod)
+    def _hard_constraints(self, pod: Pod) -> list[Constraint]:
+        constraints = self._reader.get_constraints(pod)
         return [] if constraints is None else [each for each in constraints.items if each.is_hard]
 
-    def _pod_changed(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
+    def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
         """Returns whether a pod started or stopped matching the selector of a hard constraint."""
         if any(each is not None and each.metadata.namespace != pod.metadata.namespace for each in (old, new)):
             return False
@@ -261,23 +261,23 @@ class PodTopologySpread(VectorPlugin):
         def matches(constraint: Constraint, other: Pod | None) -> bool:
             return other is not None and constraint.selector.matches(other.metadata.labels)
 
-        return any(matches(each, old) != matches(each, new) for each in self._hard(pod))
+        return any(matches(each, old) != matches(each, new) for each in self._hard_constraints(pod))
 
-    def _pod_itself_changed(self, pod: Pod, old: Pod, new: Pod) -> bool:
+    def _own_change_may_help(self, pod: Pod, old: Pod, new: Pod) -> bool:
         if old.spec.tolerations != new.spec.tolerations and any(
-            each.honors_taints for each in self._hard(pod)
+            each.honors_taints for each in self._hard_constraints(pod)
         ):
             return True
-        return self._pod_changed(pod, old, new)
+        return self._pod_change_may_help(pod, old, new)
 
-    def _node_changed(self, pod: Pod, old: Node | None, new: Node | None) -> bool:
+    def _node_change_may_help(self, pod: Pod, old: Node | None, new: Node | None) -> bool:
         """Whether a domain has gained or lost a node, or the taints of one of its nodes have changed."""
-        keys = [each.topology_key for each in self._hard(pod)]
+        keys = [each.topology_key for each in self._hard_constraints(pod)]
 
-        def domains(node: Node | None) -> tuple[list[str], tuple[Taint, ...]] | None:
+        def topology_and_taints(node: Node | None) -> tuple[list[str], tuple[Taint, ...]] | None:
             """Returns the node's topology values and taints, or None if it lacks a topology key."""
             if node is None or any(key not in node.metadata.labels for key in keys):
                 return None
             return [node.metadata.labels[key] for key in keys], node.spec.taints
 
-        return domains(old) != domains(new)
+        return topology_and_taints(old) != topology_and_taints(new)

@@ -5,7 +5,7 @@ from typing import Final
 
 from kube.api.helpers.volumes import uses_storage
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.framework.handle import PluginFactory, RarePlugin
+from kube.scheduler.framework.handle import LazyPluginFactory, PluginFactory
 from kube.scheduler.plugins.default_binder import DefaultBinder
 from kube.scheduler.plugins.default_preemption import DefaultPreemption
 from kube.scheduler.plugins.image_locality import ImageLocality
@@ -53,11 +53,11 @@ IN_TREE: Final[Mapping[str, PluginFactory]] = {
     "NodeAffinity": lambda args, _: NodeAffinity(args),
     "NodePorts": lambda _, __: NodePorts(),
     "NodeResourcesFit": lambda args, handle: NodeResourcesFit(args, handle.device_resources),
-    "VolumeRestrictions": RarePlugin(f"{_HERE}.volumes.restrictions:VolumeRestrictions", uses_storage),
-    "NodeVolumeLimits": RarePlugin(f"{_HERE}.volumes.limits:NodeVolumeLimits", uses_storage),
-    "VolumeBinding": RarePlugin(f"{_HERE}.volumes.binding:VolumeBinding", uses_storage),
-    "VolumeZone": RarePlugin(f"{_HERE}.volumes.zone:VolumeZone", uses_storage),
-    "DynamicResources": RarePlugin(
+    "VolumeRestrictions": LazyPluginFactory(f"{_HERE}.volumes.restrictions:VolumeRestrictions", uses_storage),
+    "NodeVolumeLimits": LazyPluginFactory(f"{_HERE}.volumes.limits:NodeVolumeLimits", uses_storage),
+    "VolumeBinding": LazyPluginFactory(f"{_HERE}.volumes.binding:VolumeBinding", uses_storage),
+    "VolumeZone": LazyPluginFactory(f"{_HERE}.volumes.zone:VolumeZone", uses_storage),
+    "DynamicResources": LazyPluginFactory(
         f"{_HERE}.dynamic_resources:DynamicResources", uses_devices, idle="no new claims to deallocate"
     ),
     "PodTopologySpread": PodTopologySpread,
@@ -66,8 +66,8 @@ IN_TREE: Final[Mapping[str, PluginFactory]] = {
     "NodeResourcesBalancedAllocation": lambda args, _: NodeResourcesBalancedAllocation(args),
     "ImageLocality": lambda _, __: ImageLocality(),
     "DefaultBinder": lambda _, handle: DefaultBinder(handle.client, handle.sleep),
-    "NodeDeclaredFeatures": RarePlugin(
+    "NodeDeclaredFeatures": LazyPluginFactory(
         f"{_HERE}.node_declared_features:NodeDeclaredFeatures", has_restart_rules
     ),
-    "GangScheduling": RarePlugin(f"{_HERE}.gang_scheduling:GangScheduling", is_in_group),
+    "GangScheduling": LazyPluginFactory(f"{_HERE}.gang_scheduling:GangScheduling", is_in_group),
 }

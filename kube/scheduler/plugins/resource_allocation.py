@@ -9,9 +9,9 @@ import numpy as np
 from msgspec import Struct
 
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
-from kube.scheduler.cache.columns import Columns, Ints
+from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.cache.pod_facts import PodFacts
-from kube.scheduler.cache.resource_columns import cells
+from kube.scheduler.cache.resource_columns import to_cell_view
 
 
 class ResourceSpec(Struct, frozen=True):
@@ -25,7 +25,7 @@ DEFAULT_RESOURCES: Final = (ResourceSpec(CPU), ResourceSpec(MEMORY))
 
 
 def scored_columns(
-    facts: PodFacts, columns: Columns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
+    facts: PodFacts, columns: NodeColumns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
 ) -> list[tuple[int, Ints, Ints, int]]:
     """Returns (weight, allocatable column, requested column, pod's request) for each scored resource.
 
@@ -47,11 +47,11 @@ def scored_columns(
 
 
 def scored_cells(
-    facts: PodFacts, columns: Columns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
+    facts: PodFacts, columns: NodeColumns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
 ) -> list[tuple[int, memoryview, memoryview, int]]:
     """Returns the same values as ``scored_columns``, as views that are fast for reading single rows."""
     found = scored_columns(facts, columns, resources, use_requested=use_requested)
-    return [(weight, cells(whole), cells(used), added) for weight, whole, used, added in found]
+    return [(weight, to_cell_view(whole), to_cell_view(used), added) for weight, whole, used, added in found]
 
 
 def percent(part: Ints, whole: Ints, *, exact: bool) -> Ints:

@@ -86,7 +86,7 @@ class ConstraintReader:
         self._known: LruCache[Any, Constraints | None] = LruCache(_CACHE_SIZE)
         """Cached results, valid for the listers' current resource versions."""
 
-    def of(self, pod: Pod) -> Constraints | None:
+    def get_constraints(self, pod: Pod) -> Constraints | None:
         """Returns the pod's constraints, or None if it has no constraints. Raises SelectorError."""
         metadata, own = pod.metadata, pod.spec.topology_spread_constraints
         if not own and not metadata.labels and not metadata.owner_references:
@@ -103,18 +103,18 @@ class ConstraintReader:
             own and msgspec.msgpack.encode(own),
         )
         if key not in self._known:
-            self._known[key] = self._find(pod)
+            self._known[key] = self._build_constraints(pod)
         return self._known[key]
 
-    def _find(self, pod: Pod) -> Constraints | None:
+    def _build_constraints(self, pod: Pod) -> Constraints | None:
         namespace, own = pod.metadata.namespace, pod.spec.topology_spread_constraints
         if own:
-            items = (_parsed(each, from_label_selector(each.label_selector), pod) for each in own)
+            items = (_parse_constraint(each, from_label_selector(each.label_selector), pod) for each in own)
             return Constraints(namespace, tuple(items), needs_all_keys=True)
         selector = self._default_selector(pod)
         if not self._defaults or selector.empty:
             return None
-        items = (_parsed(each, selector, pod) for each in self._defaults)
+        items = (_parse_constraint(each, selector, pod) for each in self._defaults)
         return Constraints(namespace, tuple(items), needs_all_keys=not self._is_system)
 
     def _default_selector(self, pod: Pod) -> Selector:
@@ -135,7 +135,7 @@ class ConstraintReader:
         return from_set(wanted).add(*from_stored_selector(workload.spec.selector).requirements)
 
 
-def _parsed(constraint: TopologySpreadConstraint, selector: Selector, pod: Pod) -> Constraint:
+def _parse_constraint(constraint: TopologySpreadConstraint, selector: Selector, pod: Pod) -> Constraint:
     """Parses a constraint. The API server merges matchLabelKeys into the selector, but pods that predate this
     behaviour still need it done here.
     """

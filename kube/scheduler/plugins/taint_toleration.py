@@ -12,7 +12,7 @@ from kube.api.helpers.taints import (
     tolerates_taint,
 )
 from kube.api.types.core_v1 import Node, Pod, Taint, Toleration
-from kube.scheduler.cache.columns import Bools, Ints, View
+from kube.scheduler.cache.columns import Bools, Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
@@ -28,9 +28,9 @@ class TaintToleration(VectorPlugin):
     name = "TaintToleration"
     rejection = unresolvable("node(s) had untolerated taint(s)")
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools | None:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         taints = view.columns.taints
-        if taints.none:
+        if taints.is_empty:
             return None
         tolerations = pod.facts.tolerations
         rejected = [find_untolerated_taint(each, tolerations, _HARD) is not None for each in taints.sets]
@@ -38,29 +38,29 @@ class TaintToleration(VectorPlugin):
             return None
         return np.array(rejected)[taints.column[view.rows]]
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         """The number of PreferNoSchedule taints that the pod does not tolerate."""
         taints = view.columns.taints
-        if taints.none:
+        if taints.is_empty:
             return None
         soft = [t for t in pod.facts.tolerations if t.effect in ("", PREFER_NO_SCHEDULE)]
-        counts = [_intolerable(each, soft) for each in taints.sets]
+        counts = [_count_intolerable_taints(each, soft) for each in taints.sets]
         return np.array(counts, np.int64)[taints.column[view.rows]]
 
     def normalize_score(self, scores: Ints) -> Ints:
         return default_normalize_score(scores, reverse=True)
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        return (ClusterEventWithHint(_NODE, _node_changed), ClusterEventWithHint(_POD))
+        return (ClusterEventWithHint(_NODE, _node_change_may_help), ClusterEventWithHint(_POD))
 
 
-def _intolerable(taints: tuple[Taint, ...], tolerations: list[Toleration]) -> int:
+def _count_intolerable_taints(taints: tuple[Taint, ...], tolerations: list[Toleration]) -> int:
     return sum(
         taint.effect == PREFER_NO_SCHEDULE and not tolerates_taint(tolerations, taint) for taint in taints
     )
 
 
-def _node_changed(pod: Pod, old: Node | None, node: Node) -> bool:
+def _node_change_may_help(pod: Pod, old: Node | None, node: Node) -> bool:
     tolerations = pod.spec.tolerations
     fitted = old is not None and find_untolerated_taint(old.spec.taints, tolerations, _HARD) is None
     fits = find_untolerated_taint(node.spec.taints, tolerations, _HARD) is None

@@ -17,8 +17,8 @@ from kube.scheduler.framework.status import unresolvable
 
 BY_SCHEDULER: Final = "PreemptionByScheduler"
 """The reason of the condition DisruptionTarget of a preempted pod."""
-NEVER: Final = "not eligible due to preemptionPolicy=Never."
-WAITS: Final = "not eligible due to a terminating pod on the nominated node."
+POLICY_NEVER_MESSAGE: Final = "not eligible due to preemptionPolicy=Never."
+VICTIM_TERMINATING_MESSAGE: Final = "not eligible due to a terminating pod on the nominated node."
 NO_VICTIMS: Final = unresolvable("No preemption victims found for incoming pod")
 
 
@@ -36,16 +36,16 @@ def priority_of(pod: Pod) -> int:
     return pod.spec.priority or 0
 
 
-def started(pod: Pod) -> str:
+def start_time_sort_key(pod: Pod) -> str:
     """Returns the pod's start time as a sort key. A pod that has not started sorts as the youngest."""
     return pod.status.start_time or "~"
 
 
-def most_important_first(pods: Iterable[Pod]) -> list[Pod]:
-    return sorted(pods, key=lambda pod: (-priority_of(pod), started(pod)))
+def sort_by_importance(pods: Iterable[Pod]) -> list[Pod]:
+    return sorted(pods, key=lambda pod: (-priority_of(pod), start_time_sort_key(pod)))
 
 
-def split_by_budget(
+def split_by_pdb_violation(
     pods: Sequence[Pod], budgets: Sequence[PodDisruptionBudget]
 ) -> tuple[list[Pod], list[Pod]]:
     """Splits pods into those whose eviction would violate a PodDisruptionBudget, and the rest."""
@@ -55,14 +55,14 @@ def split_by_budget(
     for pod in pods:
         violates = False
         for number, budget in enumerate(budgets):
-            if _protects(budget, pod):
+            if _pdb_covers_pod(budget, pod):
                 allowed[number] -= 1
                 violates |= allowed[number] < 0
         (violating if violates else others).append(pod)
     return violating, others
 
 
-def _protects(budget: PodDisruptionBudget, pod: Pod) -> bool:
+def _pdb_covers_pod(budget: PodDisruptionBudget, pod: Pod) -> bool:
     """Returns whether the PodDisruptionBudget covers the pod. It does not if the pod's disruption is already
     counted, or the selector is empty or invalid.
     """
@@ -75,20 +75,20 @@ def _protects(budget: PodDisruptionBudget, pod: Pod) -> bool:
     return not selector.empty and bool(metadata.labels) and selector.matches(metadata.labels)
 
 
-def best(candidates: Iterable[Candidate]) -> Candidate:
+def pick_best_candidate(candidates: Iterable[Candidate]) -> Candidate:
     """Picks the candidate with the fewest PodDisruptionBudget violations. Ties go to the lowest top victim
     priority, the lowest priority sum, the fewest victims, and then the youngest victims.
     """
     candidates = list(candidates)
 
-    def cost(candidate: Candidate) -> tuple[int, int, int, int]:
+    def candidate_cost(candidate: Candidate) -> tuple[int, int, int, int]:
         priorities = [priority_of(pod) for pod in candidate.victims]
         return candidate.violations, priorities[0], sum(priorities) + len(priorities) * 2**31, len(priorities)
 
-    least = min(map(cost, candidates))
+    least = min(map(candidate_cost, candidates))
     return max(
-        (candidate for candidate in candidates if cost(candidate) == least),
-        key=lambda candidate: started(candidate.victims[0]),
+        (candidate for candidate in candidates if candidate_cost(candidate) == least),
+        key=lambda candidate: start_time_sort_key(candidate.victims[0]),
     )
 
 

@@ -16,15 +16,19 @@ from kube.scheduler.cache.cache import AssignedPod
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.evaluation import Evaluation
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable, unschedulable
-from kube.scheduler.preemption.candidates import NEVER, WAITS, is_preempted
-from kube.scheduler.preemption.units import Unit, Units, spare
-from kube.scheduler.schedule_one import Placed, SchedulingCycle
+from kube.scheduler.preemption.candidates import (
+    POLICY_NEVER_MESSAGE,
+    VICTIM_TERMINATING_MESSAGE,
+    is_preempted,
+)
+from kube.scheduler.preemption.units import PreemptionUnit, PreemptionUnitFinder, reprieve_units
+from kube.scheduler.schedule_one import PlacementResult, SchedulingCycle
 from kube.scheduler.trial import Trial
 
 _NO_VICTIMS: Final = unresolvable("No preemption victims found for incoming preemptor")
 
 
-class Room(Struct, frozen=True):
+class GangPreemptionResult(Struct, frozen=True):
     """The victims, and the node for each pod of the group that fits after the preemption, by pod UID."""
 
     victims: tuple[Pod, ...]
@@ -40,13 +44,13 @@ class GangTrial(Struct, frozen=True):
     priority: int
     nominated: Mapping[str, str]
     """The nodes that an earlier preemption nominated, by pod UID."""
-    attempt: Callable[[], tuple[list[tuple[Pod, Placed]], str]]
+    attempt: Callable[[], tuple[list[tuple[Pod, PlacementResult]], str]]
     """Tries to place the group. Returns the pods that were assumed on nodes, and the reason that they are not
     enough, or an empty string.
     """
 
 
-class _Member(Struct, frozen=True):
+class _PlacedMember(Struct, frozen=True):
     info: PodInfo
     row: int
     trial: Trial
@@ -55,29 +59,31 @@ class _Member(Struct, frozen=True):
 
 
 class GangPreemption:
-    def __init__(self, gang: GangTrial, units: Units, budgets: Sequence[PodDisruptionBudget]) -> None:
+    def __init__(
+        self, gang: GangTrial, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
+    ) -> None:
         self._gang = gang
         self._cache = gang.cycle.cache
         self._units = units
         self._budgets = budgets
-        self._gone: dict[Unit, None] = {}
+        self._removed_units: dict[PreemptionUnit, None] = {}
         """The units that are currently removed from the cache."""
-        self._members: list[_Member] = []
+        self._members: list[_PlacedMember] = []
 
-    def run(self) -> tuple[Room | None, Status]:
+    def run(self) -> tuple[GangPreemptionResult | None, Status]:
         """Finds victims for the group, leaving the cache unchanged."""
         gang = self._gang
         if any(pod.spec.preemption_policy == "Never" for pod in gang.pods):
-            return None, unschedulable(NEVER)
+            return None, unschedulable(POLICY_NEVER_MESSAGE)
         everywhere = [pod for pods in self._cache.columns.pods for pod in pods.values()]
-        lower = [unit for unit in self._units.of(everywhere) if unit.priority < gang.priority]
-        if any(self._is_leaving(unit) for unit in lower):
-            return Room((), gang.nominated), unschedulable(WAITS)
+        lower = [unit for unit in self._units.units_for_pods(everywhere) if unit.priority < gang.priority]
+        if any(self._is_terminating_victim(unit) for unit in lower):
+            return GangPreemptionResult((), gang.nominated), unschedulable(VICTIM_TERMINATING_MESSAGE)
         if not lower:
             return None, _NO_VICTIMS
-        return self._search(lower)
+        return self._select_victims(lower)
 
-    def _is_leaving(self, unit: Unit) -> bool:
+    def _is_terminating_victim(self, unit: PreemptionUnit) -> bool:
         """Returns whether the unit is still terminating after an earlier preemption for this group."""
         nominated = self._gang.nominated
         return bool(nominated) and any(
@@ -87,66 +93,72 @@ class GangPreemption:
             for pod in unit.pods
         )
 
-    def _search(self, lower: list[Unit]) -> tuple[Room | None, Status]:
+    def _select_victims(self, lower: list[PreemptionUnit]) -> tuple[GangPreemptionResult | None, Status]:
         cycle = self._gang.cycle
         try:
             for unit in lower:
-                self._remove(unit)
+                self._remove_unit(unit)
             placed, why = self._gang.attempt()
             for pod, result in reversed(placed):
-                cycle.give_back(pod, result.state, result.node_name)
+                cycle.unreserve(pod, result.state, result.node_name)
             if why:
                 return None, unschedulable(why)
             for pod, result in placed:
-                self._place(pod, result)
-            lost, _ = spare(lower, self._budgets, self._add, self._remove, self._still_fit)
+                self._place_member(pod, result)
+            lost, _ = reprieve_units(
+                lower, self._budgets, self._restore_unit, self._remove_unit, self._members_still_fit
+            )
             victims = tuple(pod for unit in lost for pod in unit.pods)
-            return Room(victims, {pod.metadata.uid: result.node_name for pod, result in placed}), SUCCESS
+            return GangPreemptionResult(
+                victims, {pod.metadata.uid: result.node_name for pod, result in placed}
+            ), SUCCESS
         finally:
             for member in self._members:
                 self._cache.columns.remove_pod(member.row, member.info.pod, member.info.facts)
-            for unit in tuple(self._gone):
-                self._add(unit)
+            for unit in tuple(self._removed_units):
+                self._restore_unit(unit)
 
     # Removing pods from the columns, and adding them again
 
-    def _remove(self, unit: Unit) -> None:
-        self._gone[unit] = None
-        for row, assigned in self._places(unit):
+    def _remove_unit(self, unit: PreemptionUnit) -> None:
+        self._removed_units[unit] = None
+        for row, assigned in self._assigned_rows(unit):
             self._cache.columns.remove_pod(row, assigned.pod, assigned.facts)
 
-    def _add(self, unit: Unit) -> None:
-        del self._gone[unit]
-        for row, assigned in self._places(unit):
+    def _restore_unit(self, unit: PreemptionUnit) -> None:
+        del self._removed_units[unit]
+        for row, assigned in self._assigned_rows(unit):
             self._cache.columns.add_pod(row, assigned.pod, assigned.facts)
 
-    def _places(self, unit: Unit) -> Iterator[tuple[int, AssignedPod]]:
+    def _assigned_rows(self, unit: PreemptionUnit) -> Iterator[tuple[int, AssignedPod]]:
         for pod in unit.pods:
             assigned = self._cache.get(pod.metadata.uid)
             assert assigned is not None
             yield self._cache.columns.row_of[assigned.node], assigned
 
-    def _place(self, pod: Pod, result: Placed) -> None:
+    def _place_member(self, pod: Pod, result: PlacementResult) -> None:
         cycle, cache = self._gang.cycle, self._cache
-        info = PodInfo(pod, cache.facts.of(pod))
+        info = PodInfo(pod, cache.facts.get_facts(pod))
         row = cache.columns.row_of[result.node_name]
-        reaches_far = bool(cycle.framework.filters_without(result.state.skip_filter).extensions)
+        reaches_far = bool(cycle.framework.get_active_filters(result.state.skip_filter).extensions)
         trial = Trial(cycle.framework, cache, result.state, info)
         cache.columns.add_pod(row, pod, info.facts)
-        self._members.append(_Member(info, row, trial, reaches_far))
+        self._members.append(_PlacedMember(info, row, trial, reaches_far))
 
-    def _still_fit(self, unit: Unit) -> bool:
+    def _members_still_fit(self, unit: PreemptionUnit) -> bool:
         """Whether the pods of the group still fit on their nodes, after the unit was reprieved."""
-        rows = {row for row, _ in self._places(unit)}
-        return all(self._fits(member) for member in self._members if member.row in rows or member.reaches_far)
+        rows = {row for row, _ in self._assigned_rows(unit)}
+        return all(
+            self._member_fits(member) for member in self._members if member.row in rows or member.reaches_far
+        )
 
-    def _fits(self, member: _Member) -> bool:
+    def _member_fits(self, member: _PlacedMember) -> bool:
         info, row, columns = member.info, member.row, self._cache.columns
         columns.remove_pod(row, info.pod, info.facts)
         try:
             if not member.reaches_far:
                 return member.trial.still_fits(row)
-            found = self._gang.cycle.evaluate_anew(info, frozenset({columns.names[row]}))
+            found = self._gang.cycle.evaluate_uncached(info, frozenset({columns.names[row]}))
             return isinstance(found, Evaluation) and bool(found.feasible.any())
         finally:
             columns.add_pod(row, info.pod, info.facts)

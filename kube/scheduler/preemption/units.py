@@ -7,18 +7,23 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from msgspec import Struct
 
-from kube.api.helpers.pods import group_key
+from kube.api.helpers.pods import pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.framework.status import Status
-from kube.scheduler.preemption.candidates import NO_VICTIMS, Candidate, split_by_budget, started
+from kube.scheduler.preemption.candidates import (
+    NO_VICTIMS,
+    Candidate,
+    split_by_pdb_violation,
+    start_time_sort_key,
+)
 from kube.scheduler.trial import Trial
 
 
-class Unit(Struct, frozen=True, eq=False):
+class PreemptionUnit(Struct, frozen=True, eq=False):
     pods: tuple[Pod, ...]
     priority: int
     is_grouped: bool
@@ -29,10 +34,10 @@ class Unit(Struct, frozen=True, eq=False):
         """A sort key that is lower for more important units: by priority, then grouped units, then larger
         units, then older units.
         """
-        return -self.priority, not self.is_grouped, -len(self.pods), min(map(started, self.pods))
+        return -self.priority, not self.is_grouped, -len(self.pods), min(map(start_time_sort_key, self.pods))
 
 
-class Units:
+class PreemptionUnitFinder:
     """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as ``Handle.gangs`` does."""
 
     def __init__(
@@ -42,15 +47,15 @@ class Units:
         self._members = members
         self._cache = cache
 
-    def of(self, pods: Iterable[Pod]) -> list[Unit]:
+    def units_for_pods(self, pods: Iterable[Pod]) -> list[PreemptionUnit]:
         """Returns the distinct units that these assigned pods belong to, including the units' pods on other nodes."""
-        found: list[Unit] = []
+        found: list[PreemptionUnit] = []
         whole = set[str]()
         for pod in pods:
-            key = group_key(pod)
+            key = pod_group_key(pod)
             group = None if key is None else self._groups.get_by_key(key)
             if group is None or key is None:
-                found.append(Unit((pod,), pod.spec.priority or 0, False))
+                found.append(PreemptionUnit((pod,), pod.spec.priority or 0, False))
                 continue
             together: tuple[Pod, ...] = (pod,)
             mode = group.spec.disruption_mode
@@ -58,33 +63,33 @@ class Units:
                 if key in whole:
                     continue
                 whole.add(key)
-                together = tuple(self._placed(key))
-            found.append(Unit(together, group.spec.priority or 0, True))
+                together = tuple(self._assigned_members(key))
+            found.append(PreemptionUnit(together, group.spec.priority or 0, True))
         return found
 
-    def _placed(self, key: str) -> Iterable[Pod]:
+    def _assigned_members(self, key: str) -> Iterable[Pod]:
         for uid in self._members[key]:
             assigned = self._cache.get(uid)
             if assigned is not None and assigned.node in self._cache.columns.row_of:
                 yield assigned.pod
 
 
-def spare(
-    units: Iterable[Unit],
+def reprieve_units(
+    units: Iterable[PreemptionUnit],
     budgets: Sequence[PodDisruptionBudget],
-    add: Callable[[Unit], None],
-    remove: Callable[[Unit], None],
-    fits: Callable[[Unit], bool],
-) -> tuple[list[Unit], int]:
+    add: Callable[[PreemptionUnit], None],
+    remove: Callable[[PreemptionUnit], None],
+    fits: Callable[[PreemptionUnit], bool],
+) -> tuple[list[PreemptionUnit], int]:
     """Reprieves as many removed units as possible, starting with those protected by a PodDisruptionBudget,
     most important first. Returns the remaining victims and the number of violations.
 
     ``fits`` returns whether the preemptor still fits after a unit is reprieved.
     """
     ranked = sorted(units, key=lambda unit: unit.rank)
-    violating, _ = split_by_budget([pod for unit in ranked for pod in unit.pods], budgets)
+    violating, _ = split_by_pdb_violation([pod for unit in ranked for pod in unit.pods], budgets)
     protected = {pod.metadata.uid for pod in violating}
-    lost: list[Unit] = []
+    lost: list[PreemptionUnit] = []
     violations = 0
     for is_protected in (True, False):
         for unit in ranked:
@@ -99,43 +104,45 @@ def spare(
     return sorted(lost, key=lambda unit: unit.rank), violations
 
 
-def victims_on(
-    trial: Trial, row: int, units: Units, budgets: Sequence[PodDisruptionBudget]
+def select_victims_on_node(
+    trial: Trial, row: int, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
 ) -> Candidate | Status:
     """Selects victims on one node as DefaultPreemption does, but in units, because the node may run pods of
     PodGroups.
     """
     priority, row_of = trial.info.pod.spec.priority or 0, trial.cache.columns.row_of
-    lower = [unit for unit in units.of(trial.pods(row)) if unit.priority < priority]
+    lower = [unit for unit in units.units_for_pods(trial.pods_on_node(row)) if unit.priority < priority]
     if not lower:
         return NO_VICTIMS
-    gone: dict[Unit, None] = {}
+    gone: dict[PreemptionUnit, None] = {}
 
-    def rows(unit: Unit) -> Iterable[tuple[int, Pod]]:
+    def assigned_rows(unit: PreemptionUnit) -> Iterable[tuple[int, Pod]]:
         for pod in unit.pods:
             assigned = trial.cache.get(pod.metadata.uid)
             assert assigned is not None
             yield row_of[assigned.node], pod
 
-    def remove(unit: Unit) -> None:
+    def remove_unit(unit: PreemptionUnit) -> None:
         gone[unit] = None
-        for place, pod in rows(unit):
-            trial.remove(place, pod)
+        for place, pod in assigned_rows(unit):
+            trial.remove_pod(place, pod)
 
-    def add(unit: Unit) -> None:
+    def restore_unit(unit: PreemptionUnit) -> None:
         del gone[unit]
-        for place, pod in rows(unit):
-            trial.add(place, pod)
+        for place, pod in assigned_rows(unit):
+            trial.add_pod(place, pod)
 
     try:
         for unit in lower:
-            remove(unit)
-        status = trial.status(row)
+            remove_unit(unit)
+        status = trial.run_filters(row)
         if not status.is_success:
             return status
-        lost, violations = spare(lower, budgets, add, remove, lambda _: trial.still_fits(row))
+        lost, violations = reprieve_units(
+            lower, budgets, restore_unit, remove_unit, lambda _: trial.still_fits(row)
+        )
         victims = tuple(pod for unit in lost for pod in unit.pods)
-        return Candidate(trial.node(row), victims, violations) if victims else NO_VICTIMS
+        return Candidate(trial.node_name(row), victims, violations) if victims else NO_VICTIMS
     finally:
         for unit in tuple(gone):
-            add(unit)
+            restore_unit(unit)

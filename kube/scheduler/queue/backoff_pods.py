@@ -22,7 +22,7 @@ class BackoffPods:
         back-off.
         """
 
-    def end_of(self, queued: QueuedPod) -> float:
+    def backoff_expiry(self, queued: QueuedPod) -> float:
         count = queued.errors or queued.rejections
         if not count:
             return queued.timestamp
@@ -30,12 +30,12 @@ class BackoffPods:
 
     def add(self, queued: QueuedPod) -> None:
         heap = self._after_error if queued.errors else self._rejected
-        heap.push(self.end_of(queued), queued)
+        heap.push(self.backoff_expiry(queued), queued)
 
     def pop_early(self) -> QueuedPod | None:
         return self._rejected.pop()
 
-    def pop_until(self, now: float) -> Iterator[QueuedPod]:
+    def pop_expired(self, now: float) -> Iterator[QueuedPod]:
         """Pops and yields the pods whose back-off has expired."""
         for heap in (self._rejected, self._after_error):
             while (end := heap.first_key()) is not None and end <= now:
@@ -43,7 +43,7 @@ class BackoffPods:
                 assert queued is not None
                 yield queued
 
-    def next_end(self) -> float | None:
+    def next_expiry(self) -> float | None:
         ends = (self._rejected.first_key(), self._after_error.first_key())
         return min((end for end in ends if end is not None), default=None)
 

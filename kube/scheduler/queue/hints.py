@@ -42,7 +42,7 @@ class QueueingHints:
             for each in events
         )
 
-    def listeners(self, scheduler: str, rejectors: frozenset[str], event: ClusterEvent) -> Listeners:
+    def hints_for_event(self, scheduler: str, rejectors: frozenset[str], event: ClusterEvent) -> Listeners:
         """Returns the rejecting plugins' hints for an event. The result is empty if the event can't help pods
         that they rejected.
         """
@@ -58,14 +58,18 @@ class QueueingHints:
             )
         return found
 
-    def helps(self, pod: Pod, rejectors: frozenset[str], event: ClusterEvent, old: Any, new: Any) -> bool:
-        return self.any_helps(self.listeners(pod.spec.scheduler_name, rejectors, event), pod, old, new)
+    def should_requeue(
+        self, pod: Pod, rejectors: frozenset[str], event: ClusterEvent, old: Any, new: Any
+    ) -> bool:
+        return self.any_hint_requeues(
+            self.hints_for_event(pod.spec.scheduler_name, rejectors, event), pod, old, new
+        )
 
-    def any_helps(self, listeners: Listeners, pod: Pod, old: Any, new: Any) -> bool:
-        return any(self._says_queue(each, plugin, pod, old, new) for plugin, each in listeners)
+    def any_hint_requeues(self, listeners: Listeners, pod: Pod, old: Any, new: Any) -> bool:
+        return any(self._run_hint(each, plugin, pod, old, new) for plugin, each in listeners)
 
     @staticmethod
-    def _says_queue(each: ClusterEventWithHint, plugin: str, pod: Pod, old: Any, new: Any) -> bool:
+    def _run_hint(each: ClusterEventWithHint, plugin: str, pod: Pod, old: Any, new: Any) -> bool:
         """Runs one hint. If it raises, the pod is requeued so that it does not wait forever."""
         if each.hint is None:
             return True

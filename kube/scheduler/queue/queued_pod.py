@@ -8,7 +8,7 @@ from msgspec import Struct
 from kube.api.types.core_v1 import Pod
 
 
-class Place(StrEnum):
+class QueuePart(StrEnum):
     ACTIVE = "active"
     BACKOFF = "backoff"
     UNSCHEDULABLE = "unschedulable"
@@ -16,8 +16,8 @@ class Place(StrEnum):
     IN_FLIGHT = "in_flight"
 
 
-ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = Place
-"""Aliases for hot paths: on Python 3.11, looking up ``Place.ACTIVE`` is ten times slower."""
+ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = QueuePart
+"""Aliases for hot paths: on Python 3.11, looking up ``QueuePart.ACTIVE`` is ten times slower."""
 
 
 class QueuedPod(Struct, eq=False):
@@ -45,6 +45,6 @@ class QueuedPod(Struct, eq=False):
     """The rejecting plugins that returned Pending. Their events requeue the pod without a back-off."""
     gate: str = ""
     """The PreEnqueue plugin that keeps the pod out of the active queue."""
-    place: Place = IN_FLIGHT
+    place: QueuePart = IN_FLIGHT
     ticket: int = 0
     """Identifies the pod's current heap entry. Entries with other tickets are stale."""

@@ -18,13 +18,21 @@ from kube.scheduler.framework.status import Status
 from kube.scheduler.queue.backoff_pods import BackoffPods
 from kube.scheduler.queue.hints import Hints, QueueingHints
 from kube.scheduler.queue.pod_heap import PodHeap
-from kube.scheduler.queue.queued_pod import ACTIVE, BACKOFF, GATED, IN_FLIGHT, UNSCHEDULABLE, Place, QueuedPod
+from kube.scheduler.queue.queued_pod import (
+    ACTIVE,
+    BACKOFF,
+    GATED,
+    IN_FLIGHT,
+    UNSCHEDULABLE,
+    QueuedPod,
+    QueuePart,
+)
 from kube.scheduler.queue.unschedulable_pods import UnschedulablePods
 
 INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_IN_UNSCHEDULABLE: Final = 300.0
-MAX_EARLY: Final = 100
+MAX_EARLY_REJECTIONS: Final = 100
 """After this many rejections since the last event, even an idle scheduler stops popping pods early. Retrying
 all waiting pods after each event would take quadratic time.
 """
@@ -72,7 +80,7 @@ class SchedulingQueue:
         """The most recent events that arrived while a pod was in flight."""
         self._rejections = 0
         """The number of rejections since the last event."""
-        self.counts = dict.fromkeys(Place, 0)
+        self.counts = dict.fromkeys(QueuePart, 0)
         self.incoming = Counter[tuple[str, str]]()
         """Counts the pods that entered each part of the queue, by (queue, event)."""
 
@@ -89,7 +97,7 @@ class SchedulingQueue:
         return self._pods.get(uid)
 
     @property
-    def has_parked(self) -> bool:
+    def has_unschedulable_pods(self) -> bool:
         """Whether any pod waits for an event."""
         return bool(self._unschedulable)
 
@@ -98,7 +106,7 @@ class SchedulingQueue:
     def add(self, pod: Pod, now: float) -> None:
         known = self._pods.get(pod.metadata.uid)
         if known is not None:
-            self._replace(known, pod)
+            self._replace_pod(known, pod)
             return
         queued = self._pods[pod.metadata.uid] = QueuedPod(pod, now, now)
         self.counts[IN_FLIGHT] += 1
@@ -108,27 +116,27 @@ class SchedulingQueue:
         """Handles an update to a queued pod. ``events`` describe the changes."""
         queued = self._pods[pod.metadata.uid]
         old = queued.pod
-        self._replace(queued, pod)
+        self._replace_pod(queued, pod)
         if queued.place is ACTIVE and (old.spec.priority or 0) != (pod.spec.priority or 0):
             self._enqueue(queued, "UnschedulablePodUpdate")
         elif queued.place is IN_FLIGHT:
-            self.note(pod, may_help=bool(events))
+            self.update_in_flight(pod, may_help=bool(events))
         elif queued.place in _PARKED and any(
-            self.hints.helps(pod, queued.rejectors, event, old, pod) for event in events
+            self.hints.should_requeue(pod, queued.rejectors, event, old, pod) for event in events
         ):
             self._requeue(queued, "UnschedulablePodUpdate", now)
 
-    def note(self, pod: Pod, *, may_help: bool) -> None:
+    def update_in_flight(self, pod: Pod, *, may_help: bool) -> None:
         """Records an update to an in-flight pod. A retry uses the new state, and does not wait for an event
         if ``may_help`` is true.
         """
         queued = self._pods.get(pod.metadata.uid)
         if queued is not None:
-            self._replace(queued, pod)
+            self._replace_pod(queued, pod)
             if may_help:
                 queued.events = -_MAX_EVENTS
 
-    def _replace(self, queued: QueuedPod, pod: Pod) -> None:
+    def _replace_pod(self, queued: QueuedPod, pod: Pod) -> None:
         if queued.place in _PARKED:
             self._unschedulable.replace(queued, pod)
         else:
@@ -138,7 +146,7 @@ class SchedulingQueue:
         """Removes a pod that was deleted or assigned. Unknown pods are ignored."""
         queued = self._pods.pop(uid, None)
         if queued is not None:
-            self._move(queued, None)
+            self._move_pod(queued, None)
 
     # Scheduling
 
@@ -147,19 +155,19 @@ class SchedulingQueue:
         if self.counts[BACKOFF]:
             self.flush_backoff(now)
         queued = self._failed.pop() or self._active.pop()
-        if queued is None and self._rejections < MAX_EARLY:
+        if queued is None and self._rejections < MAX_EARLY_REJECTIONS:
             queued = self._backoff.pop_early()
-        return None if queued is None else self._begin(queued)
+        return None if queued is None else self._start_attempt(queued)
 
-    def take(self, uid: str) -> QueuedPod | None:
+    def pop_by_uid(self, uid: str) -> QueuedPod | None:
         """Pops a specific pod, regardless of its position. Returns None if it is gated or already in flight."""
         queued = self._pods.get(uid)
         if queued is None or queued.place in (GATED, IN_FLIGHT) or queued.binding is not None:
             return None
-        return self._begin(queued)
+        return self._start_attempt(queued)
 
-    def _begin(self, queued: QueuedPod) -> QueuedPod:
-        self._move(queued, IN_FLIGHT)
+    def _start_attempt(self, queued: QueuedPod) -> QueuedPod:
+        self._move_pod(queued, IN_FLIGHT)
         queued.attempts += 1
         queued.events = self._events
         return queued
@@ -189,17 +197,17 @@ class SchedulingQueue:
             self._rejections += 1
         else:
             queued.errors += 1
-        if rejectors and not self._has_missed_help(queued):
-            self._move(queued, UNSCHEDULABLE)
-            self._count(UNSCHEDULABLE, "ScheduleAttemptFailure")
+        if rejectors and not self._missed_helpful_event(queued):
+            self._move_pod(queued, UNSCHEDULABLE)
+            self._count_incoming(UNSCHEDULABLE, "ScheduleAttemptFailure")
         else:
-            self._back_off(queued, "ScheduleAttemptFailure")
+            self._move_to_backoff(queued, "ScheduleAttemptFailure")
 
-    def _has_missed_help(self, queued: QueuedPod) -> bool:
+    def _missed_helpful_event(self, queued: QueuedPod) -> bool:
         missed = self._events - queued.events
         if missed > len(self._recent):
             return True
-        helps, pod, rejectors = self.hints.helps, queued.pod, queued.rejectors
+        helps, pod, rejectors = self.hints.should_requeue, queued.pod, queued.rejectors
         return any(helps(pod, rejectors, *each) for each in islice(reversed(self._recent), missed))
 
     def back_off(self, queued: QueuedPod, now: float) -> None:
@@ -210,9 +218,9 @@ class SchedulingQueue:
         if queued.place in (*_PARKED, BACKOFF) and queued.pod.metadata.uid in self._pods:
             queued.timestamp = now
             queued.errors += 1
-            self._back_off(queued, "ForceActivate")
+            self._move_to_backoff(queued, "ForceActivate")
 
-    def ask_gate(self, uid: str, now: float) -> None:
+    def recheck_gate(self, uid: str, now: float) -> None:
         """Runs PreEnqueue again for a gated pod, because its gate may have been lifted."""
         queued = self._pods.get(uid)
         if queued is not None and queued.place is GATED:
@@ -239,10 +247,10 @@ class SchedulingQueue:
         if not self._unschedulable:
             return 0
         moved = 0
-        for queued in self._unschedulable.helped_by(event, old, new):
+        for queued in self._unschedulable.pods_to_requeue(event, old, new):
             if only is None or only(queued.pod):
                 pending = queued.pending
-                at_once = bool(pending) and self.hints.helps(queued.pod, pending, event, old, new)
+                at_once = bool(pending) and self.hints.should_requeue(queued.pod, pending, event, old, new)
                 self._requeue(queued, event.label, now, at_once=at_once)
                 moved += 1
         return moved
@@ -250,7 +258,7 @@ class SchedulingQueue:
     def flush_backoff(self, now: float) -> int:
         """Activates the pods whose back-off has expired."""
         moved = 0
-        for queued in self._backoff.pop_until(now):
+        for queued in self._backoff.pop_expired(now):
             self._enqueue(queued, "BackoffComplete")
             moved += 1
         return moved
@@ -265,17 +273,17 @@ class SchedulingQueue:
 
     def next_deadline(self) -> float | None:
         """Returns the time at which the next back-off or unschedulable timeout expires."""
-        end, oldest = self._backoff.next_end(), self._unschedulable.oldest()
+        end, oldest = self._backoff.next_expiry(), self._unschedulable.oldest()
         if oldest is None:
             return end
         flush = oldest.timestamp + MAX_IN_UNSCHEDULABLE
         return flush if end is None else min(end, flush)
 
-    def faults(self) -> Iterator[str]:
+    def find_inconsistencies(self) -> Iterator[str]:
         """Yields inconsistencies in the queue: pods that would never be scheduled, and wrong counts."""
         heaps = (self._active, self._failed, self._backoff)
         tickets = {ticket for heap in heaps for ticket in heap.tickets()}
-        counts = dict.fromkeys(Place, 0)
+        counts = dict.fromkeys(QueuePart, 0)
         for uid, queued in self._pods.items():
             counts[queued.place] += 1
             if queued.place in (ACTIVE, BACKOFF):
@@ -290,23 +298,23 @@ class SchedulingQueue:
     def _requeue(self, queued: QueuedPod, why: str, now: float, *, at_once: bool = False) -> None:
         if not queued.attempts:
             queued.began = now
-        if not at_once and self._backoff.end_of(queued) > now:
-            self._back_off(queued, why)
+        if not at_once and self._backoff.backoff_expiry(queued) > now:
+            self._move_to_backoff(queued, why)
         else:
             self._enqueue(queued, why)
 
-    def _back_off(self, queued: QueuedPod, why: str) -> None:
-        if self._is_gated(queued, why):
+    def _move_to_backoff(self, queued: QueuedPod, why: str) -> None:
+        if self._gate_if_rejected(queued, why):
             return
-        self._move(queued, BACKOFF)
+        self._move_pod(queued, BACKOFF)
         self._backoff.add(queued)
-        self._count(BACKOFF, why)
+        self._count_incoming(BACKOFF, why)
 
     def _enqueue(self, queued: QueuedPod, why: str) -> None:
-        if not self._is_gated(queued, why):
+        if not self._gate_if_rejected(queued, why):
             self._activate(queued, why)
 
-    def _is_gated(self, queued: QueuedPod, why: str) -> bool:
+    def _gate_if_rejected(self, queued: QueuedPod, why: str) -> bool:
         """Runs the PreEnqueue plugins. If one of them rejects the pod, marks the pod as gated and returns True."""
         queued.error = None
         try:
@@ -316,8 +324,8 @@ class SchedulingQueue:
             return False
         if status.is_success:
             return False
-        self._move(queued, GATED, status.plugin)
-        self._count(UNSCHEDULABLE, why)
+        self._move_pod(queued, GATED, status.plugin)
+        self._count_incoming(UNSCHEDULABLE, why)
         return True
 
     def _activate(self, queued: QueuedPod, why: str) -> None:
@@ -327,14 +335,14 @@ class SchedulingQueue:
                 key = self._sort_key(queued.pod, queued.timestamp)
             except Exception as error:  # noqa: BLE001  # plugins can raise anything
                 queued.error = error
-        self._move(queued, ACTIVE)
+        self._move_pod(queued, ACTIVE)
         if queued.error is not None:
             self._failed.push(0, queued)
         else:
             self._active.push(key, queued)
-        self._count(ACTIVE, why)
+        self._count_incoming(ACTIVE, why)
 
-    def _move(self, queued: QueuedPod, place: Place | None, gate: str = "") -> None:
+    def _move_pod(self, queued: QueuedPod, place: QueuePart | None, gate: str = "") -> None:
         self.counts[queued.place] -= 1
         if queued.place in _PARKED:
             self._unschedulable.remove(queued)
@@ -349,5 +357,5 @@ class SchedulingQueue:
         if place in _PARKED:
             self._unschedulable.add(queued)
 
-    def _count(self, queue: str, event: str) -> None:
+    def _count_incoming(self, queue: str, event: str) -> None:
         self.incoming[queue, event] += 1

@@ -6,11 +6,11 @@ An event is compared with each group once, and only the groups that it may help 
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.framework.events import ClusterEvent, Resource
 from kube.scheduler.queue.hints import QueueingHints
-from kube.scheduler.queue.queued_pod import Place, QueuedPod
+from kube.scheduler.queue.queued_pod import QueuedPod, QueuePart
 
 _KINDS: Final = (Resource.PERSISTENT_VOLUME_CLAIM, Resource.RESOURCE_CLAIM)
 _Claim = tuple[str, str, str]
@@ -26,7 +26,7 @@ class UnschedulablePods:
         self._groups: dict[_Group, dict[str, QueuedPod]] = {}
         self._by_age: dict[str, QueuedPod] = {}
         """The pods that are not gated, longest waiting first."""
-        self._users = ClaimUsers()
+        self._users = PodsByClaim()
 
     def __bool__(self) -> bool:
         return bool(self._groups)
@@ -36,14 +36,14 @@ class UnschedulablePods:
 
     def add(self, queued: QueuedPod) -> None:
         uid = queued.pod.metadata.uid
-        self._groups.setdefault(_group_of(queued), {})[uid] = queued
-        if queued.place is Place.UNSCHEDULABLE:
+        self._groups.setdefault(_group_key(queued), {})[uid] = queued
+        if queued.place is QueuePart.UNSCHEDULABLE:
             self._by_age[uid] = queued
         self._users.add(queued)
 
     def remove(self, queued: QueuedPod) -> None:
         """Removes a pod. Must be called before its ``place``, ``gate`` or ``rejectors`` change."""
-        uid, key = queued.pod.metadata.uid, _group_of(queued)
+        uid, key = queued.pod.metadata.uid, _group_key(queued)
         group = self._groups[key]
         del group[uid]
         if not group:
@@ -63,16 +63,16 @@ class UnschedulablePods:
         queued.pod = pod
         self._users.add(queued)
 
-    def helped_by(self, event: ClusterEvent, old: Any, new: Any) -> Iterator[QueuedPod]:
+    def pods_to_requeue(self, event: ClusterEvent, old: Any, new: Any) -> Iterator[QueuedPod]:
         """Yields the pods that an event may make schedulable. The caller may move them while iterating."""
         hints = self._hints
-        users = self._users.of(event, old if new is None else new)
+        users = self._users.pods_using_claim(event, old if new is None else new)
         for (scheduler, gate, rejectors), group in tuple(self._groups.items()):
             if gate and not any(
-                each.helps_gated for _, each in hints.listeners(scheduler, frozenset((gate,)), event)
+                each.helps_gated for _, each in hints.hints_for_event(scheduler, frozenset((gate,)), event)
             ):
                 continue
-            listeners = hints.listeners(scheduler, rejectors, event)
+            listeners = hints.hints_for_event(scheduler, rejectors, event)
             if not listeners:
                 continue
             if users is not None and all(
@@ -82,15 +82,15 @@ class UnschedulablePods:
             else:
                 found = list(group.values())
             for queued in found:
-                if hints.any_helps(listeners, queued.pod, old, new):
+                if hints.any_hint_requeues(listeners, queued.pod, old, new):
                     yield queued
 
 
-def _group_of(queued: QueuedPod) -> _Group:
+def _group_key(queued: QueuedPod) -> _Group:
     return queued.pod.spec.scheduler_name, queued.gate, queued.rejectors
 
 
-class ClaimUsers:
+class PodsByClaim:
     """Indexes waiting pods by the PVCs and ResourceClaims that they use, because most claim changes can help
     only those pods.
     """
@@ -99,27 +99,27 @@ class ClaimUsers:
         self._users: dict[_Claim, dict[str, QueuedPod]] = {}
 
     def add(self, queued: QueuedPod) -> None:
-        for claim in _used_by(queued.pod):
+        for claim in _claims_used_by(queued.pod):
             self._users.setdefault(claim, {})[queued.pod.metadata.uid] = queued
 
     def remove(self, queued: QueuedPod) -> None:
         """Removes a pod from the index. Must be called before the pod object is replaced."""
-        for claim in _used_by(queued.pod):
+        for claim in _claims_used_by(queued.pod):
             users = self._users.get(claim, {})
             users.pop(queued.pod.metadata.uid, None)
             if not users:
                 self._users.pop(claim, None)
 
-    def of(self, event: ClusterEvent, obj: Any) -> Mapping[str, QueuedPod] | None:
+    def pods_using_claim(self, event: ClusterEvent, obj: Any) -> Mapping[str, QueuedPod] | None:
         """Returns the pods that use the event's claim, by UID, or None if the object is not a claim."""
         if event.resource not in _KINDS:
             return None
         return self._users.get((event.resource, obj.metadata.namespace, obj.metadata.name), {})
 
 
-def _used_by(pod: Pod) -> Iterator[_Claim]:
+def _claims_used_by(pod: Pod) -> Iterator[_Claim]:
     namespace = pod.metadata.namespace
-    for name, _ in claims_of(pod):
+    for name, _ in iter_pod_pvcs(pod):
         yield Resource.PERSISTENT_VOLUME_CLAIM, namespace, name
     names = (
         *(each.resource_claim_name for each in pod.spec.resource_claims),

@@ -9,26 +9,26 @@ from msgspec import Struct
 
 from kube.apimachinery.patch.merge import diff, merge
 from kube.shake.core.installation import Json
-from kube.shake.core.records import Ref
+from kube.shake.core.records import ObjectRef
 
-_WORD: Final = "shake"
-_NOT_CONTENT: Final = ("apiVersion", "kind", "metadata", "status")
-_SAME_AS_BEFORE: Final = re.compile(r"\s*(?:self\s*==\s*oldSelf|oldSelf\s*==\s*self)\s*")
-_SAID_IMMUTABLE: Final = re.compile(
+_PLACEHOLDER: Final = "shake"
+_NON_CONTENT_FIELDS: Final = ("apiVersion", "kind", "metadata", "status")
+_IMMUTABLE_CEL_RULE: Final = re.compile(r"\s*(?:self\s*==\s*oldSelf|oldSelf\s*==\s*self)\s*")
+_IMMUTABLE_DESCRIPTION: Final = re.compile(
     r"(?:^|[.\n] ?|\bis |\bare )immutable\b|\b(?:cannot|can't|may not|must not) be (?:changed|updated|modified)",
     re.IGNORECASE,
 )
 _AMOUNT: Final = re.compile(r"([0-9]+)((?:[a-zA-Z]{1,2}|%)?)")
 _SIZE: Final = re.compile(r"replicas|size|count|instances|members", re.IGNORECASE)
-_DEPTH: Final = 8
+_MAX_DEPTH: Final = 8
 
-Steps = tuple[str | int, ...]
+FieldPath = tuple[str | int, ...]
 
 
 class Sample(Struct, frozen=True):
     """A sample custom resource. ``schema`` is the OpenAPI schema of the API version that ``manifest`` uses."""
 
-    ref: Ref
+    ref: ObjectRef
     manifest: Json
     schema: Json
 
@@ -49,12 +49,12 @@ class Change(Struct, frozen=True, kw_only=True):
         return f"{self.sample.ref} {self.words}"
 
 
-def content(obj: Json) -> Json:
+def content_fields(obj: Json) -> Json:
     """Returns the object without apiVersion, kind, metadata and status."""
-    return {key: value for key, value in obj.items() if key not in _NOT_CONTENT}
+    return {key: value for key, value in obj.items() if key not in _NON_CONTENT_FIELDS}
 
 
-def samples_of(
+def split_samples(
     objects: Sequence[Json], crds: Sequence[Json], namespace: str
 ) -> tuple[list[Sample], list[Json]]:
     """Splits the objects into custom resource samples and other objects. ``namespace`` is the default for
@@ -77,7 +77,9 @@ def samples_of(
             raise ValueError(f"a sample of the kind {obj['kind']} has no metadata.name")
         if found[0] == "Namespaced":
             metadata.setdefault("namespace", namespace)
-        ref = Ref(obj["kind"], metadata["namespace"] if found[0] == "Namespaced" else "", metadata["name"])
+        ref = ObjectRef(
+            obj["kind"], metadata["namespace"] if found[0] == "Namespaced" else "", metadata["name"]
+        )
         samples.append(Sample(ref, manifest, found[1]["schema"]["openAPIV3Schema"]))
     if not samples:
         raise ValueError(
@@ -86,13 +88,13 @@ def samples_of(
     return samples, others
 
 
-def changes_of(sample: Sample) -> list[Change]:
+def generate_changes(sample: Sample) -> list[Change]:
     """Returns single-field changes to the sample, sorted by rank."""
-    old = {"spec": {}, **content(sample.manifest)}
-    schema = {"properties": content(sample.schema.get("properties", {})), "required": ["spec"]}
+    old = {"spec": {}, **content_fields(sample.manifest)}
+    schema = {"properties": content_fields(sample.schema.get("properties", {})), "required": ["spec"]}
     changes = []
-    for steps, value, is_immutable in _variants(old, schema, ()):
-        field, before = ".".join(map(str, steps)), _at(old, steps)
+    for steps, value, is_immutable in _iter_field_changes(old, schema, ()):
+        field, before = ".".join(map(str, steps)), _get_at_path(old, steps)
         if value is None:
             words, rank = f"remove {field}", 2
         elif before is None:
@@ -101,45 +103,49 @@ def changes_of(sample: Sample) -> list[Change]:
             words, rank = f"set {field} to {msgspec.json.encode(value).decode()}", 1
         if type(value) is int and value > (before or 0) and _SIZE.search(str(steps[-1])):
             rank = 0
-        patch = diff(old, _replaced(old, steps, value))
+        patch = diff(old, _replace_at_path(old, steps, value))
         changes.append(Change(sample=sample, words=words, patch=patch, rank=rank, is_immutable=is_immutable))
     return sorted(changes, key=lambda each: each.rank)
 
 
-def _at(value: Any, steps: Steps) -> Any:
+def _get_at_path(value: Any, steps: FieldPath) -> Any:
     try:
-        return _at(value[steps[0]], steps[1:]) if steps else value
+        return _get_at_path(value[steps[0]], steps[1:]) if steps else value
     except LookupError:
         return None
 
 
-def _replaced(whole: Any, steps: Steps, value: Any) -> Any:
+def _replace_at_path(whole: Any, steps: FieldPath, value: Any) -> Any:
     """Returns a copy of ``whole`` with ``value`` at the path. A value of None removes the field or list item."""
     step = steps[0]
-    inner = _replaced(whole[step], steps[1:], value) if steps[1:] else value
+    inner = _replace_at_path(whole[step], steps[1:], value) if steps[1:] else value
     if isinstance(step, int):
         return [*whole[:step], *([] if inner is None else [inner]), *whole[step + 1 :]]
     return {key: each for key, each in {**whole, step: inner}.items() if each is not None}
 
 
-def _variants(value: Any, schema: Json, steps: Steps) -> Iterator[tuple[Steps, Any, bool]]:
+def _iter_field_changes(value: Any, schema: Json, steps: FieldPath) -> Iterator[tuple[FieldPath, Any, bool]]:
     """Yields (path, new value, is immutable) for each possible field change. A new value of None removes the field."""
     if not isinstance(value, dict | list):
-        yield from ((steps, each, False) for each in _other_values(value, schema, str(steps[-1])))
+        yield from ((steps, each, False) for each in _alternative_values(value, schema, str(steps[-1])))
         return
-    for step, inner, is_optional in _parts(value, schema):
-        place, present, is_fixed = (*steps, step), _at(value, (step,)), _is_immutable(inner)
+    for step, inner, is_optional in _iter_child_fields(value, schema):
+        place, present, is_fixed = (*steps, step), _get_at_path(value, (step,)), _is_immutable(inner)
         if present is not None:
-            yield from ((at, new, is_fixed or fixed) for at, new, fixed in _variants(present, inner, place))
+            yield from (
+                (at, new, is_fixed or fixed) for at, new, fixed in _iter_field_changes(present, inner, place)
+            )
             if is_optional and present != inner.get("default"):
                 yield place, None, is_fixed
         elif (
-            added := _new_item(value, inner) if isinstance(value, list) else _example(inner, str(step))
+            added := _generate_list_item(value, inner)
+            if isinstance(value, list)
+            else _generate_example(inner, str(step))
         ) is not None:
             yield place, added, is_fixed
 
 
-def _parts(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
+def _iter_child_fields(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, Json, bool]]:
     """Yields (key or index, schema, is optional) for each child field or item to change, including absent
     ones.
 
@@ -151,7 +157,7 @@ def _parts(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, J
         if len(value) < schema.get("maxItems", len(value) + 1):
             yield len(value), schema.get("items", {}), True
     elif isinstance(inner := schema.get("additionalProperties"), dict):
-        for key in dict.fromkeys([*[*value][-1:], _key(inner)]):
+        for key in dict.fromkeys([*[*value][-1:], _example_map_key(inner)]):
             yield key, inner, True
     else:
         free: Json = {key: {} for key in value} if schema.get("x-kubernetes-preserve-unknown-fields") else {}
@@ -162,11 +168,11 @@ def _parts(value: Json | list[Any], schema: Json) -> Iterator[tuple[str | int, J
 def _is_immutable(schema: Json) -> bool:
     rules = (each.get("rule", "") for each in schema.get("x-kubernetes-validations", ()))
     # Ignore an object's description, because "immutable" there may refer to just one of its fields.
-    is_said = "properties" not in schema and _SAID_IMMUTABLE.search(schema.get("description", ""))
-    return bool(is_said) or any(map(_SAME_AS_BEFORE.fullmatch, rules))
+    is_said = "properties" not in schema and _IMMUTABLE_DESCRIPTION.search(schema.get("description", ""))
+    return bool(is_said) or any(map(_IMMUTABLE_CEL_RULE.fullmatch, rules))
 
 
-def _other_values(value: Any, schema: Json, name: str) -> list[Any]:
+def _alternative_values(value: Any, schema: Json, name: str) -> list[Any]:
     if "enum" in schema:
         return [each for each in schema["enum"] if each not in (value, None)]
     if isinstance(value, bool):
@@ -179,31 +185,31 @@ def _other_values(value: Any, schema: Json, name: str) -> list[Any]:
         number = int(amount[1])
         return [f"{each}{amount[2]}" for each in (2 * number or 1, number // 2) if each]
     # No pod can start with "Invalid/Image", so it is a bad change for any operator.
-    return [f"{value}-{_WORD}", *(["Invalid/Image"] if name.lower().endswith("image") else [])]
+    return [f"{value}-{_PLACEHOLDER}", *(["Invalid/Image"] if name.lower().endswith("image") else [])]
 
 
-def _key(schema: Json) -> str:
+def _example_map_key(schema: Json) -> str:
     """Returns a key for a map whose values have this schema. A map of quantities is assumed to be a ResourceList."""
-    return "memory" if schema.get("x-kubernetes-int-or-string") else _WORD
+    return "memory" if schema.get("x-kubernetes-int-or-string") else _PLACEHOLDER
 
 
-def _new_item(items: Sequence[Any], schema: Json) -> Any:
+def _generate_list_item(items: Sequence[Any], schema: Json) -> Any:
     """Returns an item to append. Prefers a variation of the last item, which is more likely to be valid than
     a generated example.
     """
     last = items[-1] if items else None
     if isinstance(last, dict) and isinstance(last.get("name"), str):
-        return {**last, "name": f"{last['name']}-{_WORD}"}
+        return {**last, "name": f"{last['name']}-{_PLACEHOLDER}"}
     if last is None or isinstance(last, dict | list):
-        return _example(schema, "")
-    return next((each for each in _other_values(last, schema, "") if each not in items), None)
+        return _generate_example(schema, "")
+    return next((each for each in _alternative_values(last, schema, "") if each not in items), None)
 
 
-def _example(schema: Json, name: str, depth: int = _DEPTH) -> Any:
+def _generate_example(schema: Json, name: str, depth: int = _MAX_DEPTH) -> Any:
     """Returns a small example value that differs from the schema's default, or None if there is no such value."""
     kind, default = schema.get("type"), schema.get("default")
     if default is not None and not isinstance(default, dict | list):
-        return next(iter(_other_values(default, schema, name)), None)
+        return next(iter(_alternative_values(default, schema, name)), None)
     if schema.get("enum"):
         return schema["enum"][-1]
     if schema.get("x-kubernetes-int-or-string"):
@@ -211,13 +217,13 @@ def _example(schema: Json, name: str, depth: int = _DEPTH) -> Any:
     if kind in ("integer", "number"):
         return min(max(2, schema.get("minimum", 2)), schema.get("maximum", 2**31))
     if kind not in ("array", "object") or not depth:
-        return {"boolean": True, "string": _WORD}.get(kind or "")
+        return {"boolean": True, "string": _PLACEHOLDER}.get(kind or "")
     if kind == "array":
-        item = _example(schema.get("items", {}), name, depth - 1)
+        item = _generate_example(schema.get("items", {}), name, depth - 1)
         return None if item is None else [item]
     inner, fields = schema.get("additionalProperties"), schema.get("properties", {})
     if isinstance(inner, dict):
-        fields = {_key(inner): inner}
+        fields = {_example_map_key(inner): inner}
     wanted = [key for key in fields if key in schema.get("required", ()) or key in ("enable", "enabled")]
-    examples = {key: _example(fields[key], key, depth - 1) for key in wanted or [*fields][-1:]}
+    examples = {key: _generate_example(fields[key], key, depth - 1) for key in wanted or [*fields][-1:]}
     return {key: each for key, each in examples.items() if each is not None} or None

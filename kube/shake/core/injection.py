@@ -1,15 +1,15 @@
-"""Tracks the fault injected in a trial. The tap reports the requests it intercepts, and ``TrialMachine``
+"""Tracks the fault injected in a trial. The tap reports the requests it intercepts, and ``TrialStateMachine``
 decides when the fault ends.
 """
 
 from enum import Enum, auto
 
-from kube.shake.core.names import Names, Points
+from kube.shake.core.names import InjectionPointNamer, NameNormalizer
 from kube.shake.core.plan import READ_ACTIONS, Action, Fault
-from kube.shake.core.records import Read, Ref, Write
+from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite
 
 
-class Stage(Enum):
+class FaultStage(Enum):
     """The fault's current effect on the operator."""
 
     NOTHING = auto()
@@ -19,16 +19,16 @@ class Stage(Enum):
     """Watch events are being withheld from the operator."""
 
 
-class Injection:
+class FaultInjection:
     """Tracks the fault of one run. ``fault`` is None in baseline runs, which inject nothing."""
 
-    def __init__(self, fault: Fault | None, names: Names) -> None:
+    def __init__(self, fault: Fault | None, names: NameNormalizer) -> None:
         self.fault = fault
         self.action = None if fault is None else fault.action
         self.is_brief = fault is not None and fault.is_brief
-        self.stage = Stage.NOTHING
-        self.writes: list[Write] = []
-        self.reads: dict[Read, None] = {}
+        self.stage = FaultStage.NOTHING
+        self.writes: list[RecordedWrite] = []
+        self.reads: dict[RecordedRead, None] = {}
         self.times: list[float] = []
         self.test_steps = 0
         """The number of writes by the test that changed an object."""
@@ -37,21 +37,25 @@ class Injection:
         self.old_revision = 0
         """The old store revision that the ``stale`` fault serves to the operator."""
         self.serves_old_lists = False
-        self.hidden: Ref | None = None
+        self.hidden: ObjectRef | None = None
         """The object whose current state the ``hide`` fault conceals, until a later write replaces that state."""
         self.lagging: set[str] = set()
         """The kinds whose events are held back."""
         self.was_killed = False
         self._names = names
-        self._points = Points(names)
+        self._points = InjectionPointNamer(names)
 
-    def action_at(self, write: Write) -> Action | None:
+    def action_for_write(self, write: RecordedWrite) -> Action | None:
         """Returns the fault's action if this write triggers the fault, otherwise None."""
-        if self.fault is None or self.began_at is not None or self.fault.target != self._points.next(write):
+        if (
+            self.fault is None
+            or self.began_at is not None
+            or self.fault.target != self._points.next_point(write)
+        ):
             return None
         return self.action
 
-    def record_read(self, read: Read) -> Action | None:
+    def record_read(self, read: RecordedRead) -> Action | None:
         """Records a read. If the read triggers the fault, starts the fault and returns its action."""
         self.reads[read] = None
         fault = self.fault
@@ -59,13 +63,13 @@ class Injection:
             return None
         # Also match earlier step numbers: if the test runs faster than usual, the read happens after a later
         # step.
-        if all(fault.target != self._names.read(read, step) for step in range(read.step + 1)):
+        if all(fault.target != self._names.describe_read(read, step) for step in range(read.step + 1)):
             return None
         self.begin()
         return fault.action
 
-    def record(self, write: Write, now: float) -> None:
-        self._points.count(write)
+    def record_write(self, write: RecordedWrite, now: float) -> None:
+        self._points.record_write(write)
         if write.changed or write.by != "cluster":
             self.writes.append(write)
             self.times.append(now)
@@ -77,22 +81,22 @@ class Injection:
         if self.began_at is None:
             self.began_at = len(self.writes)
 
-    def kill(self) -> None:
+    def mark_killed(self) -> None:
         self.begin()
-        self.stage, self.was_killed = Stage.DOWN, True
+        self.stage, self.was_killed = FaultStage.DOWN, True
 
-    def hold(self, kind: str) -> None:
+    def hold_events(self, kind: str) -> None:
         self.begin()
         self.lagging.add(kind)
-        self.stage = Stage.HOLDING
+        self.stage = FaultStage.HOLDING
 
-    def rewind(self) -> None:
+    def start_stale_reads(self) -> None:
         """Starts serving ``old_revision`` to lists that accept cached data, and delays the watches that
         follow those lists.
         """
         self.serves_old_lists = self.was_killed = True
 
-    def catches_up_after(self, write: Write) -> bool:
+    def catch_up_on_conflict(self, write: RecordedWrite) -> bool:
         """Stops serving stale data for a kind once the operator's update of it conflicts, because the
         operator would otherwise be stuck. Real caches also catch up one kind at a time. Kinds that the test
         writes stay stale, because an outdated spec is what triggers bugs. Returns whether the kind catches
@@ -107,10 +111,10 @@ class Injection:
         self.lagging.remove(kind)
         return True
 
-    def release(self, *, lags_again: bool = False) -> None:
+    def end_fault(self, *, lags_again: bool = False) -> None:
         """Ends the fault so that the operator can continue. With ``lags_again``, later events of the lagging
         kinds are still delayed.
         """
-        self.stage, self.serves_old_lists, self.hidden = Stage.NOTHING, False, None
+        self.stage, self.serves_old_lists, self.hidden = FaultStage.NOTHING, False, None
         if not lags_again:
             self.lagging.clear()

@@ -16,11 +16,11 @@ Json = dict[str, Any]
 WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 ADD_ONS: Final = ("cert-manager.io", "monitoring.coreos.com")
 """API groups of the add-ons that kubebuilder and operator-sdk manifests expect to be installed."""
-_INJECT: Final = "cert-manager.io/inject-ca-from"
+_INJECT_CA_ANNOTATION: Final = "cert-manager.io/inject-ca-from"
 _LISTEN_ADDRESS: Final = re.compile(r"(?:^|=)(?:0\.0\.0\.0|127\.0\.0\.1|\[::\])?:([1-9][0-9]{3,4})$")
 
 
-class Deployed(Struct, frozen=True, kw_only=True):
+class OperatorDeployment(Struct, frozen=True, kw_only=True):
     """The operator's container and its workload. ``workload`` has the form ``deployment/web``. ``container``
     is the original spec, including probes.
     """
@@ -47,7 +47,7 @@ class Deployed(Struct, frozen=True, kw_only=True):
         return ""
 
 
-def _below(value: Any, *path: str) -> Any:
+def _get_nested(value: Any, *path: str) -> Any:
     """Returns the value at the path, or None. Tolerates wrong types, because the objects have not been
     validated yet.
     """
@@ -56,32 +56,34 @@ def _below(value: Any, *path: str) -> Any:
     return value
 
 
-def _namespace(obj: Json) -> str:
-    return _below(obj, "metadata", "namespace") or "default"
+def _namespace_or_default(obj: Json) -> str:
+    return _get_nested(obj, "metadata", "namespace") or "default"
 
 
-def _containers(objects: Sequence[Json]) -> Iterator[tuple[Json, Json]]:
+def _iter_workload_containers(objects: Sequence[Json]) -> Iterator[tuple[Json, Json]]:
     for obj in objects:
         if obj["apiVersion"] == "apps/v1" and obj["kind"] in ("Deployment", "StatefulSet"):
-            for container in _below(obj, "spec", "template", "spec", "containers") or ():
-                if isinstance(_below(container, "image"), str) and _below(obj, "metadata", "name"):
+            for container in _get_nested(obj, "spec", "template", "spec", "containers") or ():
+                if isinstance(_get_nested(container, "image"), str) and _get_nested(obj, "metadata", "name"):
                     yield obj, container
 
 
-def manager_image(objects: Sequence[Json]) -> str | None:
+def find_manager_image(objects: Sequence[Json]) -> str | None:
     """Returns the image of the only container, or of the container named "manager". Returns None if there is
     no unique match.
     """
-    containers = [container for _, container in _containers(objects)]
+    containers = [container for _, container in _iter_workload_containers(objects)]
     named = [each for each in containers if each.get("name") == "manager"] or containers
     return named[0]["image"] if len(named) == 1 else None
 
 
-def deploy(objects: Sequence[Json], image: str, fits: Callable[[str], bool]) -> Deployed:
+def prepare_operator_deployment(
+    objects: Sequence[Json], image: str, fits: Callable[[str], bool]
+) -> OperatorDeployment:
     """Adapts the container whose image satisfies ``fits`` so that its process can be killed and restarted.
     Raises ValueError unless exactly one container matches.
     """
-    containers = list(_containers(objects))
+    containers = list(_iter_workload_containers(objects))
     found = [each for each in containers if fits(each[1]["image"])]
     if len(found) != 1:
         listed = ", ".join(f"{each['image']} in {obj['metadata']['name']}" for obj, each in containers)
@@ -101,24 +103,24 @@ def deploy(objects: Sequence[Json], image: str, fits: Callable[[str], bool]) -> 
     words = [*(container.get("command") or ()), *(container.get("args") or ())]
     named = {int(address[1]) for word in words if (address := _LISTEN_ADDRESS.search(str(word)))}
     ports = list(container.get("ports") or ())
-    undeclared = sorted(named - {_below(each, "containerPort") for each in ports})
+    undeclared = sorted(named - {_get_nested(each, "containerPort") for each in ports})
     container["ports"] = [*ports, *({"containerPort": each} for each in undeclared)]
-    return Deployed(
-        namespace=_namespace(workload),
+    return OperatorDeployment(
+        namespace=_namespace_or_default(workload),
         workload=f"{workload['kind'].lower()}/{workload['metadata']['name']}",
         account=pod.get("serviceAccountName") or pod.get("serviceAccount") or "default",
         container=original,
     )
 
 
-def group_of(obj: Json) -> str:
+def api_group(obj: Json) -> str:
     return str(obj["apiVersion"]).rpartition("/")[0]
 
 
 def missing_add_ons(objects: Sequence[Json]) -> set[str]:
     """Returns the groups in ``ADD_ONS`` that have no CRD among the objects."""
     crds = (each for each in objects if each["kind"] == "CustomResourceDefinition")
-    return {*ADD_ONS} - {_below(each, "spec", "group") for each in crds}
+    return {*ADD_ONS} - {_get_nested(each, "spec", "group") for each in crds}
 
 
 def issue_certificates(
@@ -131,40 +133,42 @@ def issue_certificates(
     """
     secrets, bundles, problems = [], {}, []
     given = {
-        (_namespace(each), _below(each, "metadata", "name")) for each in objects if each["kind"] == "Secret"
+        (_namespace_or_default(each), _get_nested(each, "metadata", "name"))
+        for each in objects
+        if each["kind"] == "Secret"
     }
     for obj in objects:
-        if (group_of(obj), obj["kind"]) == ("cert-manager.io", "Certificate"):
-            name = f"{_namespace(obj)}/{_below(obj, 'metadata', 'name')}"
-            if not (secret := _below(obj, "spec", "secretName")):
+        if (api_group(obj), obj["kind"]) == ("cert-manager.io", "Certificate"):
+            name = f"{_namespace_or_default(obj)}/{_get_nested(obj, 'metadata', 'name')}"
+            if not (secret := _get_nested(obj, "spec", "secretName")):
                 raise ValueError(f"the Certificate {name} has no spec.secretName")
-            if (_namespace(obj), secret) in given:
+            if (_namespace_or_default(obj), secret) in given:
                 continue
             hosts = [*(obj["spec"].get("dnsNames") or ()), *(obj["spec"].get("ipAddresses") or ())]
             data = {key: b64encode(value).decode() for key, value in issue(hosts).items()}
-            metadata = {"name": secret, "namespace": _namespace(obj)}
+            metadata = {"name": secret, "namespace": _namespace_or_default(obj)}
             head = {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls"}
             secrets.append({**head, "metadata": metadata, "data": data})
-            bundles[_INJECT, name] = bundles[f"{_INJECT}-secret", f"{_namespace(obj)}/{secret}"] = data[
-                "ca.crt"
-            ]
+            bundles[_INJECT_CA_ANNOTATION, name] = bundles[
+                f"{_INJECT_CA_ANNOTATION}-secret", f"{_namespace_or_default(obj)}/{secret}"
+            ] = data["ca.crt"]
     for obj in objects:
-        for key in (_INJECT, f"{_INJECT}-secret"):
-            source = _below(obj, "metadata", "annotations", key)
-            for client in _clients(obj) if source else ():
+        for key in (_INJECT_CA_ANNOTATION, f"{_INJECT_CA_ANNOTATION}-secret"):
+            source = _get_nested(obj, "metadata", "annotations", key)
+            for client in _find_client_configs(obj) if source else ():
                 if (key, source) in bundles:
                     client["caBundle"] = bundles[key, source]
                 elif not client.get("caBundle"):
                     problems.append(
-                        f"the {obj['kind']} {_below(obj, 'metadata', 'name')} asks for the CA of {source} in its annotation "
+                        f"the {obj['kind']} {_get_nested(obj, 'metadata', 'name')} asks for the CA of {source} in its annotation "
                         f"{key}, but the set-up has no such Certificate: add it"
                     )
     return secrets, problems
 
 
-def _clients(obj: Json) -> list[Json]:
+def _find_client_configs(obj: Json) -> list[Json]:
     """Returns the parts of an object that take a ``caBundle``."""
-    parts = [_below(each, "clientConfig") for each in obj.get("webhooks") or ()]
-    parts.append(_below(obj, "spec", "conversion", "webhook", "clientConfig"))
+    parts = [_get_nested(each, "clientConfig") for each in obj.get("webhooks") or ()]
+    parts.append(_get_nested(obj, "spec", "conversion", "webhook", "clientConfig"))
     parts.append(obj.get("spec") if obj["kind"] == "APIService" else None)
     return [each for each in parts if isinstance(each, dict)]

@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.shake.core.masks import Fields, Masks, Path, spelled
-from kube.shake.core.names import Names
-from kube.shake.core.records import Ref, Run
+from kube.shake.core.masks import FieldMasks, Fields, Path, format_path
+from kube.shake.core.names import NameNormalizer
+from kube.shake.core.records import ObjectRef, RecordedRun
 from kube.why.secrets import HIDDEN, redact
 
 _DIFFERS: Final = " differs in "
@@ -17,7 +17,7 @@ _FINALIZERS: Final = (".metadata", ".finalizers", "[]")
 _SECRET_FIELDS: Final = ("data.", "metadata.annotations.")
 """kubectl, kopf and other tools keep a copy of a Secret's values in its annotations."""
 
-State = dict[Ref, list[Fields]]
+State = dict[ObjectRef, list[Fields]]
 
 
 class Difference(Struct, frozen=True):
@@ -35,31 +35,42 @@ class Difference(Struct, frozen=True):
         return f"{ref.partition(' ')[0]}:{field}" if field else ""
 
 
-def differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+def find_differences(
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+) -> list[Difference]:
     failure = [Difference(trial.failure, trial.failure_detail)] if trial.failure else []
     states = state_differences(learned, trial, masks)
-    return [*refusals(learned, trial), *failure, *states, *_needless_deletions(learned, trial)]
+    return [
+        *find_new_rbac_denials(learned, trial),
+        *failure,
+        *states,
+        *_find_needless_deletions(learned, trial),
+    ]
 
 
-def refusals(learned: Sequence[Run], trial: Run) -> list[Difference]:
+def find_new_rbac_denials(learned: Sequence[RecordedRun], trial: RecordedRun) -> list[Difference]:
     """Returns the RBAC denials that occur only in the trial. Denials in the baseline runs are reported separately."""
     new = trial.refusals.difference(*(run.refusals for run in learned))
     return [Difference(f"RBAC refuses to let the operator {each}") for each in sorted(new)]
 
 
-def differences_before_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+def differences_before_fault(
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+) -> list[Difference]:
     """Returns the differences at checkpoints before the fault was injected, which the fault can't have caused."""
     comparable = trial.checkpoints[: min(len(run.checkpoints) for run in learned)]
     early = [each for each in comparable if each.fault_at is None]
-    return [*{each.what: each for run in early for each in differences(learned, run, masks)}.values()]
+    return [*{each.what: each for run in early for each in find_differences(learned, run, masks)}.values()]
 
 
-def differences_after_fault(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+def differences_after_fault(
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+) -> list[Difference]:
     earlier = {each.what for each in differences_before_fault(learned, trial, masks)}
-    return [each for each in differences(learned, trial, masks) if each.what not in earlier]
+    return [each for each in find_differences(learned, trial, masks) if each.what not in earlier]
 
 
-def _as_far_as(trial: Run, learned: Sequence[Run]) -> Sequence[Run]:
+def _truncate_baseline_runs(trial: RecordedRun, learned: Sequence[RecordedRun]) -> Sequence[RecordedRun]:
     """Returns the baseline runs, truncated to the checkpoint at which the trial stopped."""
     passed = len(trial.checkpoints)
     if trial.is_complete or any(len(run.checkpoints) <= passed for run in learned):
@@ -67,21 +78,25 @@ def _as_far_as(trial: Run, learned: Sequence[Run]) -> Sequence[Run]:
     return [run.checkpoints[passed] for run in learned]
 
 
-def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[Difference]:
+def state_differences(
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+) -> list[Difference]:
     """Returns the differences in cluster state, which the operator may still fix. Missing and extra objects
     are listed before field differences.
     """
-    learned = _as_far_as(trial, learned)
-    names, untouched = Names(learned), trial.objects.intersection(*(run.objects for run in learned))
+    learned = _truncate_baseline_runs(trial, learned)
+    names, untouched = NameNormalizer(learned), trial.objects.intersection(*(run.objects for run in learned))
 
-    def state_of(run: Run) -> State:
+    def collect_state(run: RecordedRun) -> State:
         state: State = {}
         for ref, encoded in run.objects - untouched:
-            if not masks.hides(ref.kind):
-                state.setdefault(names.of(ref), []).append(masks.fields(ref.kind, encoded, run.suffixes))
+            if not masks.is_ignored(ref.kind):
+                state.setdefault(names.normalize(ref), []).append(
+                    masks.comparable_fields(ref.kind, encoded, run.suffixes)
+                )
         return state
 
-    states, state = [state_of(run) for run in learned], state_of(trial)
+    states, state = [collect_state(run) for run in learned], collect_state(trial)
     secrets = trial.secrets.union(*(run.secrets for run in learned))
     of_objects: list[Difference] = []
     of_fields: list[Difference] = []
@@ -98,13 +113,15 @@ def state_differences(learned: Sequence[Run], trial: Run, masks: Masks) -> list[
         elif len(found) > most:
             of_objects.append(Difference(f"{ref} is left over", counts))
         elif fewest == most:
-            histories = {path for each in (*expected, found) for one in each for path in _histories(one)}
-            *usual, actual = (_merged(each, histories) for each in (*expected, found))
+            histories = {
+                path for each in (*expected, found) for one in each for path in _condition_history_paths(one)
+            }
+            *usual, actual = (_merge_fields(each, histories) for each in (*expected, found))
             of_fields += _field_differences(ref, usual, actual, secrets)
     return of_objects + of_fields
 
 
-def _histories(fields: Fields) -> Iterator[Path]:
+def _condition_history_paths(fields: Fields) -> Iterator[Path]:
     """Yields the paths of condition lists that repeat a type. Such lists record history, which a fault
     legitimately changes.
     """
@@ -113,7 +130,7 @@ def _histories(fields: Fields) -> Iterator[Path]:
             yield path[:-2]
 
 
-def _merged(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
+def _merge_fields(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
     """Merges the field values of several objects. Objects with generated names can't be paired up, so they
     are compared as a group.
     """
@@ -123,71 +140,73 @@ def _merged(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
 
 
 def _field_differences(
-    ref: Ref, expected: Sequence[Fields], found: Fields, secrets: Collection[str]
+    ref: ObjectRef, expected: Sequence[Fields], found: Fields, secrets: Collection[str]
 ) -> Iterator[Difference]:
     branches = [{path[:end] for path in fields for end in range(len(path) + 1)} for fields in expected]
     common = set.intersection(*branches)
 
-    def parent(path: Path) -> Path:
+    def nearest_common_ancestor(path: Path) -> Path:
         return next((path[:end] for end in range(len(path), 0, -1) if path[:end] in common), ())
 
     # A map or list is assumed to have random keys if every baseline run has a key in it that is not common to
     # all runs.
-    random = set.intersection(*({parent(path) for path in each - common} for each in branches))
+    random = set.intersection(
+        *({nearest_common_ancestor(path) for path in each - common} for each in branches)
+    )
     for path in sorted({*found, *expected[0]}):
         values, value = [fields.get(path, []) for fields in expected], found.get(path, [])
-        if value in values or (not any(values) and parent(path) in random):
+        if value in values or (not any(values) and nearest_common_ancestor(path) in random):
             continue
         if all(each == values[0] for each in values) or (all(values) and not value):
-            is_secret = ref.kind == "Secret" and spelled(path).startswith(_SECRET_FIELDS)
+            is_secret = ref.kind == "Secret" and format_path(path).startswith(_SECRET_FIELDS)
             actual, usual = (
-                HIDDEN if is_secret and each else _shown(each, secrets) for each in (value, values[0])
+                HIDDEN if is_secret and each else _format_values(each, secrets) for each in (value, values[0])
             )
-            yield Difference(f"{ref}{_DIFFERS}{spelled(path)}", f"{actual} instead of {usual}")
+            yield Difference(f"{ref}{_DIFFERS}{format_path(path)}", f"{actual} instead of {usual}")
 
 
-def _shown(values: Sequence[str], secrets: Collection[str]) -> str:
+def _format_values(values: Sequence[str], secrets: Collection[str]) -> str:
     text = redact(", ".join(values), secrets) or "nothing"
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 
-def _needless_deletions(learned: Sequence[Run], trial: Run) -> Iterator[Difference]:
+def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun) -> Iterator[Difference]:
     """Yields objects that were needlessly deleted or recreated. Only objects with fixed names that also occur
     in the baseline runs count, because an operator with a stale cache may legitimately create an extra object
     and then delete it.
     """
-    learned = _as_far_as(trial, learned)
-    names = Names(learned)
+    learned = _truncate_baseline_runs(trial, learned)
+    names = NameNormalizer(learned)
 
-    def creations(run: Run) -> Counter[Ref]:
+    def count_creations(run: RecordedRun) -> Counter[ObjectRef]:
         """Counts each object's creations since the last checkpoint at which it was absent. Earlier ones are
         skipped because a stale cache may have recreated the child of a deleted owner.
         """
         states = [(len(each.writes), {ref for ref, _ in each.objects}) for each in run.checkpoints]
         return Counter(
-            names.of(write.ref)
+            names.normalize(write.ref)
             for at, write in enumerate(run.writes)
             if write.created
             and not write.is_orphan
             and all(at >= end or write.ref in refs for end, refs in states)
         )
 
-    def early_deletions(run: Run) -> Counter[Ref]:
+    def count_early_deletions(run: RecordedRun) -> Counter[ObjectRef]:
         """Counts the operator's deletions before the test's last write. After that write, the operator and
         the garbage collector may race to clean up.
         """
         last = max((at for at, write in enumerate(run.writes) if write.by == "test"), default=0)
         own = (write for write in run.writes[:last] if write.by == "operator" and write.changed)
-        return Counter(names.of(write.ref) for write in own if write.is_deletion)
+        return Counter(names.normalize(write.ref) for write in own if write.is_deletion)
 
-    usual_creations, usual_deletions = Counter[Ref](), Counter[Ref]()
+    usual_creations, usual_deletions = Counter[ObjectRef](), Counter[ObjectRef]()
     for run in learned:
-        usual_creations |= creations(run)
-        usual_deletions |= early_deletions(run)
-    lasting = set.intersection(*({names.of(ref) for ref, _ in run.objects} for run in learned))
-    created = {names.of(write.ref) for run in learned for write in run.writes if write.created}
-    recreated = (creations(trial) - usual_creations).keys() & lasting
-    deleted = (early_deletions(trial) - usual_deletions).keys() & (lasting | created)
+        usual_creations |= count_creations(run)
+        usual_deletions |= count_early_deletions(run)
+    lasting = set.intersection(*({names.normalize(ref) for ref, _ in run.objects} for run in learned))
+    created = {names.normalize(write.ref) for run in learned for write in run.writes if write.created}
+    recreated = (count_creations(trial) - usual_creations).keys() & lasting
+    deleted = (count_early_deletions(trial) - usual_deletions).keys() & (lasting | created)
     for ref in sorted(recreated | deleted):
         # Endpoints are deleted with their Service but have no owner reference.
         if not ref.is_generated and ref.kind != "Endpoints":

@@ -5,18 +5,18 @@ from collections import Counter
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
-from kube.shake.core.report import ShakeResult, Verdict, finding_text
+from kube.shake.core.report import ShakeResult, Verdict, format_finding
 
 _TAGS: Final[dict[Verdict, str]] = {
     "not confirmed": "error",
     "not reached": "error",
     "not run": "skipped",
 }
-_NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
+_INVALID_XML_CHARS: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 """Control characters that XML forbids. They occur in the ANSI color codes of logs."""
 
 
-def junit(result: ShakeResult, error: str = "") -> bytes:
+def to_junit_xml(result: ShakeResult, error: str = "") -> bytes:
     """Returns the JUnit XML. ``error`` is the error that aborted the trials; it becomes a test case so that
     the report does not look like a success.
     """
@@ -28,7 +28,7 @@ def junit(result: ShakeResult, error: str = "") -> bytes:
         if outcome.verdict == "finding":
             number, finding = findings[outcome.trial]
             tag, prefix = ("skipped", "known finding: ") if finding.is_known else ("failure", "")
-            SubElement(case, tag, message=prefix + outcome.reason).text = finding_text(number, finding)
+            SubElement(case, tag, message=prefix + outcome.reason).text = format_finding(number, finding)
         elif outcome.verdict != "clean":
             SubElement(case, _TAGS[outcome.verdict], message=f"{outcome.verdict}: {outcome.reason}")
     if error:
@@ -43,4 +43,4 @@ def junit(result: ShakeResult, error: str = "") -> bytes:
     }.items():
         suite.set(name, str(counts[tag]))
     indent(suite)
-    return _NOT_IN_XML.sub("", tostring(suite, encoding="unicode")).encode() + b"\n"
+    return _INVALID_XML_CHARS.sub("", tostring(suite, encoding="unicode")).encode() + b"\n"

@@ -4,23 +4,23 @@ import msgspec
 
 from kube.shake.core.report import ShakeResult
 
-Known = dict[str, list[str]]
+KnownFindings = dict[str, list[str]]
 """Maps each trial to its accepted differences. The trial is part of the key because many different bugs show
 up as ``the test fails``.
 """
 
 
-def parse(content: bytes) -> Known:
+def parse(content: bytes) -> KnownFindings:
     """Parses a known-findings file. Raises ValueError if it is malformed."""
     try:
-        return msgspec.json.decode(content, type=Known)
+        return msgspec.json.decode(content, type=KnownFindings)
     except msgspec.DecodeError as error:
         raise ValueError(
             f"it must be a JSON object with a list of differences for each trial: {error}"
         ) from None
 
 
-def with_findings(known: Known, result: ShakeResult) -> bytes:
+def encode_known_findings(known: KnownFindings, result: ShakeResult) -> bytes:
     """Returns the file content updated to accept the result's findings. Entries for trials without a verdict,
     such as those of other shards, are kept.
     """
@@ -31,7 +31,7 @@ def with_findings(known: Known, result: ShakeResult) -> bytes:
     return msgspec.json.format(msgspec.json.encode(accepted, order="sorted"), indent=2) + b"\n"
 
 
-def mark(known: Known, result: ShakeResult) -> None:
+def mark_known_findings(known: KnownFindings, result: ShakeResult) -> None:
     """Marks a finding as known if its differences are accepted for all of its trials."""
     for finding in result.findings:
         whats = {each.what for each in finding.differences}

@@ -14,39 +14,39 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.shake.core.injection import Injection, Stage
-from kube.shake.core.records import Pace
+from kube.shake.core.injection import FaultInjection, FaultStage
+from kube.shake.core.records import OperatorTiming
 
-_TICKS: Final = 10
+_TICKS_PER_QUIET_PERIOD: Final = 10
 """The number of ticks per ``quiet`` interval."""
-_BUSY_SHARE: Final = 0.1
+_BUSY_TICK_FRACTION: Final = 0.1
 """The fraction of a tick by which the clock advances while busy, so that a run finishes even if the operator
 is never idle.
 """
-_LONGEST_PAUSE: Final = 3.0
+_MAX_PAUSE_SECONDS: Final = 3.0
 """Seconds after which a killed operator is restarted and held events are delivered, even if the cluster is
 not quiet. The operator's polling period is added to this.
 """
-_ALL_PAUSES: Final = 10.0
+_MAX_TOTAL_LAG_SECONDS: Final = 10.0
 """Limit on the total seconds that watches are delayed between two writes of the test, because the test has
 its own timeouts.
 """
-_LIFETIMES: Final = 10.0
+_MAX_HIDDEN_LIFETIMES: Final = 10.0
 """The longest time an object state is hidden, as a multiple of its usual lifetime. It is limited because a
 test may continue after a wait times out.
 """
-_FEW_LIFETIMES: Final = 1.5
+_MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
 """The longest time an object state is hidden while the test is not running, as a multiple of the state's
 usual lifetime.
 """
-_LONGEST_SEARCH: Final = 30.0
+_MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
 """The maximum extra seconds that a baseline run waits to confirm a newly measured polling period."""
 _TEST_TIMEOUTS: Final = 10
 """The limit on a test's total duration, as a multiple of the timeout. A test is also stopped if nothing
 changes for one timeout.
 """
-_RESTARTS: Final = 5
-_CHANGES: Final = 10_000
+_MAX_RESTARTS: Final = 5
+_MAX_CHANGES: Final = 10_000
 """A run with more changes than this is assumed to be in an endless loop."""
 _ENDLESS: Final = "the test does not end"
 UNSETTLED: Final = "the cluster never settles"
@@ -82,7 +82,7 @@ class Command(Enum):
     CATCH_UP = auto()
     """Deliver the events that were held back."""
     COMPARE = auto()
-    """Compare the cluster state with the baseline, and call ``compared`` with the result."""
+    """Compare the cluster state with the baseline, and call ``record_comparison`` with the result."""
     CHECKPOINT = auto()
     """Record the cluster state. Then let the test's deletion proceed, unless the trial has failed."""
     FINISH = auto()
@@ -94,7 +94,7 @@ class Limits(Struct, frozen=True, kw_only=True):
     quiet: float
     patience: float
     timeout: float
-    pace: Pace = Pace()
+    pace: OperatorTiming = OperatorTiming()
     lifetime: float = 0.0
     """The usual lifetime of the object state that the ``hide`` fault conceals."""
 
@@ -122,12 +122,12 @@ class RunFailedError(Exception):
         self.detail = detail
 
 
-class TrialMachine:
+class TrialStateMachine:
     """The state machine of one run. Create it immediately after starting the operator."""
 
-    def __init__(self, limits: Limits, injection: Injection) -> None:
+    def __init__(self, limits: Limits, injection: FaultInjection) -> None:
         self.phase = Phase.CONNECTING
-        self.tick_seconds = limits.quiet / _TICKS
+        self.tick_seconds = limits.quiet / _TICKS_PER_QUIET_PERIOD
         self.has_passed = False
         """Whether the test has passed."""
         self._limits = limits
@@ -136,9 +136,9 @@ class TrialMachine:
         # After a fault, a polling operator needs three periods: one to fail, one to retry, and one to report
         # status.
         rounds = 3 * self._period
-        self._patience = limits.patience if injection.fault is None else max(limits.patience, rounds)
+        self._recovery_timeout = limits.patience if injection.fault is None else max(limits.patience, rounds)
         self._timeout = limits.timeout + (
-            rounds if injection.fault is None else limits.pace.start + 2 * self._patience
+            rounds if injection.fault is None else limits.pace.start + 2 * self._recovery_timeout
         )
         self._now = 0.0
         self._deadline = self._timeout
@@ -148,7 +148,7 @@ class TrialMachine:
         """Quiet time is counted only after the operator's startup delay."""
         self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
-        self._lag_seconds_left = _ALL_PAUSES
+        self._lag_seconds_left = _MAX_TOTAL_LAG_SECONDS
         self._changes = self._restarts = self._test_steps = 0
         self._has_hidden_long = False
         """Whether the ``hide`` fault has lasted longer than a test's timeouts can be expected to tolerate."""
@@ -159,17 +159,17 @@ class TrialMachine:
         """Advances the clock. ``changes`` is the total number of writes that changed an object. Raises
         RunFailedError if the cluster never settles.
         """
-        self._now += self.tick_seconds * (_BUSY_SHARE if is_busy else 1)
+        self._now += self.tick_seconds * (_BUSY_TICK_FRACTION if is_busy else 1)
         if changes > self._changes:
             self._changes = changes
-            self._break_silence()
+            self._reset_quiet_timer()
             if self.phase is Phase.DOUBTING:
                 self.phase = Phase.SETTLING
             is_settling = self.phase in (Phase.WARMING_UP, Phase.SETTLING)
-            if changes > _CHANGES or (is_settling and self._now >= self._deadline + self._longest_timers):
+            if changes > _MAX_CHANGES or (is_settling and self._now >= self._deadline + self._longest_timers):
                 raise RunFailedError(UNSETTLED)
 
-    def compared(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
+    def record_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
         """Records the result of a comparison with the baseline. ``timers`` is how long the cluster's own
         timers may still run, and ``period`` is the polling period measured in this run.
         """
@@ -178,65 +178,69 @@ class TrialMachine:
         # Periods are measured from the last change, so a newly measured period may be only the tail of a
         # longer pause.
         is_new = self._period > 1.5 * self._checked_period
-        self._timers = max(timers, min(3 * self._period, _LONGEST_SEARCH) if is_new else period / 4)
+        self._timers = max(
+            timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4
+        )
         self._longest_timers = max(self._timers, self._longest_timers)
 
     def advance(self, seen: Observation) -> Command:
         """Returns the next command. Raises RunFailedError if the run has failed."""
-        if self._injection.stage is not Stage.DOWN and seen.operator_ending is not None:
+        if self._injection.stage is not FaultStage.DOWN and seen.operator_ending is not None:
             return self._restart_after_crash(seen.operator_ending)
-        if command := self._end_pause(seen) or self._follow_phase(seen):
+        if command := self._end_fault_if_due(seen) or self._advance_phase(seen):
             return command
         self._check_timeouts()
         return Command.WAIT
 
     # -- phase transitions
 
-    def _follow_phase(self, seen: Observation) -> Command | None:
+    def _advance_phase(self, seen: Observation) -> Command | None:
         quiet = self._limits.quiet
         match self.phase:
             case Phase.CONNECTING if seen.has_called:
                 self.phase = Phase.WARMING_UP
-                self._break_silence()
-            case Phase.WARMING_UP if self._is_silent(quiet / 2, seen):
-                self._enter(Phase.TESTING, self._test_seconds_left)
+                self._reset_quiet_timer()
+            case Phase.WARMING_UP if self._has_been_quiet_for(quiet / 2, seen):
+                self._enter_phase(Phase.TESTING, self._test_seconds_left)
                 return Command.START_TEST
             case Phase.TESTING if seen.is_at_checkpoint or seen.test_ending is not None:
                 return self._leave_test(seen)
-            case Phase.SETTLING if self._is_silent(quiet + self._period, seen):
+            case Phase.SETTLING if self._has_been_quiet_for(quiet + self._period, seen):
                 return Command.COMPARE
-            case Phase.DOUBTING if self._is_silent(self._timers + self._patience + self._period, seen):
+            case Phase.DOUBTING if self._has_been_quiet_for(
+                self._timers + self._recovery_timeout + self._period, seen
+            ):
                 self._checked_period = self._period
                 return self._leave_settling()
             case Phase.SETTLED:
                 return self._leave_settling()
         return None
 
-    def _enter(self, phase: Phase, timeout: float) -> None:
+    def _enter_phase(self, phase: Phase, timeout: float) -> None:
         self.phase, self._deadline = phase, self._now + timeout
-        self._break_silence()
+        self._reset_quiet_timer()
 
-    def _break_silence(self) -> None:
+    def _reset_quiet_timer(self) -> None:
         self._silent_since = max(self._now, self._ready_at)
 
     def _leave_test(self, seen: Observation) -> Command | None:
         if seen.test_ending and not seen.is_at_checkpoint:
             raise RunFailedError(GAVE_UP if self._has_hidden_long else TEST_FAILS, seen.test_ending)
         self._test_seconds_left = self._deadline - self._now
-        self._enter(Phase.SETTLING, self._timeout)
+        self._enter_phase(Phase.SETTLING, self._timeout)
         self.has_passed = not seen.is_at_checkpoint
         return Command.STOP_TEST if self.has_passed else None
 
     def _leave_settling(self) -> Command:
         if self._injection.old_revision and not self._is_rewound:
             self._is_rewound = True
-            self._injection.rewind()
-            self._enter(Phase.SETTLING, self._timeout)
-            return self._restart()
+            self._injection.start_stale_reads()
+            self._enter_phase(Phase.SETTLING, self._timeout)
+            return self._restart_operator()
         if self.has_passed:
             return Command.FINISH
         self._is_rewound = False
-        self._enter(Phase.TESTING, self._test_seconds_left)
+        self._enter_phase(Phase.TESTING, self._test_seconds_left)
         return Command.CHECKPOINT
 
     def _check_timeouts(self) -> None:
@@ -245,27 +249,35 @@ class TrialMachine:
             raise RunFailedError(
                 "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
             )
-        if self.phase is Phase.TESTING and self._silence >= self._timeout and self._paused_since is None:
+        if (
+            self.phase is Phase.TESTING
+            and self._quiet_seconds >= self._timeout
+            and self._paused_since is None
+        ):
             raise RunFailedError(_ENDLESS, f"nothing has changed for {self._timeout:.0f} s")
         if self.phase is Phase.TESTING and self._now >= self._deadline:
             raise RunFailedError(_ENDLESS, f"it was stopped after {_TEST_TIMEOUTS * self._timeout:.0f} s")
 
     @property
-    def _silence(self) -> float:
+    def _quiet_seconds(self) -> float:
         return self._now - self._silent_since
 
-    def _is_silent(self, seconds: float, seen: Observation) -> bool:
-        return self._silence >= seconds and self._injection.stage is Stage.NOTHING and self._is_back(seen)
+    def _has_been_quiet_for(self, seconds: float, seen: Observation) -> bool:
+        return (
+            self._quiet_seconds >= seconds
+            and self._injection.stage is FaultStage.NOTHING
+            and self._is_operator_ready(seen)
+        )
 
-    def _is_back(self, seen: Observation) -> bool:
+    def _is_operator_ready(self, seen: Observation) -> bool:
         """Returns whether the operator has connected and opened its watches, or the wait for that has timed out."""
-        return (seen.has_called and seen.has_watches) or self._silence >= self._patience
+        return (seen.has_called and seen.has_watches) or self._quiet_seconds >= self._recovery_timeout
 
     # -- fault handling
 
-    def _restart(self) -> Command:
+    def _restart_operator(self) -> Command:
         self._ready_at = self._now + self._limits.pace.start
-        self._break_silence()
+        self._reset_quiet_timer()
         return Command.RESTART
 
     def _restart_after_crash(self, ending: str) -> Command:
@@ -273,35 +285,37 @@ class TrialMachine:
         restart the operator too.
         """
         self._restarts += 1
-        if self._injection.began_at is None or self._restarts > _RESTARTS:
+        if self._injection.began_at is None or self._restarts > _MAX_RESTARTS:
             raise RunFailedError("the operator ends", ending or "it must keep running, in the foreground")
-        return self._restart()
+        return self._restart_operator()
 
-    def _end_pause(self, seen: Observation) -> Command | None:
+    def _end_fault_if_due(self, seen: Observation) -> Command | None:
         """Ends the fault once the test, the cluster and the operator can make no more progress, or once its
         time limit has passed.
         """
         injection = self._injection
-        if injection.stage is Stage.NOTHING or (injection.old_revision and not self._is_back(seen)):
+        if injection.stage is FaultStage.NOTHING or (
+            injection.old_revision and not self._is_operator_ready(seen)
+        ):
             return None  # no active fault, or the operator is still reading the stale state
         if self._paused_since is None:
-            self._break_silence()
+            self._reset_quiet_timer()
             self._paused_since = self._silent_since
-        was_down = injection.stage is Stage.DOWN
+        was_down = injection.stage is FaultStage.DOWN
         pause, period = self._now - self._paused_since, 0.0 if was_down else self._period
-        longest = _LONGEST_PAUSE + period
+        longest = _MAX_PAUSE_SECONDS + period
         if injection.hidden and not injection.is_brief:
             self._has_hidden_long |= pause > longest
-            lifetimes = _LIFETIMES if self.phase is Phase.TESTING else _FEW_LIFETIMES
+            lifetimes = _MAX_HIDDEN_LIFETIMES if self.phase is Phase.TESTING else _MAX_HIDDEN_LIFETIMES_IDLE
             longest = max(longest, lifetimes * self._limits.lifetime + period)
-        if (self._silence < self._limits.quiet / 2 + period or injection.hidden) and pause < longest:
+        if (self._quiet_seconds < self._limits.quiet / 2 + period or injection.hidden) and pause < longest:
             return None
         self._paused_since = None
         self._has_hidden_long &= injection.hidden is not None
-        self._break_silence()
+        self._reset_quiet_timer()
         self._deadline += pause
         if injection.test_steps > self._test_steps:
-            self._test_steps, self._lag_seconds_left = injection.test_steps, _ALL_PAUSES
+            self._test_steps, self._lag_seconds_left = injection.test_steps, _MAX_TOTAL_LAG_SECONDS
         self._lag_seconds_left -= pause
-        injection.release(lags_again=injection.action == "hold" and self._lag_seconds_left > 0)
-        return self._restart() if was_down else Command.CATCH_UP
+        injection.end_fault(lags_again=injection.action == "hold" and self._lag_seconds_left > 0)
+        return self._restart_operator() if was_down else Command.CATCH_UP

@@ -20,7 +20,7 @@ TOUCH: Final = "kube-actors.dev/shaken"
 LEADER: Final = "control-plane.alpha.kubernetes.io/leader"
 """Older clients use this annotation on a ConfigMap or Endpoints for leader election, instead of a Lease."""
 
-_ALWAYS: Final = (
+_ALWAYS_IGNORED: Final = (
     "Event",
     "Lease",
     "IPAddress",
@@ -56,23 +56,23 @@ _SUFFIX: Final = re.compile(r"[bcdfghjklmnpqrstvwxz2456789]{5}(?![a-z0-9])")
 SUFFIX_LENGTH: Final = 5
 
 
-def spelled(path: Path) -> str:
+def format_path(path: Path) -> str:
     return "".join(path).removeprefix(".")
 
 
-class Masks:
+class FieldMasks:
     """Hides the fields and values that vary between runs. ``ignored`` holds the user's patterns: ``KIND``,
     ``FIELD`` or ``KIND:FIELD``, where ``*`` is a wildcard. A field also matches its subfields. ``ranges`` are
     the CIDRs from which the cluster assigns addresses. Raises ValueError for an invalid pattern.
     """
 
     def __init__(self, ignored: Sequence[str] = (), ranges: Collection[str] = ()) -> None:
-        self._pattern = re.compile("|".join(map(_expression, (*_ALWAYS, *ignored))))
+        self._pattern = re.compile("|".join(map(_pattern_to_regex, (*_ALWAYS_IGNORED, *ignored))))
         self._ranges = [ip_network(each, strict=False) for each in ranges]
         # Cache the flattened objects, because every comparison needs the baseline objects again.
-        self._remembered = LruCache[tuple[str, bytes, frozenset[str]], Fields](1024, 4 << 20)
+        self._fields_cache = LruCache[tuple[str, bytes, frozenset[str]], Fields](1024, 4 << 20)
 
-    def plain(self, text: str, suffixes: Collection[str]) -> str:
+    def normalize(self, text: str, suffixes: Collection[str]) -> str:
         """Replaces UIDs, timestamps and IP addresses with placeholders, and the given generated-name suffixes
         with ``*``.
         """
@@ -80,38 +80,38 @@ class Masks:
         return _SUFFIX.sub(lambda found: "*" if found[0] in suffixes else found[0], text)
 
     def _placeholder(self, found: re.Match[str]) -> str:
-        is_kept = found.lastgroup == "address" and not self._is_assigned(found[0].replace("-", "."))
+        is_kept = found.lastgroup == "address" and not self._is_cluster_address(found[0].replace("-", "."))
         return found[0] if is_kept else f"<{found.lastgroup}>"
 
-    def _is_assigned(self, text: str) -> bool:
+    def _is_cluster_address(self, text: str) -> bool:
         try:
             address = ip_address(text)
         except ValueError:
             return False
         return any(address in each for each in self._ranges)
 
-    def hides(self, kind: str, path: Path = ()) -> bool:
+    def is_ignored(self, kind: str, path: Path = ()) -> bool:
         """Returns whether the field is ignored or, if no path is given, whether the whole kind is ignored."""
-        return self._pattern.fullmatch(f"{kind}:{spelled(path)}") is not None
+        return self._pattern.fullmatch(f"{kind}:{format_path(path)}") is not None
 
-    def fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
+    def comparable_fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
         """Returns the object's comparable fields. The result is cached and must not be mutated."""
         key = kind, encoded, frozenset(suffixes)
-        found = self._remembered[key] = self._remembered.get(key) or self._fields(*key)
+        found = self._fields_cache[key] = self._fields_cache.get(key) or self._flatten_object(*key)
         return found
 
-    def _fields(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
+    def _flatten_object(self, kind: str, encoded: bytes, suffixes: Collection[str]) -> Fields:
         def walk(value: Any, path: Path) -> Iterator[tuple[Path, str]]:
-            if value is None or self.hides(kind, path):
+            if value is None or self.is_ignored(kind, path):
                 return
             if isinstance(value, dict):
                 for key, item in value.items():
-                    yield from walk(item, (*path, f".{self.plain(key, suffixes)}"))
+                    yield from walk(item, (*path, f".{self.normalize(key, suffixes)}"))
             elif isinstance(value, list):
                 for item in value:
-                    yield from walk(item, (*path, f"[{self.plain(_key_of(item), suffixes)}]"))
+                    yield from walk(item, (*path, f"[{self.normalize(_list_item_key(item), suffixes)}]"))
             else:
-                yield path, self.plain(msgspec.json.encode(value).decode(), suffixes)
+                yield path, self.normalize(msgspec.json.encode(value).decode(), suffixes)
 
         found: Fields = {}
         for path, text in sorted(walk(msgspec.json.decode(encoded), ())):
@@ -119,12 +119,12 @@ class Masks:
         return found
 
 
-def _key_of(item: object) -> str:
+def _list_item_key(item: object) -> str:
     """Returns the name or type that identifies a list item, or ""."""
     return str(item.get("name") or item.get("type") or "") if isinstance(item, dict) else ""
 
 
-def _expression(pattern: str) -> str:
+def _pattern_to_regex(pattern: str) -> str:
     kind, colon, field = pattern.partition(":")
     if not colon:
         kind, field = (pattern, "*") if pattern[:1].isupper() else ("*", pattern)

@@ -6,10 +6,10 @@ from itertools import combinations
 
 from kube.shake.core.judge import Difference
 from kube.shake.core.plan import Fault
-from kube.shake.core.report import counted
+from kube.shake.core.report import format_count
 
 
-class Noise:
+class NoiseDetector:
     def __init__(self) -> None:
         self._faults: dict[str, set[Fault]] = {}
         """Maps each field's ignore pattern to the faults after which the field differed."""
@@ -19,17 +19,17 @@ class Noise:
         for each in found:
             self._faults.setdefault(each.pattern, set()).add(fault)
 
-    def add_early(self, found: Iterable[Difference]) -> bool:
+    def add_before_fault(self, found: Iterable[Difference]) -> bool:
         """Records differences seen before a fault was injected. Returns whether any of them is new."""
         new = {Difference(each.what) for each in found} - self._early
         self._early |= new
         return bool(new)
 
-    def notes(self) -> list[str]:
+    def suggest_ignores(self) -> list[str]:
         places = {each.pattern: "before the fault of a trial" for each in self._early}
         for pattern, faults in self._faults.items():
             if any(_are_unrelated(*pair) for pair in combinations(faults, 2)):
-                places[pattern] = f"in {counted(len(faults), 'trial')} with unrelated faults"
+                places[pattern] = f"in {format_count(len(faults), 'trial')} with unrelated faults"
         return [
             f"{pattern} differs {place}. If it may vary, add --ignore {shlex.quote(pattern)}"
             for pattern, place in sorted(places.items())

@@ -11,12 +11,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.shake.core.installation import Json
-from kube.shake.core.judge import Difference, refusals, state_differences
-from kube.shake.core.masks import Masks
-from kube.shake.core.names import Names
-from kube.shake.core.records import Ref, Run
+from kube.shake.core.judge import Difference, find_new_rbac_denials, state_differences
+from kube.shake.core.masks import FieldMasks
+from kube.shake.core.names import NameNormalizer
+from kube.shake.core.records import ObjectRef, RecordedRun
 
-HISTORY: Final = (
+HISTORY_PATTERNS: Final = (
     "ControllerRevision",
     "StatefulSet:status.*Revision",
     "*deployment.kubernetes.io/revision",
@@ -24,9 +24,9 @@ HISTORY: Final = (
     "status.conditions[*].reason",
     "status.conditions[*].message",
 )
-"""``Masks`` patterns for the objects and fields that record history by design."""
-TAKEN_BACK: Final = "after taking it back: "
-_REFUSAL: Final = re.compile(
+"""``FieldMasks`` patterns for the objects and fields that record history by design."""
+AFTER_REVERT_PREFIX: Final = "after taking it back: "
+_REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
     re.IGNORECASE,
 )
@@ -39,73 +39,77 @@ class Experiment(Struct, frozen=True, kw_only=True):
     rejected the change or the new object.
     """
 
-    sample: Ref
-    changed: Run
-    fresh: Run | None
+    sample: ObjectRef
+    changed: RecordedRun
+    fresh: RecordedRun | None
     is_accepted: bool
     is_taken_back: bool
 
 
 class Oracles:
-    """Evaluates experiments. ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY``."""
+    """Evaluates experiments. ``learned`` holds the baseline runs, and ``masks`` must include
+    ``HISTORY_PATTERNS``.
+    """
 
-    def __init__(self, learned: Sequence[Run], masks: Masks) -> None:
+    def __init__(self, learned: Sequence[RecordedRun], masks: FieldMasks) -> None:
         self._learned = learned
         self._masks = masks
-        self._names = Names(learned)
+        self._names = NameNormalizer(learned)
         first, *others = learned
-        self._noise = {each.what for run in others for each in self._compared([first], run, ())}
+        self._noise = {each.what for run in others for each in self._compare_states([first], run, ())}
 
-    def differences(
+    def find_differences(
         self, experiments: Sequence[Experiment], beside: Sequence[Experiment] = ()
     ) -> list[Difference]:
         """Returns the differences common to all ``experiments``, which test the same change. The experiments
         in ``beside`` only contribute expected states.
         """
-        found = [list(self._of(each, [*experiments, *beside])) for each in experiments]
+        found = [list(self._check_experiment(each, [*experiments, *beside])) for each in experiments]
         return [
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
         ]
 
-    def _of(self, experiment: Experiment, every: Sequence[Experiment]) -> Iterator[Difference]:
+    def _check_experiment(self, experiment: Experiment, every: Sequence[Experiment]) -> Iterator[Difference]:
         changed, fresh = experiment.changed, experiment.fresh
         for run in (changed, fresh):
             if run is not None:
-                yield from refusals(self._learned, run)
+                yield from find_new_rbac_denials(self._learned, run)
                 if run.failure:
                     yield Difference(run.failure, run.failure_detail)
                     return
         if (
             fresh is not None
-            and not is_refused(experiment)
-            and not _is_bad(experiment.sample, changed, fresh)
+            and not is_change_rejected(experiment)
+            and not _is_bad_change(experiment.sample, changed, fresh)
         ):
             expected = [each.fresh for each in every if each.fresh is not None]
-            for each in self._compared(expected, changed.checkpoints[1], self._noise):
+            for each in self._compare_states(expected, changed.checkpoints[1], self._noise):
                 yield Difference(f"unlike a fresh object: {each.what}", each.detail)
-        if is_taken_back(experiment):
+        if is_change_reverted(experiment):
             before = [run for each in every for run in each.changed.checkpoints[:1]]
-            for each in self._compared(before, changed, self._noise):
-                yield Difference(TAKEN_BACK + each.what, each.detail)
+            for each in self._compare_states(before, changed, self._noise):
+                yield Difference(AFTER_REVERT_PREFIX + each.what, each.detail)
 
-    def _compared(
-        self, expected: Sequence[Run], reached: Run, noise: Collection[str]
+    def _compare_states(
+        self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[str]
     ) -> Iterator[Difference]:
         """Yields the state differences in objects that the operator or the test wrote. Other objects are
         skipped because built-in controllers keep old ReplicaSets, PVCs and so on by design. Pods are covered
         by their workload's status.
         """
-        name = self._names.of
+        name = self._names.normalize
         own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
 
-        def narrowed(run: Run) -> Run:
+        def keep_written_objects(run: RecordedRun) -> RecordedRun:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
         # If pods fail to start even in the expected runs, a rollout stalls regardless of what the operator
         # does.
-        is_stalled = any(map(_unready_pods, expected))
-        for each in state_differences([*map(narrowed, expected)], narrowed(reached), self._masks):
+        is_stalled = any(map(_count_unready_pods, expected))
+        for each in state_differences(
+            [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks
+        ):
             # An extra condition is expected, because conditions are not removed once set.
             is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
             is_rollout = is_stalled and " differs in status." in each.what
@@ -113,12 +117,12 @@ class Oracles:
                 yield each
 
 
-def _objects(run: Run, kind: str = "") -> Iterator[Json]:
+def _decode_objects(run: RecordedRun, kind: str = "") -> Iterator[Json]:
     return (msgspec.json.decode(encoded) for ref, encoded in run.objects if kind in ("", ref.kind))
 
 
-def _unready_pods(run: Run) -> int:
-    statuses = (each.get("status", {}) for each in _objects(run, "Pod"))
+def _count_unready_pods(run: RecordedRun) -> int:
+    statuses = (each.get("status", {}) for each in _decode_objects(run, "Pod"))
     return sum(
         each.get("phase") != "Succeeded"
         and not any((one["type"], one["status"]) == ("Ready", "True") for one in each.get("conditions", ()))
@@ -126,57 +130,68 @@ def _unready_pods(run: Run) -> int:
     )
 
 
-def _complaints(sample: Ref, run: Run) -> int:
+def _count_rejection_keywords(sample: ObjectRef, run: RecordedRun) -> int:
     """Counts the rejection keywords in the sample's status and in its Warning events."""
     texts = [
-        each.get("status") for each in _objects(run, sample.kind) if each["metadata"]["name"] == sample.name
+        each.get("status")
+        for each in _decode_objects(run, sample.kind)
+        if each["metadata"]["name"] == sample.name
     ]
-    for event in _objects(run, "Event"):
+    for event in _decode_objects(run, "Event"):
         about = event.get("involvedObject", {})
         if event.get("type") == "Warning" and (about.get("kind"), about.get("name")) == (
             sample.kind,
             sample.name,
         ):
             texts += [event.get("reason"), event.get("message")]
-    return len(_REFUSAL.findall(msgspec.json.encode(texts)))
+    return len(_REJECTION_KEYWORDS.findall(msgspec.json.encode(texts)))
 
 
-def is_refused(experiment: Experiment) -> bool:
+def is_change_rejected(experiment: Experiment) -> bool:
     """Returns whether the server rejected the change or the operator reported that it will not apply it."""
     if not experiment.is_accepted:
         return True
     before, after = experiment.changed.checkpoints[:2]
-    return _complaints(experiment.sample, after) > _complaints(experiment.sample, before)
+    return _count_rejection_keywords(experiment.sample, after) > _count_rejection_keywords(
+        experiment.sample, before
+    )
 
 
-def is_taken_back(experiment: Experiment) -> bool:
+def is_change_reverted(experiment: Experiment) -> bool:
     """Returns whether the change was reverted. False if the server or the operator allows it in only one
     direction, such as scaling up.
     """
     sample, changed = experiment.sample, experiment.changed
     return experiment.is_taken_back and (
-        is_refused(experiment) or _complaints(sample, changed) <= _complaints(sample, changed.checkpoints[1])
+        is_change_rejected(experiment)
+        or _count_rejection_keywords(sample, changed)
+        <= _count_rejection_keywords(sample, changed.checkpoints[1])
     )
 
 
-def _is_bad(sample: Ref, changed: Run, fresh: Run) -> bool:
+def _is_bad_change(sample: ObjectRef, changed: RecordedRun, fresh: RecordedRun) -> bool:
     """Returns whether the changed spec fails even on a fresh object. In that case the operator may
     legitimately keep the previous state.
     """
 
-    def has_children(run: Run) -> bool:
-        owners = (owner for each in _objects(run) for owner in each["metadata"].get("ownerReferences", ()))
+    def has_children(run: RecordedRun) -> bool:
+        owners = (
+            owner for each in _decode_objects(run) for owner in each["metadata"].get("ownerReferences", ())
+        )
         return any((each["kind"], each["name"]) == (sample.kind, sample.name) for each in owners)
 
-    def troubles(run: Run) -> tuple[int, ...]:
+    def failure_indicators(run: RecordedRun) -> tuple[int, ...]:
         return (
-            _unready_pods(run),
+            _count_unready_pods(run),
             any(each.status in (400, 403, 422) for each in run.writes),
-            any(each.get("reason") == "FailedCreate" for each in _objects(run, "Event")),
-            _complaints(sample, run),
+            any(each.get("reason") == "FailedCreate" for each in _decode_objects(run, "Event")),
+            _count_rejection_keywords(sample, run),
             not has_children(run),
         )
 
     return any(
-        now > usual for now, usual in zip(troubles(fresh), troubles(changed.checkpoints[0]), strict=True)
+        now > usual
+        for now, usual in zip(
+            failure_indicators(fresh), failure_indicators(changed.checkpoints[0]), strict=True
+        )
     )

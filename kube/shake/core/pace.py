@@ -8,36 +8,36 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.shake.core.records import Pace, Ref, Run
+from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
-_UNDECLARED: Final = 30.0
+_UNDECLARED_DELAY_SECONDS: Final = 30.0
 """Seconds allowed for delays that objects don't declare, such as simulated container delays, probe periods
 and back-offs.
 """
-_SHORT: Final = 60.0
+_MAX_DECLARED_DELAY_SECONDS: Final = 60.0
 """Declared delays longer than this many seconds are not waited for."""
 
 
-def learned_pace(runs: Sequence[Run]) -> Pace:
-    return Pace(
+def slowest_pace(runs: Sequence[RecordedRun]) -> OperatorTiming:
+    return OperatorTiming(
         start=max((run.pace.start for run in runs), default=0.0),
         period=max((run.pace.period for run in runs), default=0.0),
     )
 
 
-def is_slower(pace: Pace, other: Pace, margin: float) -> bool:
+def is_slower(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
     """Returns whether ``pace`` has a longer period than ``other``, beyond measurement noise. Pauses shorter
     than ``margin`` are observed by every run.
     """
     return pace.period > 1.5 * other.period + margin
 
 
-def without_hasty(runs: Sequence[Run], margin: float) -> list[Run]:
+def drop_premature_runs(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
     """Filters runs that started without a known pace, keeping those that waited long enough. A run that
     finished too early may have missed some of the operator's work, which would then be mistaken for normal
     variation. The slowest run is always kept so that its pace is used later.
     """
-    pace = learned_pace(runs)
+    pace = slowest_pace(runs)
     if pace.start > margin:  # these runs started the test before the operator was active, unlike the trials
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
     return [run for run in runs if not is_slower(pace, run.pace, margin)]
@@ -54,8 +54,8 @@ class PaceMeter:
     match an earlier pause by coincidence and does not count as recurring.
     """
 
-    def __init__(self, quiet: float, known: Pace | None) -> None:
-        self.pace = Pace()
+    def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
+        self.pace = OperatorTiming()
         self.elapsed = 0.0
         """Seconds since the operator started, excluding time in which a process was busy."""
         self.pauses: list[float] = []
@@ -88,7 +88,7 @@ class PaceMeter:
         self._last_pause = 0.0
 
     def _add_period(self, seconds: float) -> None:
-        self.pace = Pace(start=self.pace.start, period=max(self.pace.period, seconds))
+        self.pace = OperatorTiming(start=self.pace.start, period=max(self.pace.period, seconds))
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
@@ -96,7 +96,7 @@ class PaceMeter:
             # that is not part of startup.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
-                self.pace = Pace(start=self.elapsed, period=self.pace.period)
+                self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
             else:
                 pause = self._last_pause = self.elapsed - self._active_at
                 self.pauses.append(pause)
@@ -115,7 +115,7 @@ class PaceMeter:
         self._whole_pauses.append(pause)
 
 
-def timer_seconds(objects: Iterable[tuple[Ref, bytes]]) -> float:
+def pending_timer_seconds(objects: Iterable[tuple[ObjectRef, bytes]]) -> float:
     """Returns the seconds for which the cluster's own timers may still change these objects, or 0.
 
     The cluster's timer heap can't be used for this, because heartbeats, probes and periodic syncs are always
@@ -126,17 +126,24 @@ def timer_seconds(objects: Iterable[tuple[Ref, bytes]]) -> float:
         for ref, encoded in objects
         if ref.kind in _DELAYS and (obj := msgspec.json.decode(encoded)).get("apiVersion") in _BUILT_IN
     )
-    return max((_UNDECLARED + each for each in delays if each is not None and each <= _SHORT), default=0.0)
+    return max(
+        (
+            _UNDECLARED_DELAY_SECONDS + each
+            for each in delays
+            if each is not None and each <= _MAX_DECLARED_DELAY_SECONDS
+        ),
+        default=0.0,
+    )
 
 
 Json = dict[str, Any]
 
 
-def _conditions(status: Json) -> set[str]:
+def _true_condition_types(status: Json) -> set[str]:
     return {each["type"] for each in status.get("conditions", ()) if each.get("status") == "True"}
 
 
-def _delay_of_pod(metadata: Json, spec: Json, status: Json) -> float | None:
+def _pending_pod_delay(metadata: Json, spec: Json, status: Json) -> float | None:
     if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
         return None
     if "deletionTimestamp" in metadata:
@@ -149,21 +156,21 @@ def _delay_of_pod(metadata: Json, spec: Json, status: Json) -> float | None:
         "PodInitializing",
     }:
         return None  # don't wait for a crash-looping pod, which would never settle
-    if "Ready" in _conditions(status):
+    if "Ready" in _true_condition_types(status):
         return None if spec.get("restartPolicy", "Always") == "Always" else 0.0
     containers = (*spec.get("initContainers", ()), *spec.get("containers", ()))
     probes = (each.get(name, {}) for each in containers for name in ("startupProbe", "readinessProbe"))
     return float(max((each.get("initialDelaySeconds", 0) for each in probes), default=0))
 
 
-def _delay_of_workload(_metadata: Json, spec: Json, status: Json) -> float | None:
+def _pending_workload_delay(_metadata: Json, spec: Json, status: Json) -> float | None:
     ready = status.get("readyReplicas", 0) + status.get("numberReady", 0)
     available = status.get("availableReplicas", 0) + status.get("numberAvailable", 0)
     return float(spec.get("minReadySeconds", 0)) if ready > available else None
 
 
-def _delay_of_job(_metadata: Json, spec: Json, status: Json) -> float | None:
-    if _conditions(status) & {"Complete", "Failed"}:
+def _pending_job_delay(_metadata: Json, spec: Json, status: Json) -> float | None:
+    if _true_condition_types(status) & {"Complete", "Failed"}:
         seconds: float | None = spec.get("ttlSecondsAfterFinished")
         return seconds
     return 0.0 if status.get("failed") and not status.get("active") and not spec.get("suspend") else None
@@ -171,9 +178,11 @@ def _delay_of_job(_metadata: Json, spec: Json, status: Json) -> float | None:
 
 _BUILT_IN: Final = ("v1", "apps/v1", "batch/v1")
 _DELAYS: Final = {
-    "Pod": _delay_of_pod,
-    "Job": _delay_of_job,
-    **dict.fromkeys(("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"), _delay_of_workload),
+    "Pod": _pending_pod_delay,
+    "Job": _pending_job_delay,
+    **dict.fromkeys(
+        ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"), _pending_workload_delay
+    ),
 }
 """Maps each kind to a function that returns an object's declared delay, or None if the object is not waiting
 for a timer.

@@ -9,10 +9,10 @@ from zlib import crc32
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.apimachinery.config_files import hint
-from kube.shake.core.masks import Masks
-from kube.shake.core.names import Names, Points
-from kube.shake.core.records import Run, Write
+from kube.apimachinery.config_files import suggest_name
+from kube.shake.core.masks import FieldMasks
+from kube.shake.core.names import InjectionPointNamer, NameNormalizer
+from kube.shake.core.records import RecordedRun, RecordedWrite
 
 Action = Literal[
     "kill",
@@ -30,7 +30,7 @@ Action = Literal[
 READ_ACTIONS: Final[tuple[Action, ...]] = ("fail-read", "timeout-read")
 NO_OLD_STATES: Final = "with old states, which its lists do not allow"
 
-_STORIES: Final[dict[Action, str]] = {
+_FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
     "kill": "The operator is killed after its write {}, and started again.",
     "lose-answer": "The operator's write {} succeeds, but the response is lost.",
     "fail": "The operator's write {} fails with 500.",
@@ -46,8 +46,9 @@ _STORIES: Final[dict[Action, str]] = {
 
 
 class Fault(Struct, frozen=True):
-    """A fault to inject. ``target`` is a kind for ``hold``, a read (see ``Names.read``) for ``READ_ACTIONS``,
-    a permission for ``rbac``, a ``Change`` for ``change``, and otherwise an injection point (see ``Points``).
+    """A fault to inject. ``target`` is a kind for ``hold``, a read (see ``NameNormalizer.describe_read``) for
+    ``READ_ACTIONS``, a permission for ``rbac``, a ``Change`` for ``change``, and otherwise an injection point
+    (see ``InjectionPointNamer``).
     """
 
     action: Action
@@ -59,13 +60,13 @@ class Fault(Struct, frozen=True):
         return f"{self.action}:{self.target}"
 
     @property
-    def story(self) -> str:
+    def description(self) -> str:
         if self.action == "kill" and self.target.startswith("test "):
             return f'The operator is killed before the write "{self.target}", and started again after it.'
-        return _STORIES[self.action].format(f'"{self.target}"')
+        return _FAULT_DESCRIPTIONS[self.action].format(f'"{self.target}"')
 
     @property
-    def absence(self) -> str:
+    def not_reached_reason(self) -> str:
         """The explanation to report if a run succeeded without triggering this fault."""
         if self.action == "hold":
             return "the watch received no events"
@@ -81,9 +82,9 @@ class Plan(Struct, frozen=True):
     """Maps each reason for skipping trials to the number of trials skipped."""
 
 
-def plan(runs: Sequence[Run], names: Names, masks: Masks) -> Plan:
+def plan_faults(runs: Sequence[RecordedRun], names: NameNormalizer, masks: FieldMasks) -> Plan:
     """Plans faults at the requests that occur in all of the given runs."""
-    candidates = [list(_candidates(run, names, masks)) for run in runs]
+    candidates = [list(_iter_candidate_faults(run, names, masks)) for run in runs]
     ranks = [{fault: rank for fault, rank in each if isinstance(rank, int)} for each in candidates]
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
@@ -93,31 +94,31 @@ def plan(runs: Sequence[Run], names: Names, masks: Masks) -> Plan:
     return Plan(tuple(faults), dict(+left_out))
 
 
-def lifetime(runs: Sequence[Run], names: Names, point: str) -> float:
+def max_state_lifetime(runs: Sequence[RecordedRun], names: NameNormalizer, point: str) -> float:
     """Returns the longest time, in seconds, between this write and the next write to the same object by the
     test or the cluster.
     """
     longest = 0.0
     for run in runs:
-        points, begun = Points(names), None
+        points, begun = InjectionPointNamer(names), None
         for write, time in zip(run.writes, run.times, strict=True):
-            if write.changed and begun is None and points.next(write) == point:
+            if write.changed and begun is None and points.next_point(write) == point:
                 begun = write.ref, time
             elif write.changed and begun is not None and write.ref == begun[0] and write.by != "operator":
                 longest = max(longest, time - begun[1])
                 break
-            points.count(write)
+            points.record_write(write)
     return longest
 
 
-def check_action(pattern: str) -> None:
+def validate_fault_pattern(pattern: str) -> None:
     """Raises ValueError if the trial name or pattern matches no fault type."""
     action, actions = pattern.partition(":")[0], get_args(Action)
     if not any(fnmatchcase(each, action) for each in actions):
-        raise ValueError(f"there is no fault {action!r}: {hint(action, actions, 'faults')}")
+        raise ValueError(f"there is no fault {action!r}: {suggest_name(action, actions, 'faults')}")
 
 
-def select(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
+def select_trials(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
     """Filters the plan by the ``only`` patterns and by ``shard``, a (1-based index, shard count) pair. Raises
     ValueError if a pattern matches no trial.
     """
@@ -125,7 +126,7 @@ def select(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
     names = [str(fault) for fault in whole.faults]
     for pattern in patterns:
         if not any(fnmatchcase(name, pattern) for name in names):
-            raise ValueError(f"no trial matches {pattern!r}: {hint(pattern, names, 'trials')}")
+            raise ValueError(f"no trial matches {pattern!r}: {suggest_name(pattern, names, 'trials')}")
     matching = [each for each in whole.faults if any(fnmatchcase(str(each), one) for one in patterns or "*")]
     # Shard by name rather than position, because each shard builds its own plan and the order may differ.
     own = [each for each in matching if crc32(str(each).encode()) % shard[1] == shard[0] - 1]
@@ -133,50 +134,54 @@ def select(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
     return Plan(tuple(own), dict(Counter(whole.left_out) + Counter(counts)))
 
 
-def _candidates(run: Run, names: Names, masks: Masks) -> Iterator[tuple[Fault, int | str]]:
+def _iter_candidate_faults(
+    run: RecordedRun, names: NameNormalizer, masks: FieldMasks
+) -> Iterator[tuple[Fault, int | str]]:
     """Yields each possible fault with either its rank (0 is the highest priority) or the reason to skip it."""
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
         yield Fault("hold", kind), 1 if is_changed else "at watches that get no events"
-    yield from _at_reads(run, names)
-    points, writes = Points(names), [write for write in run.writes if write.changed]
+    yield from _read_faults(run, names)
+    points, writes = InjectionPointNamer(names), [write for write in run.writes if write.changed]
     position = 0
     for write in run.writes:
-        point = points.next(write)
-        points.count(write)
+        point = points.next_point(write)
+        points.record_write(write)
         if write.changed:
             if write.by == "operator":
-                yield from _at_own_write(run, point, write, writes[:position], writes[position + 1 :])
+                yield from _operator_write_faults(
+                    run, point, write, writes[:position], writes[position + 1 :]
+                )
             elif write.ref.kind in run.watches:
-                yield Fault("hide", point), _rank_of_hiding(write, writes[position + 1 :])
+                yield Fault("hide", point), _rank_hide_fault(write, writes[position + 1 :])
                 if write.by == "test" and write.is_deletion:
                     yield Fault("kill", point), 0
             position += 1
         elif write.by == "operator":
             reason = (
                 "Events, Leases and ignored kinds"
-                if masks.hides(write.ref.kind)
+                if masks.is_ignored(write.ref.kind)
                 else "writes that change nothing"
             )
-            for action in _actions_at(write):
+            for action in _applicable_actions(write):
                 yield Fault(action, point), f"at {reason}"
 
 
-def _at_reads(run: Run, names: Names) -> Iterator[tuple[Fault, int]]:
+def _read_faults(run: RecordedRun, names: NameNormalizer) -> Iterator[tuple[Fault, int]]:
     """Returns the read faults with their ranks. Reads that find an object rank higher, because mistaking an
     error for "not found" is harmful there. Such reads are failed again after each test step, because
     different operator code reads the object for an update or a deletion.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
-        if names.read(replace(read, has_found=True)) not in ranks:
-            ranks[names.read(read)] = 2 if read.has_found else 4
+        if names.describe_read(replace(read, has_found=True)) not in ranks:
+            ranks[names.describe_read(read)] = 2 if read.has_found else 4
         elif read.has_found:
-            ranks.setdefault(names.read(read, read.step), 3)
+            ranks.setdefault(names.describe_read(read, read.step), 3)
     return ((Fault(action, target), rank) for target, rank in ranks.items() for action in READ_ACTIONS)
 
 
-def _actions_at(write: Write) -> tuple[Action, ...]:
+def _applicable_actions(write: RecordedWrite) -> tuple[Action, ...]:
     return (
         ("kill", "lose-answer", "fail", "conflict")
         if write.is_conditional
@@ -184,8 +189,12 @@ def _actions_at(write: Write) -> tuple[Action, ...]:
     )
 
 
-def _at_own_write(
-    run: Run, point: str, write: Write, before: Sequence[Write], after: Sequence[Write]
+def _operator_write_faults(
+    run: RecordedRun,
+    point: str,
+    write: RecordedWrite,
+    before: Sequence[RecordedWrite],
+    after: Sequence[RecordedWrite],
 ) -> Iterator[tuple[Fault, int | str]]:
     previous = next((each.by for each in reversed(before) if each.by != "cluster"), None)
     following = next((each.by for each in after if each.by != "cluster"), None)
@@ -193,7 +202,7 @@ def _at_own_write(
         "kill": 0 if following == "operator" else 1,  # the operator is in the middle of a sequence of writes
         "lose-answer": 0 if write.ref.is_generated else 2 if write.created or write.is_deletion else 3,
     }
-    for action in _actions_at(write):
+    for action in _applicable_actions(write):
         yield Fault(action, point), ranks.get(action, 3)
     # Stale data is harmful if it makes the operator create or delete objects, or if it has a spec that the
     # test has since changed.
@@ -202,7 +211,7 @@ def _at_own_write(
         yield Fault("stale", point), rank if run.accepts_stale_lists else NO_OLD_STATES
 
 
-def _rank_of_hiding(write: Write, after: Sequence[Write]) -> int | str:
+def _rank_hide_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
     """Returns the rank of a ``hide`` fault at this write, or the reason to skip it. The operator can only
     miss a state that ends without its involvement.
     """

@@ -7,7 +7,7 @@ from msgspec import Struct
 Writer = Literal["operator", "test", "cluster"]
 
 
-class Ref(Struct, frozen=True, order=True):
+class ObjectRef(Struct, frozen=True, order=True):
     """An object reference. In a generated name, ``*`` replaces the random part, so several objects can share a Ref."""
 
     kind: str
@@ -22,10 +22,10 @@ class Ref(Struct, frozen=True, order=True):
         return "*" in self.name or self.name == "pvc-<uid>"
 
 
-class Write(Struct, frozen=True, kw_only=True):
+class RecordedWrite(Struct, frozen=True, kw_only=True):
     by: Writer
     verb: str
-    ref: Ref
+    ref: ObjectRef
     subresource: str = ""
     status: int = 200
     """The HTTP status code, or 0 if the client received no response."""
@@ -50,17 +50,17 @@ class Write(Struct, frozen=True, kw_only=True):
         return self.verb in ("delete", "deletecollection")
 
 
-class Read(Struct, frozen=True):
+class RecordedRead(Struct, frozen=True):
     """A get or list request by the operator. For a list, ``ref`` has an empty name."""
 
     verb: str
-    ref: Ref
+    ref: ObjectRef
     has_found: bool
     step: int = 0
     """The number of writes by the test that changed an object before this read."""
 
 
-class Pace(Struct, frozen=True, kw_only=True):
+class OperatorTiming(Struct, frozen=True, kw_only=True):
     """How long an operator stays idle although it has work to do, in seconds."""
 
     start: float = 0.0
@@ -69,17 +69,17 @@ class Pace(Struct, frozen=True, kw_only=True):
     """The longest pause after startup, such as the operator's polling period."""
 
 
-class Run(Struct, frozen=True, kw_only=True):
-    writes: tuple[Write, ...] = ()
+class RecordedRun(Struct, frozen=True, kw_only=True):
+    writes: tuple[RecordedWrite, ...] = ()
     """The writes in response order. Writes by cluster components are included only if they changed an object."""
     times: tuple[float, ...] = ()
     """The time of each write, excluding time in which a process was busy."""
-    reads: tuple[Read, ...] = ()
+    reads: tuple[RecordedRead, ...] = ()
     """The operator's distinct reads, in order of first occurrence."""
-    pace: Pace = Pace()
-    objects: frozenset[tuple[Ref, bytes]] = frozenset()
+    pace: OperatorTiming = OperatorTiming()
+    objects: frozenset[tuple[ObjectRef, bytes]] = frozenset()
     """The final cluster state, with each object as JSON."""
-    checkpoints: tuple["Run", ...] = ()
+    checkpoints: tuple["RecordedRun", ...] = ()
     """Snapshots of the run, taken each time the test starts deleting. Without them, a test's cleanup would
     remove the evidence.
     """

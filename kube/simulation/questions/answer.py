@@ -8,7 +8,7 @@ from msgspec import Struct
 from kube.simulation.scenario.expectations import Outcome
 from kube.simulation.scenario.result import Result
 
-Run = Callable[[str, Mapping[str, Any]], Result]
+ScenarioRunner = Callable[[str, Mapping[str, Any]], Result]
 """Runs a scenario with the given name and fields on the cluster. If ``duration`` is omitted, the scenario
 ends after its last step.
 """

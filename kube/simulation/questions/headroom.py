@@ -6,50 +6,58 @@ from copy import deepcopy
 from typing import Any, Final
 
 from kube.api.helpers.pods import is_pod_terminal
-from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_requests
+from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_amounts
 from kube.api.resources import builtin_table
 from kube.api.types.apps_v1 import Deployment, StatefulSet
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import NANO
-from kube.simulation.questions.answer import Answer, Run
-from kube.simulation.scenario.inputs.origin import Origin
-from kube.simulation.scenario.measuring.availability import STARTING, has_replicas
-from kube.simulation.scenario.names import find, reference
-from kube.simulation.scenario.reporting.verdict import insufficient
-from kube.simulation.scenario.reporting.words import count, several
+from kube.simulation.questions.answer import Answer, ScenarioRunner
+from kube.simulation.scenario.inputs.origin import SourceCluster
+from kube.simulation.scenario.measuring.availability import STARTUP_REASONS, is_long_running_workload
+from kube.simulation.scenario.names import find_by_reference, object_reference
+from kube.simulation.scenario.reporting.verdict import parse_insufficient_resources
+from kube.simulation.scenario.reporting.words import format_number, pluralize
 
-_MOST: Final = 50_000
+_MAX_EXTRA_REPLICAS: Final = 50_000
 """The maximum number of additional replicas to try."""
-_SECONDS: Final = 900
-_LIMITS: Final = ("Unschedulable", "FailedCreate")
+_DURATION_SECONDS: Final = 900
+_LIMIT_REASONS: Final = ("Unschedulable", "FailedCreate")
 """Reasons for a missing pod that would also apply on the real cluster."""
 
 
-def headroom(origin: Origin, run: Run, name: str, scheduler: Mapping[str, Any]) -> Answer:
+def compute_headroom(
+    origin: SourceCluster, run: ScenarioRunner, name: str, scheduler: Mapping[str, Any]
+) -> Answer:
     """``scheduler`` is the cluster's KubeSchedulerConfiguration, or empty. Raises LookupError if no workload
     has this name.
     """
-    scalable = [obj for obj in origin.stored.values() if has_replicas(obj) and hasattr(obj.spec, "replicas")]
-    workload = find(name, scalable, builtin_table(), "scalable workload")
-    name, before = reference(workload), workload.spec.replicas
-    step = {"at": 0, "scale": name, "replicas": before + _upper_bound(origin, workload) + 1}
-    result = run("fit", {"duration": _SECONDS, "scheduler": _without_preemption(scheduler), "steps": [step]})
+    scalable = [
+        obj
+        for obj in origin.stored.values()
+        if is_long_running_workload(obj) and hasattr(obj.spec, "replicas")
+    ]
+    workload = find_by_reference(name, scalable, builtin_table(), "scalable workload")
+    name, before = object_reference(workload), workload.spec.replicas
+    step = {"at": 0, "scale": name, "replicas": before + _max_extra_replicas(origin, workload) + 1}
+    result = run(
+        "fit", {"duration": _DURATION_SECONDS, "scheduler": _without_preemption(scheduler), "steps": [step]}
+    )
     (found,) = (each for each in result.availability if each.name == name)
     causes = found.gaps[-1].causes if found.gaps and found.gaps[-1].end is None else ()
-    limits = [each for each in causes if each.reason in _LIMITS]
-    others = [each.text for each in causes if each.reason not in (*_LIMITS, *STARTING)]
+    limits = [each for each in causes if each.reason in _LIMIT_REASONS]
+    others = [each.text for each in causes if each.reason not in (*_LIMIT_REASONS, *STARTUP_REASONS)]
     has_claims = isinstance(workload, StatefulSet) and any(
         "PersistentVolumeClaim" in each.text for each in causes
     )
     more = max(0, found.placed - before)
-    fit = f"{several(more, 'more replica')} of {name} fit{'s' if more == 1 else ''}"
+    fit = f"{pluralize(more, 'more replica')} of {name} fit{'s' if more == 1 else ''}"
     is_known = bool(limits) and not has_claims
-    what = ", ".join(dict.fromkeys(word for each in limits for word in _exhausted(each.text)))
+    what = ", ".join(dict.fromkeys(word for each in limits for word in _exhausted_resources(each.text)))
     return Answer(
         outcome="unchecked" if not is_known else "holds" if more else "fails",
         summary=f"{fit}." if is_known else f"At least {fit}, but the limit was not found.",
         headings=("workload", "replicas", "more fit", "runs out first"),
-        rows=((name, count(before), count(more), what if is_known else "not known"),),
+        rows=((name, format_number(before), format_number(more), what if is_known else "not known"),),
         reasons=(
             *(each.text for each in limits or causes if each.text not in others),
             *others,
@@ -59,22 +67,22 @@ def headroom(origin: Origin, run: Run, name: str, scheduler: Mapping[str, Any]) 
     )
 
 
-def _exhausted(message: str) -> list[str]:
+def _exhausted_resources(message: str) -> list[str]:
     if "exceeded quota" in message:
         return ["quota"]
-    return insufficient(message) or ["nodes that it may use"]
+    return parse_insufficient_resources(message) or ["nodes that it may use"]
 
 
-def _upper_bound(origin: Origin, workload: Deployment) -> int:
+def _max_extra_replicas(origin: SourceCluster, workload: Deployment) -> int:
     """Returns how many more replicas fit in the nodes' free resources. Other scheduling constraints may allow fewer."""
     used: dict[str, Amounts] = defaultdict(dict)
-    for pod in origin.all(Pod):
+    for pod in origin.objects_of_kind(Pod):
         if not is_pod_terminal(pod):
             add_amounts(used[pod.spec.node_name], {**pod_requests(pod), "pods": NANO})
     wanted = {**pod_requests(Pod(spec=workload.spec.template.spec)), "pods": NANO}
     total = 0
-    for node in origin.all(Node):
-        room, taken = amounts(node.status.allocatable), used[node.metadata.name]
+    for node in origin.objects_of_kind(Node):
+        room, taken = to_amounts(node.status.allocatable), used[node.metadata.name]
         total += max(
             0,
             min(
@@ -83,7 +91,7 @@ def _upper_bound(origin: Origin, workload: Deployment) -> int:
                 if amount
             ),
         )
-    return min(total, _MOST)
+    return min(total, _MAX_EXTRA_REPLICAS)
 
 
 def _without_preemption(given: Mapping[str, Any]) -> dict[str, Any]:

@@ -8,9 +8,9 @@ from kube.api.resources import Resource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ForbiddenError, is_not_found
 from kube.client.typed import TypedClient
-from kube.simulation.scenario.inputs.origin import define
+from kube.simulation.scenario.inputs.origin import register_crd_resources
 
-_NECESSARY: Final = (
+_REQUIRED_RESOURCES: Final = (
     "nodes",
     "pods",
     "deployments",
@@ -20,17 +20,17 @@ _NECESSARY: Final = (
     "poddisruptionbudgets",
 )
 """Resources that must be listable. Without any one of them, the results would be too optimistic or wrong."""
-_OTHERS: Final = (
+_OPTIONAL_RESOURCES: Final = (
     *("namespaces", "replicationcontrollers", "controllerrevisions", "jobs", "cronjobs", "services"),
     *("horizontalpodautoscalers", "priorityclasses", "runtimeclasses", "resourcequotas", "limitranges"),
     *("persistentvolumes", "persistentvolumeclaims", "storageclasses", "csinodes", "csidrivers"),
     *("csistoragecapacities", "deviceclasses", "resourceslices", "resourceclaims", "resourceclaimtemplates"),
     "customresourcedefinitions",
 )
-_PAGE: Final = 500
+_PAGE_SIZE: Final = 500
 
 
-async def dump(client: TypedClient) -> tuple[bytes, list[str]]:
+async def dump_cluster(client: TypedClient) -> tuple[bytes, list[str]]:
     """Returns the cluster's objects as a JSON List, and the resources that the user is forbidden to list.
     Raises ApiError.
 
@@ -39,30 +39,30 @@ async def dump(client: TypedClient) -> tuple[bytes, list[str]]:
     objects: list[Any] = []
     denied: list[str] = []
 
-    async def add(resource: Resource) -> None:
+    async def dump_resource(resource: Resource) -> None:
         try:
-            objects.extend(await _list(client, resource))
+            objects.extend(await _list_all_pages(client, resource))
         except ApiError as error:
-            if resource.plural in _NECESSARY or not (
+            if resource.plural in _REQUIRED_RESOURCES or not (
                 isinstance(error, ForbiddenError) or is_not_found(error)
             ):
                 raise
             if not is_not_found(error):  # older clusters don't serve some of these resources
                 denied.append(resource.group_resource)
 
-    for name in (*_NECESSARY, *_OTHERS):
-        await add(client.resource(name))
+    for name in (*_REQUIRED_RESOURCES, *_OPTIONAL_RESOURCES):
+        await dump_resource(client.resource(name))
     owners = {(each.api_version, each.kind) for obj in objects for each in obj.metadata.owner_references}
-    for resource in define(client.resources, objects):
+    for resource in register_crd_resources(client.resources, objects):
         if (resource.api_version, resource.kind) in owners:
-            await add(resource)
+            await dump_resource(resource)
     return serializer.encode({"apiVersion": "v1", "kind": "List", "items": objects}), denied
 
 
-async def _list(client: TypedClient, resource: Resource) -> list[Any]:
-    page = await client.list(resource, limit=_PAGE)
+async def _list_all_pages(client: TypedClient, resource: Resource) -> list[Any]:
+    page = await client.list(resource, limit=_PAGE_SIZE)
     items = list(page.items)
     while page.continue_:
-        page = await client.list(resource, limit=_PAGE, continue_=page.continue_)
+        page = await client.list(resource, limit=_PAGE_SIZE, continue_=page.continue_)
         items += page.items
     return items

@@ -7,25 +7,25 @@ from typing import Final, NamedTuple
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.accessor import controller_of
-from kube.simulation.questions.answer import Answer, Run
-from kube.simulation.scenario.inputs.omissions import note
-from kube.simulation.scenario.inputs.values import Ready
-from kube.simulation.scenario.measuring.availability import has_replicas
-from kube.simulation.scenario.names import listed, reference
-from kube.simulation.scenario.reporting.words import several
+from kube.simulation.questions.answer import Answer, ScenarioRunner
+from kube.simulation.scenario.inputs.omissions import format_note
+from kube.simulation.scenario.inputs.values import ReadyThreshold
+from kube.simulation.scenario.measuring.availability import is_long_running_workload
+from kube.simulation.scenario.names import format_name_list, object_reference
+from kube.simulation.scenario.reporting.words import pluralize
 from kube.simulation.scenario.result import Result
 
 _BLOCKED: Final = "blocked drain of"
 _FAILURE_AT: Final = 30
-_RECOVERY: Final = 900
+_RECOVERY_SECONDS: Final = 900
 """Seconds allowed for detecting a lost node, for the default five-minute toleration to expire, and for
 replacement pods to start.
 """
-_EVICTION: Final = 10
+_EVICTION_SECONDS_PER_NODE: Final = 10
 """Seconds that the node controller takes per node when evicting pods (--node-eviction-rate)."""
 
 
-class _Effect(NamedTuple):
+class _WorkloadImpact(NamedTuple):
     """The effect of a zone loss or node drain on one workload."""
 
     workload: str
@@ -37,20 +37,27 @@ class _Effect(NamedTuple):
     cause: str
 
 
-def survival(nodes: Sequence[Node], pods: Sequence[Pod], run: Run, needed: Ready) -> Answer:
+def check_survival(
+    nodes: Sequence[Node], pods: Sequence[Pod], run: ScenarioRunner, needed: ReadyThreshold
+) -> Answer:
     """A workload survives if it keeps at least the ``needed`` ready replicas at all times."""
     drains = run("drain-each-node", {"steps": [{"at": 0, "drain": "*", "each": "uncordon"}]})
-    judged, unchecked = _judged(drains, pods, needed)
+    judged, unchecked = _select_checkable_workloads(drains, pods, needed)
     zones = Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)
     if zoneless := zones.pop("", 0):
         unchecked.append(f"{zoneless:,} of the nodes belong to no zone: they lack the label {ZONE_LABEL}.")
     if drains.steps[0].end is None:
-        unchecked.append(f"The time ran out after {several(len(drains.steps) - 2, 'node')} had been drained.")
-    effects: list[_Effect] = []
+        unchecked.append(
+            f"The time ran out after {pluralize(len(drains.steps) - 2, 'node')} had been drained."
+        )
+    effects: list[_WorkloadImpact] = []
     for zone, size in sorted(zones.items()):
-        fields = {"duration": _RECOVERY + _EVICTION * size, "failures": [{"zone": zone, "at": _FAILURE_AT}]}
-        effects += _of_zone(zone, run(f"lose-zone-{zone}", fields), needed)
-    effects = [each for each in (*effects, *_of_drains(drains, needed)) if each.workload in judged]
+        fields = {
+            "duration": _RECOVERY_SECONDS + _EVICTION_SECONDS_PER_NODE * size,
+            "failures": [{"zone": zone, "at": _FAILURE_AT}],
+        }
+        effects += _zone_loss_impacts(zone, run(f"lose-zone-{zone}", fields), needed)
+    effects = [each for each in (*effects, *_drain_impacts(drains, needed)) if each.workload in judged]
     reduced = [
         f"{each.workload} ({each.action} {each.place})"
         for each in effects
@@ -58,32 +65,38 @@ def survival(nodes: Sequence[Node], pods: Sequence[Pod], run: Run, needed: Ready
     ]
     harms = [each for each in effects if not each.survives]
     harms += (
-        _Effect(step.blocker or "-", _BLOCKED, step.node, "-", False, False, step.obstacle)
+        _WorkloadImpact(step.blocker or "-", _BLOCKED, step.node, "-", False, False, step.obstacle)
         for step in drains.steps[1:]
         if not step.completed
     )
-    grouped: dict[tuple[str, str], list[_Effect]] = defaultdict(list)
+    grouped: dict[tuple[str, str], list[_WorkloadImpact]] = defaultdict(list)
     for harm in sorted(harms, key=lambda each: (each.is_replaced, each.workload)):
         grouped[harm.workload, harm.action].append(harm)
     return Answer(
         outcome="fails" if harms else "unchecked" if unchecked else "holds",
-        summary=_summary(harms, len(judged), len(zones), len(drains.steps) - 1, is_complete=not unchecked),
+        summary=_format_summary(
+            harms, len(judged), len(zones), len(drains.steps) - 1, is_complete=not unchecked
+        ),
         headings=("workload", "fails at", "fewest ready", "replaced"),
-        rows=tuple(map(_row, grouped.values())),
+        rows=tuple(map(_format_table_row, grouped.values())),
         reasons=(
             *(f"Not checked: {each}" for each in unchecked),
-            *note("These survive, but their lost replicas are not replaced", reduced),
+            *format_note("These survive, but their lost replicas are not replaced", reduced),
             *(f"{each.workload}, {each.action} {each.place}: {each.cause}" for each, *_ in grouped.values()),
         ),
         notes=drains.notes,
     )
 
 
-def _judged(result: Result, pods: Sequence[Pod], needed: Ready) -> tuple[set[str], list[str]]:
+def _select_checkable_workloads(
+    result: Result, pods: Sequence[Pod], needed: ReadyThreshold
+) -> tuple[set[str], list[str]]:
     """Returns the workloads that can be checked, and notes on why the rest can't. DaemonSets are skipped,
     because their pods are tied to their nodes.
     """
-    operated = [reference(pod) for pod in pods if has_replicas(pod) and controller_of(pod.metadata)]
+    operated = [
+        object_reference(pod) for pod in pods if is_long_running_workload(pod) and controller_of(pod.metadata)
+    ]
     workloads = [each for each in result.availability if each.kind != "DaemonSet" and each.desired]
     broken = [
         each.name
@@ -91,43 +104,51 @@ def _judged(result: Result, pods: Sequence[Pod], needed: Ready) -> tuple[set[str
         if not needed.is_met(each.initial, min(1, each.initial / each.desired))
     ]
     unchecked = [
-        *note("No operator runs that would replace these pods", operated),
-        *note("These workloads have too few ready replicas even now", broken),
+        *format_note("No operator runs that would replace these pods", operated),
+        *format_note("These workloads have too few ready replicas even now", broken),
         *([] if workloads else ["The cluster has no workloads."]),
     ]
     return {each.name for each in workloads} - {*operated, *broken}, unchecked
 
 
-def _of_zone(zone: str, result: Result, needed: Ready) -> Iterator[_Effect]:
+def _zone_loss_impacts(zone: str, result: Result, needed: ReadyThreshold) -> Iterator[_WorkloadImpact]:
     for each in result.availability:
         if each.gaps:
-            cause = " ".join(cause.text for cause in min(each.gaps, key=lambda gap: gap.lowest).causes)
+            cause = " ".join(
+                cause.text for cause in min(each.gaps, key=lambda gap: gap.lowest_ready_ratio).causes
+            )
             survives, fewest = needed.is_met(each.fewest, each.lowest), f"{each.fewest}/{each.desired}"
-            yield _Effect(
+            yield _WorkloadImpact(
                 each.name, "loss of zone", zone, fewest, survives, each.ready >= each.initial, cause
             )
 
 
-def _of_drains(result: Result, needed: Ready) -> Iterator[_Effect]:
+def _drain_impacts(result: Result, needed: ReadyThreshold) -> Iterator[_WorkloadImpact]:
     for step in result.steps:
         for each in step.impacts:
             survives, fewest = (
                 needed.is_met(each.fewest, each.fewest / each.desired),
                 f"{each.fewest}/{each.desired}",
             )
-            yield _Effect(each.name, "drain of", step.node, fewest, survives, each.recovered, each.cause)
+            yield _WorkloadImpact(
+                each.name, "drain of", step.node, fewest, survives, each.recovered, each.cause
+            )
 
 
-def _row(harms: Sequence[_Effect]) -> tuple[str, ...]:
-    first, places = harms[0], listed([each.place for each in harms])
+def _format_table_row(harms: Sequence[_WorkloadImpact]) -> tuple[str, ...]:
+    first, places = harms[0], format_name_list([each.place for each in harms])
     return first.workload, f"{first.action} {places}", first.fewest, "yes" if first.is_replaced else "no"
 
 
-def _summary(harms: Sequence[_Effect], workloads: int, zones: int, nodes: int, *, is_complete: bool) -> str:
-    tried = f"the loss of {several(zones, 'zone')} and the drain of {several(nodes, 'node')}, one at a time"
+def _format_summary(
+    harms: Sequence[_WorkloadImpact], workloads: int, zones: int, nodes: int, *, is_complete: bool
+) -> str:
+    tried = (
+        f"the loss of {pluralize(zones, 'zone')} and the drain of {pluralize(nodes, 'node')}, one at a time"
+    )
     if not harms:
-        return f"{'Yes' if is_complete else 'Not all could be checked'}: {several(workloads, 'workload')} survived {tried}."
+        return f"{'Yes' if is_complete else 'Not all could be checked'}: {pluralize(workloads, 'workload')} survived {tried}."
     blocked = sum(each.action == _BLOCKED for each in harms)
     harmed = len({each.workload for each in harms if each.action != _BLOCKED})
-    stuck = f" {several(blocked, 'drain')} did not complete." if blocked else ""
-    return f"No: {harmed:,} of {several(workloads, 'workload')} did not survive {tried}.{stuck}"
+    stuck = f" {pluralize(blocked, 'drain')} did not complete." if blocked else ""
+    return f"No: {harmed:,} of {pluralize(workloads, 'workload')} did not survive {tried}.{stuck}"

@@ -6,20 +6,28 @@ from typing import Final, Literal
 from msgspec.structs import replace
 
 from kube.simulation.scenario.inputs.definition import Expectation
-from kube.simulation.scenario.names import listed
-from kube.simulation.scenario.reporting.words import moment, money, percent, several, span
-from kube.simulation.scenario.result import Availability, Check, Result
+from kube.simulation.scenario.names import format_name_list
+from kube.simulation.scenario.reporting.words import (
+    format_duration,
+    format_money,
+    format_percent_floor,
+    format_vague_duration,
+    pluralize,
+)
+from kube.simulation.scenario.result import Availability, ExpectationResult, Result
 
 Outcome = Literal["holds", "fails", "unchecked"]
 EXIT_STATUS: Final[dict[Outcome, int]] = {"holds": 0, "fails": 1, "unchecked": 3}
 
 
-def overall(outcomes: Iterable[Outcome]) -> Outcome:
+def overall_outcome(outcomes: Iterable[Outcome]) -> Outcome:
     found = set(outcomes)
     return "fails" if "fails" in found else "unchecked" if "unchecked" in found else "holds"
 
 
-def checks(expectations: Sequence[Expectation], names: Sequence[str], result: Result) -> Iterator[Check]:
+def check_expectations(
+    expectations: Sequence[Expectation], names: Sequence[str], result: Result
+) -> Iterator[ExpectationResult]:
     """Yields the checks for each expectation. ``names`` gives each expectation's workload under the name used
     in the result.
     """
@@ -29,42 +37,51 @@ def checks(expectations: Sequence[Expectation], names: Sequence[str], result: Re
             for each in result.availability
             if name in ("", each.name, each.workload) and any(each.desired_over_time)
         ]
-        for check in (*_of_replicas(expectation, concerned), *_of_cluster(expectation, result)):
+        for check in (
+            *_check_replica_expectations(expectation, concerned),
+            *_check_cluster_expectations(expectation, result),
+        ):
             if check.outcome == "holds" and result.simulated < result.duration:
                 yield replace(check, outcome="unchecked", detail="the run was interrupted")
             else:
                 yield check
 
 
-def _of_replicas(expectation: Expectation, concerned: Sequence[Availability]) -> Iterator[Check]:
-    def check(
+def _check_replica_expectations(
+    expectation: Expectation, concerned: Sequence[Availability]
+) -> Iterator[ExpectationResult]:
+    def check_limit(
         limit: str,
         holds: Callable[[Availability], bool],
         badness: Callable[[Availability], float],
         text: Callable[[Availability], str],
-    ) -> Check:
+    ) -> ExpectationResult:
         what = f"{expectation.workload or 'every workload'}: {limit}"
         if not concerned:
-            return Check(what=what, outcome="unchecked", detail="no replicas were desired at any time")
+            return ExpectationResult(
+                what=what, outcome="unchecked", detail="no replicas were desired at any time"
+            )
         failing = [each for each in concerned if not holds(each)]
         shown = sorted(failing, key=badness, reverse=True) or [max(concerned, key=badness)]
         details = [text(each) if len(concerned) == 1 else f"{each.name} {text(each)}" for each in shown]
-        return Check(what=what, outcome="fails" if failing else "holds", detail=listed(details))
+        return ExpectationResult(
+            what=what, outcome="fails" if failing else "holds", detail=format_name_list(details)
+        )
 
     if (ready := expectation.min_ready) is not None:
-        yield check(
+        yield check_limit(
             f"minReady {ready}",
             lambda each: ready.is_met(each.fewest, each.lowest),
             lambda each: -each.lowest,
             lambda each: (
-                f"fell to {percent(each.lowest) if ready.endswith('%') else each.fewest}"
+                f"fell to {format_percent_floor(each.lowest) if ready.endswith('%') else each.fewest}"
                 if each.gaps
                 else "had no gap"
             ),
         )
     if (downtime := expectation.max_downtime) is not None:
-        yield check(
-            f"maxDowntime {span(downtime)}",
+        yield check_limit(
+            f"maxDowntime {format_duration(downtime)}",
             # Dropping to zero ready replicas counts as downtime even if a replacement is ready instantly,
             # which can't happen on a real cluster.
             lambda each: (
@@ -72,15 +89,17 @@ def _of_replicas(expectation: Expectation, concerned: Sequence[Availability]) ->
             ),
             lambda each: each.downtime,
             lambda each: (
-                f"was without service for {span(0) if each.lowest else moment(each.downtime)}{' and still is' if _is_down(each) else ''}"
+                f"was without service for {format_duration(0) if each.lowest else format_vague_duration(each.downtime)}{' and still is' if _is_down(each) else ''}"
             ),
         )
     if (recovery := expectation.max_recovery) is not None:
-        yield check(
-            f"maxRecovery {span(recovery)}",
+        yield check_limit(
+            f"maxRecovery {format_duration(recovery)}",
             lambda each: each.recovery <= recovery and each.ready >= each.desired,
             lambda each: each.recovery,
-            lambda each: "did not recover" if each.ready < each.desired else f"took {span(each.recovery)}",
+            lambda each: (
+                "did not recover" if each.ready < each.desired else f"took {format_duration(each.recovery)}"
+            ),
         )
 
 
@@ -88,20 +107,22 @@ def _is_down(each: Availability) -> bool:
     return each.desired > 0 and not each.ready
 
 
-def _of_cluster(expectation: Expectation, result: Result) -> Iterator[Check]:
+def _check_cluster_expectations(expectation: Expectation, result: Result) -> Iterator[ExpectationResult]:
     if (most := expectation.max_cost) is not None:
         what = f"maxCost {most:g}"
         if result.cost is None:
-            yield Check(what=what, outcome="unchecked", detail="no node has a price")
+            yield ExpectationResult(what=what, outcome="unchecked", detail="no node has a price")
         else:
             rest = (
-                f", without the {several(result.unpriced, 'node')} that no group prices"
+                f", without the {pluralize(result.unpriced, 'node')} that no group prices"
                 if result.unpriced
                 else ""
             )
             outcome: Outcome = "holds" if result.cost <= most else "fails"
-            yield Check(what=what, outcome=outcome, detail=f"the cost is {money(result.cost)}{rest}")
+            yield ExpectationResult(
+                what=what, outcome=outcome, detail=f"the cost is {format_money(result.cost)}{rest}"
+            )
     if expectation.steps_complete:
         failed = [each.what for each in result.steps if not each.completed and not each.node]
-        detail = f"not completed: {listed(failed)}" if failed else "all were completed"
-        yield Check(what="stepsComplete", outcome="fails" if failed else "holds", detail=detail)
+        detail = f"not completed: {format_name_list(failed)}" if failed else "all were completed"
+        yield ExpectationResult(what="stepsComplete", outcome="fails" if failed else "holds", detail=detail)

@@ -6,19 +6,19 @@ from typing import Any, Final
 
 from kube.api.resources import ResourceTable
 
-_LISTED: Final = 5
+_MAX_LISTED_NAMES: Final = 5
 
 
-def reference(obj: Any) -> str:
-    return reference_of(obj.metadata.namespace, obj.kind, obj.metadata.name)
+def object_reference(obj: Any) -> str:
+    return format_reference(obj.metadata.namespace, obj.kind, obj.metadata.name)
 
 
-def reference_of(namespace: str, kind: str, name: str) -> str:
+def format_reference(namespace: str, kind: str, name: str) -> str:
     """Returns ``namespace/kind/name``, omitting the ``default`` namespace."""
     return ("" if namespace in ("", "default") else f"{namespace}/") + f"{kind.lower()}/{name}"
 
 
-def find(
+def find_by_reference(
     text: str, objects: Iterable[Any], table: ResourceTable, what: str, others: Iterable[str] = ()
 ) -> Any:
     """Returns the object that the reference ``text`` names. The kind may be any alias that kubectl accepts,
@@ -27,7 +27,7 @@ def find(
     Raises LookupError if there is no unique match. The message describes the objects as ``what`` and suggests
     the closest name among them and ``others``.
     """
-    known = {reference(obj): obj for obj in objects}
+    known = {object_reference(obj): obj for obj in objects}
     parts = text.split("/")
     if len(parts) > 1 and (rows := table.resolve(parts[-2].lower().partition(".")[0])):
         parts[-2] = rows[0].kind.lower()
@@ -36,22 +36,22 @@ def find(
         return known[exact]
     found = [name for name in known if name.endswith(f"/{wanted}")]
     if len(found) > 1:
-        raise LookupError(f"{text} is ambiguous: write one of {listed(found)}")
+        raise LookupError(f"{text} is ambiguous: write one of {format_name_list(found)}")
     if found:
         return known[found[0]]
-    raise LookupError(f"there is no {what} {text}: {nearest(wanted, [*known, *others])}")
+    raise LookupError(f"there is no {what} {text}: {suggest_name(wanted, [*known, *others])}")
 
 
-def nearest(text: str, names: Sequence[str]) -> str:
+def suggest_name(text: str, names: Sequence[str]) -> str:
     """Returns a "did you mean" hint for an unknown name. Compares only as many trailing path segments as
     ``text`` has.
     """
     tails = {"/".join(name.split("/")[-1 - text.count("/") :]): name for name in reversed(names)}
     if near := get_close_matches(text, tails, 1):
         return f"did you mean {tails[near[0]]}?"
-    return f"the choices are {listed(names)}" if names else "the scenario has none"
+    return f"the choices are {format_name_list(names)}" if names else "the scenario has none"
 
 
-def listed(names: Sequence[str]) -> str:
-    more = f" and {len(names) - _LISTED:,} more" if len(names) > _LISTED else ""
-    return ", ".join(names[:_LISTED]) + more
+def format_name_list(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _MAX_LISTED_NAMES:,} more" if len(names) > _MAX_LISTED_NAMES else ""
+    return ", ".join(names[:_MAX_LISTED_NAMES]) + more

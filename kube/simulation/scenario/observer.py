@@ -10,22 +10,22 @@ from typing import Any, Final
 from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import Event, Node, Pod
 from kube.apimachinery.errors import ApiError
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.client.cache.informer import SharedInformer
 from kube.client.cache.list_watch import Selection
 from kube.client.cache.lister import Lister
-from kube.simulation.scenario.measuring.availability import CONTROLLERS, Replicas
-from kube.simulation.scenario.measuring.collector import BLINK, obstacle, stage
+from kube.simulation.scenario.measuring.availability import CONTROLLERS, ReplicaStats
+from kube.simulation.scenario.measuring.collector import MIN_UNREADY_SECONDS, container_start_error, pod_stage
 from kube.simulation.scenario.measuring.measurements import Measurements
 from kube.why.answer import why
-from kube.why.workloads import workload
+from kube.why.workloads import explain_workload
 
-_EXAMINED: Final = 3
+_MAX_DIAGNOSED_PODS: Final = 3
 """The maximum number of a workload's pods to diagnose at a time, one per distinct pod state."""
 
 
-class Observer:
+class ClusterObserver:
     def __init__(
         self, cluster: Cluster, measured: Measurements, now: Callable[[], float], tasks: TaskOwner
     ) -> None:
@@ -42,26 +42,28 @@ class Observer:
         """
         measured = self._measured
         measured.collector.has_begun = False
-        await self._follow(Node, measured.node, on_node)
+        await self._start_informer(Node, measured.on_node_change, on_node)
         for kind in CONTROLLERS:
-            await self._follow(kind, measured.tracker.controller)
-        await self._follow(Event, measured.event)
-        pods: Lister[Pod] = await self._follow(Pod, measured.pod)
+            await self._start_informer(kind, measured.tracker.on_controller_change)
+        await self._start_informer(Event, measured.on_event_change)
+        pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change)
         measured.collector.has_begun = True
-        measured.tracker.begin(self._cluster.system.clock.now())
+        measured.tracker.record_initial_state(self._cluster.system.clock.now())
         self._tasks.start(self._explain_gaps(), name="causes")
         return pods
 
-    async def _follow(self, kind: type[Any], *takers: Callable[[float, Any, Any], None]) -> Lister[Any]:
+    async def _start_informer(
+        self, kind: type[Any], *takers: Callable[[float, Any, Any], None]
+    ) -> Lister[Any]:
         cluster = self._cluster
         informer: SharedInformer[Any] = SharedInformer(
-            cluster.loopback.admin(),
+            cluster.loopback.admin_transport(),
             Selection(cluster.reader.resource(kind)),
             clock=cluster.system.clock,
-            chance=Chance(0),
+            chance=SeededRandom(0),
         )
 
-        def changed(old: Any, new: Any) -> None:
+        def on_change(old: Any, new: Any) -> None:
             if old is not None or new is not None:
                 now = self._now()
                 for take in takers:
@@ -69,7 +71,7 @@ class Observer:
                 if self._measured.tracker.unexplained:
                     self._has_gaps.set()
 
-        informer.listen(changed)
+        informer.listen(on_change)
         self._tasks.start(informer.run(), name=kind.__name__)
         await informer.wait_synced()
         return informer.lister
@@ -79,16 +81,16 @@ class Observer:
         unexplained = self._measured.tracker.unexplained
         while True:
             await self._has_gaps.wait()
-            await asyncio.sleep(BLINK)
+            await asyncio.sleep(MIN_UNREADY_SECONDS)
             self._has_gaps.clear()
             for replicas in list(unexplained):
-                if replicas.gap is None or self._now() - replicas.gap.begin >= BLINK / 2:
+                if replicas.gap is None or self._now() - replicas.gap.begin >= MIN_UNREADY_SECONDS / 2:
                     del unexplained[replicas]
-                    await self.explain(replicas)
+                    await self.explain_gap(replicas)
             if unexplained:
                 self._has_gaps.set()
 
-    async def explain(self, replicas: Replicas) -> None:
+    async def explain_gap(self, replicas: ReplicaStats) -> None:
         """Adds the current causes to the workload's open gap, if any."""
         gap, client, now = replicas.gap, self._cluster.reader, self._cluster.system.clock.now()
         if gap is None:
@@ -98,15 +100,17 @@ class Observer:
         # Include terminating pods, because a StatefulSet does not create a replacement until the old pod is
         # deleted.
         pods = list(replicas.unready.values()) if replicas.kind != "Deployment" and is_incomplete else staying
-        for pod in list({(stage(pod), obstacle(pod)): pod for pod in pods}.values())[:_EXAMINED]:
+        for pod in list({(pod_stage(pod), container_start_error(pod)): pod for pod in pods}.values())[
+            :_MAX_DIAGNOSED_PODS
+        ]:
             with suppress(ApiError):  # the pod has just been deleted
                 name = f"pod/{pod.metadata.name}"
                 answer = await why(client, name, namespace=replicas.namespace, now=now, decide=False)
-                gap.explain(answer.pod.findings if answer.pod else ())
+                gap.add_causes(answer.pod.findings if answer.pod else ())
         if is_incomplete and replicas.kind != "Pod":
             with suppress(ApiError):
                 name = replicas.name.rpartition("/")[2]
-                found, _ = await workload(
+                found, _ = await explain_workload(
                     client, client.resource(replicas.kind), name, replicas.namespace, now
                 )
-                gap.explain(found.findings)
+                gap.add_causes(found.findings)

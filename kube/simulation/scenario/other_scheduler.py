@@ -10,7 +10,7 @@ _NAME: Final = "waits-for-a-scheduler"
 _NAMESPACE: Final = "kube-system"
 
 
-async def until_scheduling(cluster: Cluster) -> None:
+async def wait_for_scheduler(cluster: Cluster) -> None:
     """Creates a probe pod and returns once any scheduler has bound it."""
     spec = PodSpec(
         containers=(Container(name="pause", image="pause"),), tolerations=(Toleration(operator="Exists"),)

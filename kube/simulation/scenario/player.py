@@ -9,7 +9,7 @@ from typing import Any, Final, cast
 from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
-from kube.actors.cluster.config import node_config
+from kube.actors.cluster.config import default_node_config
 from kube.actors.node.failures import NodeFailures
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Node, Pod
@@ -17,25 +17,25 @@ from kube.api.types.scheduling_v1 import PriorityClass
 from kube.apimachinery import config_files
 from kube.apimachinery.errors import AlreadyExistsError, ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
-from kube.client.kinds import row_of_object
-from kube.cri.simulated.distributions import drawn
+from kube.client.kinds import resource_for_kind
+from kube.cri.simulated.distributions import sample_value
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
-from kube.simulation.scenario.inputs.arrivals import arrivals
+from kube.simulation.scenario.inputs.arrivals import generate_arrivals
 from kube.simulation.scenario.inputs.definition import Workload
 from kube.simulation.scenario.inputs.files import LoadedScenario
-from kube.simulation.scenario.inputs.manifests import copies, priority_class
-from kube.simulation.scenario.inputs.shared_load import container_usage, total_at
+from kube.simulation.scenario.inputs.manifests import copy_objects_for_arrival, priority_class_name
+from kube.simulation.scenario.inputs.shared_load import container_usage, total_usage_at
 from kube.simulation.scenario.measuring.measurements import Measurements
-from kube.simulation.scenario.names import reference
-from kube.simulation.scenario.steps import FIELD_MANAGER, Steps
+from kube.simulation.scenario.names import object_reference
+from kube.simulation.scenario.steps import FIELD_MANAGER, StepRunner
 from kube.why.evidence import Finding
 
 _INVALID: Final = (400, 422)
 
 
-class _Failures(NodeFailures):
+class _ReportingNodeFailures(NodeFailures):
     """Injects node failures and reports a power loss immediately, because clients of the node's pods would
     notice it immediately.
     """
@@ -55,14 +55,14 @@ class _Failures(NodeFailures):
             self._report(name, None)
 
 
-class Player:
+class ScenarioPlayer:
     """``now`` returns the seconds since the start of the scenario."""
 
     def __init__(
         self,
         cluster: Cluster,
         loaded: LoadedScenario,
-        chance: Chance,
+        chance: SeededRandom,
         measured: Measurements,
         now: Callable[[], float],
     ) -> None:
@@ -74,8 +74,10 @@ class Player:
         self._chance = chance
         self._now = now
         self._tasks = TaskOwner("scenario")
-        self._failures = _Failures(cluster, lambda name, loss: self._tracker.machine(now(), name, loss))
-        self._begun: float | None = None
+        self._failures = _ReportingNodeFailures(
+            cluster, lambda name, loss: self._tracker.set_node_loss(now(), name, loss)
+        )
+        self._start_time: float | None = None
 
     async def prepare(self) -> None:
         """Creates the PriorityClasses and CRDs that the workloads need, and validates the other objects with
@@ -84,87 +86,95 @@ class Player:
         loaded, client = self._loaded, self._cluster.client
         tasks = [task for each in loaded.tasks.values() for task in each]
         for priority in sorted({task.priority for task in tasks if task.priority is not None}):
-            metadata = ObjectMeta(name=priority_class(priority))
+            metadata = ObjectMeta(name=priority_class_name(priority))
             with suppress(AlreadyExistsError):  # it may already exist in the cluster dump
                 await self._client.create(PriorityClass(metadata=metadata, value=priority))
         workloads = list(enumerate(loaded.scenario.workloads))
         for index, workload in workloads:
             for crd in filter(_is_crd, loaded.objects[workload.name]):
-                with self._blaming(("workloads", index, "manifest"), workload.manifest):
+                with self._translate_validation_errors(("workloads", index, "manifest"), workload.manifest):
                     await client.create(crd)
         for index, workload in workloads:
             for obj in filterfalse(_is_crd, loaded.objects[workload.name]):
-                with self._blaming(("workloads", index, "manifest"), workload.manifest):
+                with self._translate_validation_errors(("workloads", index, "manifest"), workload.manifest):
                     await client.create(obj, dry_run=True)
         # Skip steps that modify an object the scenario creates later, since they can't be validated yet.
-        known = {reference(obj) for objects in loaded.objects.values() for obj in objects}
+        known = {object_reference(obj) for objects in loaded.objects.values() for obj in objects}
         for index, pairs in sorted(
             loaded.applied.items(), key=lambda item: loaded.scenario.steps[item[0]].at
         ):
             for tree, obj in pairs:
-                if reference(obj) not in known and client.resources.by_api_version(obj.api_version, obj.kind):
-                    with self._blaming(("steps", index, "apply"), loaded.scenario.steps[index].apply):
+                if object_reference(obj) not in known and client.resources.by_api_version(
+                    obj.api_version, obj.kind
+                ):
+                    with self._translate_validation_errors(
+                        ("steps", index, "apply"), loaded.scenario.steps[index].apply
+                    ):
                         await client.apply(tree, field_manager=FIELD_MANAGER, force=True, dry_run=True)
-                known.add(reference(obj))
+                known.add(object_reference(obj))
 
     @contextmanager
-    def _blaming(self, place: config_files.Path, manifest: object) -> Iterator[None]:
+    def _translate_validation_errors(self, place: config_files.Path, manifest: object) -> Iterator[None]:
         """Converts validation errors to ConfigFileError. Other API errors are ignored, because they may be
         due to objects that don't exist yet.
         """
         try:
             yield
         except LookupError as error:  # the object's CRD is not established, or a later step applies it
-            raise self._loaded.mistake(place, str(error)) from None
+            raise self._loaded.field_error(place, str(error)) from None
         except ApiError as error:
             if error.code in _INVALID:
                 inner = (
-                    config_files.path(error.causes[0].field)
+                    config_files.parse_path(error.causes[0].field)
                     if isinstance(manifest, dict) and error.causes
                     else ()
                 )
-                raise self._loaded.mistake((*place, *inner), error.message) from None
+                raise self._loaded.field_error((*place, *inner), error.message) from None
 
-    def start(self, steps: Steps) -> None:
+    def start(self, steps: StepRunner) -> None:
         """Starts the scenario clock, the workloads, the failures and the steps."""
         scenario = self._loaded.scenario
-        self._begun = asyncio.get_running_loop().time()
+        self._start_time = asyncio.get_running_loop().time()
         for workload in scenario.workloads:
-            self._tasks.start(self._play(workload), name=workload.name)
+            self._tasks.start(self._run_workload(workload), name=workload.name)
         for node in self._cluster.nodes.values():
-            self._failures.follow(node, self._loaded.failures_of(node.config), self._chance)
+            self._failures.schedule(node, self._loaded.resolve_node_failures(node.config), self._chance)
         if scenario.steps:
-            self._tasks.start(self._take(steps), name="steps")
+            self._tasks.start(self._run_steps(steps), name="steps")
         if self._loaded.loads:
-            self._cluster.node_parts(node_config(0)).declared.of = self._usage
+            self._cluster.node_parts(default_node_config(0)).declared.of = self._get_container_usage
 
-    def node(self, now: float, old: Node | None, new: Node | None) -> None:
+    def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
         """Applies the remaining failures to a node that the autoscaler has added, including failures already
         in progress.
         """
-        if old is None and new is not None and self._begun is not None:
+        if old is None and new is not None and self._start_time is not None:
             node = self._cluster.nodes.get(new.metadata.name)
-            plans = [later for each in self._loaded.scenario.failures if (later := _remaining(each, now))]
+            plans = [
+                later for each in self._loaded.scenario.failures if (later := _remaining_failure(each, now))
+            ]
             if node is not None:
-                self._failures.follow(node, plans, self._chance)
+                self._failures.schedule(node, plans, self._chance)
 
-    def _usage(self, pod: Pod, _: Node, container: str) -> dict[str, float]:
-        name, ready = self._tracker.ready_peers(pod)
+    def _get_container_usage(self, pod: Pod, _: Node, container: str) -> dict[str, float]:
+        name, ready = self._tracker.get_workload_readiness(pod)
         series = self._loaded.loads.get(name)
         if series is None:
             return {}
         return {
-            "cpu": container_usage(pod, container, total_at(series, self._now()) / ready) if ready else 0.0
+            "cpu": container_usage(pod, container, total_usage_at(series, self._now()) / ready)
+            if ready
+            else 0.0
         }
 
-    async def _take(self, steps: Steps) -> None:
+    async def _run_steps(self, steps: StepRunner) -> None:
         """Executes the steps in time order, with ties in file order. Drains run in the background and don't
         delay later steps.
         """
         for index, step in sorted(enumerate(self._loaded.scenario.steps), key=lambda item: item[1].at):
-            await self._until(step.at)
+            await self._sleep_until(step.at)
             if step.action == "drain":
-                self._tasks.start(steps.run(index, step), name=step.what)
+                self._tasks.start(steps.run(index, step), name=step.description)
             else:
                 await steps.run(index, step)
 
@@ -175,34 +185,42 @@ class Player:
         if self._tasks.failure is not None:
             raise self._tasks.failure
 
-    async def _until(self, at: float) -> None:
-        assert self._begun is not None
-        delay = self._begun + at - asyncio.get_running_loop().time()
+    async def _sleep_until(self, at: float) -> None:
+        assert self._start_time is not None
+        delay = self._start_time + at - asyncio.get_running_loop().time()
         if delay > 0:
             await asyncio.sleep(delay)
 
-    async def _play(self, workload: Workload) -> None:
+    async def _run_workload(self, workload: Workload) -> None:
         loaded, chance = self._loaded, self._chance.fork(f"workload {workload.name}")
         objects, number = tuple(filterfalse(_is_crd, loaded.objects[workload.name])), 0
         tasks = loaded.tasks.get(workload.name, ())
-        for task in arrivals(workload.arrivals, tasks, loaded.scenario.duration, chance):
-            await self._until(task.at)
+        for task in generate_arrivals(workload.arrivals, tasks, loaded.scenario.duration, chance):
+            await self._sleep_until(task.at)
             for _ in range(task.count):
                 number += 1
-                made = objects if workload.arrivals is None else copies(objects, number, task, loaded.table)
-                await self._create(workload, made, chance)
+                made = (
+                    objects
+                    if workload.arrivals is None
+                    else copy_objects_for_arrival(objects, number, task, loaded.table)
+                )
+                await self._create_objects(workload, made, chance)
 
-    async def _create(self, workload: Workload, objects: tuple[Any, ...], chance: Chance) -> None:
+    async def _create_objects(
+        self, workload: Workload, objects: tuple[Any, ...], chance: SeededRandom
+    ) -> None:
         created = []
         for obj in objects:
             try:
                 created.append(await self._client.create(obj))
             except ApiError as error:
-                self._records[workload.name].refuse(error.message)
+                self._records[workload.name].record_rejection(error.message)
         if workload.lifetime is not None and created:
-            asyncio.get_running_loop().call_later(drawn(workload.lifetime, chance), self._delete, created)
+            asyncio.get_running_loop().call_later(
+                sample_value(workload.lifetime, chance), self._start_deletion, created
+            )
 
-    def _delete(self, objects: list[Any]) -> None:
+    def _start_deletion(self, objects: list[Any]) -> None:
         if not self._tasks.closed:
             self._tasks.start(self._delete_all(objects), name="deletion")
 
@@ -211,7 +229,7 @@ class Player:
             metadata = obj.metadata
             try:
                 await self._client.delete(
-                    row_of_object(self._client.resources, obj.api_version, obj.kind),
+                    resource_for_kind(self._client.resources, obj.api_version, obj.kind),
                     metadata.name,
                     namespace=metadata.namespace,
                     propagation_policy="Background",
@@ -226,7 +244,7 @@ def _is_crd(obj: Any) -> bool:
     return isinstance(obj, CustomResourceDefinition)
 
 
-def _remaining(plan: NodeFailure, now: float) -> NodeFailure | None:
+def _remaining_failure(plan: NodeFailure, now: float) -> NodeFailure | None:
     """Returns the failure with its times made relative to ``now``, or None if it has already finished."""
     if plan.every is not None or not isinstance(plan.at, float):
         return plan

@@ -11,17 +11,17 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import POD_SCHEDULED, is_pod_active
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
-from kube.simulation.scenario.measuring.availability import STARTING, GapRecord, Replicas
+from kube.simulation.scenario.measuring.availability import STARTUP_REASONS, GapRecord, ReplicaStats
 from kube.simulation.scenario.measuring.collector import (
     WORKLOAD_LABEL,
     NodeRecord,
-    Stage,
+    PodStage,
     WorkloadRecord,
-    is_refusal,
-    obstacle,
+    container_start_error,
+    is_unschedulable,
 )
 from kube.simulation.scenario.measuring.measurements import Measurements
-from kube.simulation.scenario.measuring.periods import Level, Spread, begun
+from kube.simulation.scenario.measuring.periods import DurationHistogram, PeriodGauge, count_started_periods
 
 MAX_ROWS: Final = 90
 """If there are more nodes than this, adjacent nodes share a row in the heat map."""
@@ -31,11 +31,11 @@ OTHER: Final = "(other)"
 """The workload name used for pods that belong to no scenario workload."""
 
 
-class _Data(Struct, frozen=True, kw_only=True, rename="camel"):
+class _CamelCaseStruct(Struct, frozen=True, kw_only=True, rename="camel"):
     """Base class for results, which are encoded as JSON with camelCase field names."""
 
 
-class Waits(_Data, frozen=True, kw_only=True):
+class WaitTimes(_CamelCaseStruct, frozen=True, kw_only=True):
     """Scheduling wait times in seconds. Pods that are still pending contribute their wait so far."""
 
     median: float
@@ -43,7 +43,7 @@ class Waits(_Data, frozen=True, kw_only=True):
     longest: float
 
     @classmethod
-    def of(cls, spread: Spread) -> "Waits":
+    def from_histogram(cls, spread: DurationHistogram) -> "WaitTimes":
         return cls(
             median=round(spread.quantile(0.5), 3),
             p95=round(spread.quantile(0.95), 3),
@@ -51,7 +51,7 @@ class Waits(_Data, frozen=True, kw_only=True):
         )
 
 
-class WorkloadResult(_Data, frozen=True, kw_only=True):
+class WorkloadResult(_CamelCaseStruct, frozen=True, kw_only=True):
     name: str
     created: int
     waiting: int
@@ -61,7 +61,7 @@ class WorkloadResult(_Data, frozen=True, kw_only=True):
     restarts: int
     disruptions: Mapping[str, int]
     """Counts of disrupted pods, keyed by the reason in their DisruptionTarget condition."""
-    waits: Waits
+    waits: WaitTimes
     reason: str
     """The scheduler's most common message for the unscheduled pods."""
     refused: int
@@ -82,7 +82,7 @@ class WorkloadResult(_Data, frozen=True, kw_only=True):
     """The number of pods still unready at the end of the run."""
 
 
-class NodeRow(_Data, frozen=True, kw_only=True):
+class NodeRow(_CamelCaseStruct, frozen=True, kw_only=True):
     """A heat map row, for one node or a group of adjacent nodes."""
 
     names: tuple[str, ...]
@@ -94,20 +94,20 @@ class NodeRow(_Data, frozen=True, kw_only=True):
     """For each period, the fraction of the row's nodes that exist."""
 
 
-class Outage(_Data, frozen=True, kw_only=True):
+class Outage(_CamelCaseStruct, frozen=True, kw_only=True):
     begin: float
     end: float
     what: str
 
 
-class Cause(_Data, frozen=True):
+class Cause(_CamelCaseStruct, frozen=True):
     """A cause of an availability gap, as reported by ``kube why``."""
 
     reason: str
     text: str
 
 
-class Gap(_Data, frozen=True, kw_only=True):
+class AvailabilityGap(_CamelCaseStruct, frozen=True, kw_only=True):
     """An interval during which a workload has fewer ready replicas than desired."""
 
     begin: float
@@ -120,11 +120,11 @@ class Gap(_Data, frozen=True, kw_only=True):
     causes: tuple[Cause, ...]
 
     @property
-    def lowest(self) -> float:
+    def lowest_ready_ratio(self) -> float:
         return self.ready / self.desired
 
 
-class Availability(_Data, frozen=True, kw_only=True):
+class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     """The availability of a Deployment, StatefulSet, DaemonSet or similar workload. New replicas that start
     normally don't count as a gap.
     """
@@ -150,13 +150,13 @@ class Availability(_Data, frozen=True, kw_only=True):
     recovery: float
     """The duration of the longest gap, in seconds."""
     gap_count: int
-    gaps: tuple[Gap, ...]
+    gaps: tuple[AvailabilityGap, ...]
     """The 20 worst gaps, in time order."""
     ready_over_time: tuple[float, ...]
     desired_over_time: tuple[float, ...]
 
     @classmethod
-    def of(cls, replicas: Replicas, now: float) -> "Availability":
+    def from_stats(cls, replicas: ReplicaStats, now: float) -> "Availability":
         replicas.finish(now)
         return cls(
             name=replicas.name,
@@ -173,29 +173,29 @@ class Availability(_Data, frozen=True, kw_only=True):
             recovery=round(replicas.recovery, 3),
             gap_count=replicas.gap_count,
             gaps=tuple(
-                Gap(
+                AvailabilityGap(
                     begin=round(gap.begin, 3),
                     end=None if gap.end is None else round(gap.end, 3),
                     ready=gap.ready,
                     desired=gap.desired,
                     downtime=round(gap.downtime, 3),
-                    causes=causes(gap),
+                    causes=gap_causes(gap),
                 )
                 for gap in replicas.gaps
             ),
-            ready_over_time=_short(replicas.ready_level.means(now)),
-            desired_over_time=_short(replicas.desired_level.means(now)),
+            ready_over_time=_round_values(replicas.ready_level.period_means(now)),
+            desired_over_time=_round_values(replicas.desired_level.period_means(now)),
         )
 
 
-def causes(gap: GapRecord) -> tuple[Cause, ...]:
+def gap_causes(gap: GapRecord) -> tuple[Cause, ...]:
     """Returns the gap's causes. Normal pod startup is listed only if no other cause is known."""
     found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in gap.causes.items()]
-    usual = STARTING if gap.end is not None else {"MissingPods"}
+    usual = STARTUP_REASONS if gap.end is not None else {"MissingPods"}
     return tuple(each for each in found if each.reason not in usual) or tuple(found)
 
 
-class Impact(_Data, frozen=True, kw_only=True):
+class DrainImpact(_CamelCaseStruct, frozen=True, kw_only=True):
     """The effect of draining one node on a workload."""
 
     name: str
@@ -206,7 +206,7 @@ class Impact(_Data, frozen=True, kw_only=True):
     cause: str
 
 
-class StepResult(_Data, frozen=True, kw_only=True):
+class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
     what: str
     begin: float
     end: float | None = None
@@ -216,11 +216,11 @@ class StepResult(_Data, frozen=True, kw_only=True):
     blocker: str = ""
     """The workload whose pod could not be evicted."""
     node: str = ""
-    impacts: tuple[Impact, ...] = ()
+    impacts: tuple[DrainImpact, ...] = ()
     """``node`` and ``impacts`` are set only in the per-node entries of a node-by-node drain."""
 
 
-class Check(_Data, frozen=True, kw_only=True):
+class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """The outcome of an expectation."""
 
     what: str
@@ -228,7 +228,7 @@ class Check(_Data, frozen=True, kw_only=True):
     detail: str
 
 
-class Result(_Data, frozen=True, kw_only=True):
+class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     """The result of a scenario run. Each time series has one value per period of ``period`` seconds."""
 
     name: str
@@ -247,7 +247,7 @@ class Result(_Data, frozen=True, kw_only=True):
     """The seconds actually simulated. This is less than ``duration`` if the run was interrupted."""
     period: float
     workloads: tuple[WorkloadResult, ...]
-    waits: Waits
+    waits: WaitTimes
     """Scheduling wait times across all pods."""
     pods: Mapping[str, tuple[float, ...]]
     """The number of pods in each lifecycle stage over time."""
@@ -265,7 +265,7 @@ class Result(_Data, frozen=True, kw_only=True):
     outages: tuple[Outage, ...]
     availability: tuple[Availability, ...] = ()
     steps: tuple[StepResult, ...] = ()
-    expectations: tuple[Check, ...] = ()
+    expectations: tuple[ExpectationResult, ...] = ()
     warnings: tuple[str, ...] = ()
     """Warning Events about objects not covered by ``availability``, such as a Job that can't create its pods."""
     node_counts: Mapping[str, tuple[float, ...]] = {}
@@ -279,7 +279,7 @@ class Result(_Data, frozen=True, kw_only=True):
     """Notes on what the simulation does not model for this scenario."""
 
 
-def conclude(
+def build_result(
     measured: Measurements,
     now: float,
     pods: Iterable[Pod],
@@ -296,60 +296,64 @@ def conclude(
     unready: Counter[str] = Counter()
     for pod in pods:
         name = pod.metadata.labels.get(WORKLOAD_LABEL, "")
-        unready[name] += collector.end_unready(now, pod)
+        unready[name] += collector.end_unready_interval(now, pod)
         if pod.metadata.uid in collector.waiting:
             still[name] += 1
             scheduled = find_condition(pod.status.conditions, POD_SCHEDULED)
-            if scheduled is not None and is_refusal(scheduled):
+            if scheduled is not None and is_unschedulable(scheduled):
                 reasons[name, scheduled.message] += 1
-            collector.end_wait(now, pod)
-        elif why := obstacle(pod):
+            collector.end_scheduling_wait(now, pod)
+        elif why := container_start_error(pod):
             stuck[name] += 1
             obstacles[name][why] += 1
-    every = Spread()
+    every = DurationHistogram()
     for record in collector.workloads.values():
-        every.include(record.waits)
-    periods = range(begun(now, collector.length))
+        every.merge(record.waits)
+    periods = range(count_started_periods(now, collector.length))
     return Result(
         simulated=now,
         period=collector.length,
         workloads=tuple(
             replace(
-                _workload(name, record, still[name], reasons),
+                _build_workload_result(name, record, still[name], reasons),
                 stuck=stuck[name],
                 still_unready=unready[name],
                 obstacle=max(obstacles[name], key=obstacles[name].__getitem__, default=""),
             )
             for name, record in collector.workloads.items()
         ),
-        waits=Waits.of(every),
+        waits=WaitTimes.from_histogram(every),
         pods={
-            each.value: _short(collector.stages[each].means(now)) for each in Stage if each is not Stage.ENDED
+            each.value: _round_values(collector.stages[each].period_means(now))
+            for each in PodStage
+            if each is not PodStage.ENDED
         },
         wait={
-            name or OTHER: _short(_wait(record.waits_then, periods))
+            name or OTHER: _round_values(_rolling_p95_wait(record.waits_then, periods))
             for name, record in collector.workloads.items()
         },
-        decisions=_short(collector.bound.rates(now)),
-        refusals=_short(collector.turned_away.rates(now)),
+        decisions=_round_values(collector.bound.rates(now)),
+        refusals=_round_values(collector.turned_away.rates(now)),
         requested={
-            name: _short(
+            name: _round_values(
                 [
                     share and share / room if room else 0.0
                     for share, room in zip(
-                        level.means(now), collector.allocatable[name].means(now), strict=True
+                        level.period_means(now), collector.allocatable[name].period_means(now), strict=True
                     )
                 ]
             )
-            for name, level in sorted(collector.requested.items(), key=_place)
+            for name, level in sorted(collector.requested.items(), key=_resource_sort_key)
             if level.highest
         },
-        nodes=_rows(collector.nodes, now),
-        availability=tuple(Availability.of(each, now) for each in measured.tracker.workloads.values()),
+        nodes=_build_node_rows(collector.nodes, now),
+        availability=tuple(
+            Availability.from_stats(each, now) for each in measured.tracker.workloads.values()
+        ),
         warnings=tuple(
             f"{name}: {reason}: {message}" for (name, reason), message in measured.warnings.items()
         ),
-        node_counts={name: _short(level.means(now)) for name, level in fleet.groups.items()},
+        node_counts={name: _round_values(level.period_means(now)) for name, level in fleet.groups.items()},
         node_hours=round(fleet.node_hours(now), 4),
         cost=None if (cost := fleet.cost(now)) is None else round(cost, 4),
         unpriced=len(fleet.unpriced),
@@ -357,32 +361,32 @@ def conclude(
     )
 
 
-def _place(resource: tuple[str, Level]) -> tuple[bool, str]:
+def _resource_sort_key(resource: tuple[str, PeriodGauge]) -> tuple[bool, str]:
     """Sorts extended resources last, so that the standard resources get the same colors in compared charts."""
     name, _ = resource
     return "/" in name, name
 
 
-def _wait(waits: Mapping[int, Spread], periods: range) -> Iterator[float]:
+def _rolling_p95_wait(waits: Mapping[int, DurationHistogram], periods: range) -> Iterator[float]:
     """Yields each period's 95th percentile wait over a sliding window, because a single period may have few
     pods. An empty window repeats the previous value.
     """
     last = 0.0
     for period in periods:
-        around = Spread()
+        around = DurationHistogram()
         for near in range(period - WINDOW, period + WINDOW + 1):
             if near in waits:
-                around.include(waits[near])
+                around.merge(waits[near])
         if around.count:
             last = around.quantile(0.95)
         yield last
 
 
-def _short(values: Iterable[float]) -> tuple[float, ...]:
+def _round_values(values: Iterable[float]) -> tuple[float, ...]:
     return tuple(round(value, 4) for value in values)
 
 
-def _workload(
+def _build_workload_result(
     name: str, record: WorkloadRecord, waiting: int, reasons: Counter[tuple[str, str]]
 ) -> WorkloadResult:
     own = [(count, message) for (owner, message), count in reasons.items() if owner == name]
@@ -394,7 +398,7 @@ def _workload(
         failed=record.failed,
         restarts=record.restarts,
         disruptions=dict(record.disruptions),
-        waits=Waits.of(record.waits),
+        waits=WaitTimes.from_histogram(record.waits),
         reason=max(own)[1] if own else "",
         refused=record.refused,
         refusal=record.refusal,
@@ -407,14 +411,14 @@ def _workload(
 _NUMBER: Final = re.compile(r"(\d+)")
 
 
-def _rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
+def _build_node_rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
     """Sorts the nodes by zone and name, and groups them into as many rows as the report can show."""
 
-    def place(name: str) -> tuple[str, list[str | int]]:
+    def node_sort_key(name: str) -> tuple[str, list[str | int]]:
         parts = _NUMBER.split(name)
         return nodes[name].zone, [int(part) if index % 2 else part for index, part in enumerate(parts)]
 
-    names = sorted(nodes, key=place)
+    names = sorted(nodes, key=node_sort_key)
     size = -(-len(names) // MAX_ROWS) or 1
     rows: list[NodeRow] = []
     while names:
@@ -425,13 +429,13 @@ def _rows(nodes: Mapping[str, NodeRecord], now: float) -> tuple[NodeRow, ...]:
             NodeRow(
                 names=tuple(group),
                 zone=zone,
-                fullness=_mean([nodes[name].fullness.means(now) for name in group]),
-                readiness=_mean([nodes[name].readiness.means(now) for name in group]),
-                presence=_mean([nodes[name].presence.means(now) for name in group]),
+                fullness=_column_means([nodes[name].fullness.period_means(now) for name in group]),
+                readiness=_column_means([nodes[name].readiness.period_means(now) for name in group]),
+                presence=_column_means([nodes[name].presence.period_means(now) for name in group]),
             )
         )
     return tuple(rows)
 
 
-def _mean(rows: list[list[float]]) -> tuple[float, ...]:
-    return _short([sum(column) / len(rows) for column in zip(*rows, strict=True)])
+def _column_means(rows: list[list[float]]) -> tuple[float, ...]:
+    return _round_values([sum(column) / len(rows) for column in zip(*rows, strict=True)])

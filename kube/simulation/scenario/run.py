@@ -13,35 +13,39 @@ from kube.actors.cluster.cluster import Cluster
 from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.types.core_v1 import Node
 from kube.base.callbacks import require_sync
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
 from kube.base.version import KUBERNETES_GIT_VERSION, VERSION
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
-from kube.kubelet.simulated.node_groups import group_of
+from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop
-from kube.simulation.scenario.expectations import checks
+from kube.simulation.scenario.expectations import check_expectations
 from kube.simulation.scenario.inputs.definition import Scenario
 from kube.simulation.scenario.inputs.files import LoadedScenario, load
 from kube.simulation.scenario.inputs.manifests import has_pods
-from kube.simulation.scenario.inputs.omissions import calls_a_server, omissions
-from kube.simulation.scenario.measuring.availability import Tracker
-from kube.simulation.scenario.measuring.collector import Collector, Stage
-from kube.simulation.scenario.measuring.fleet import Fleet
+from kube.simulation.scenario.inputs.omissions import calls_external_server, describe_omissions
+from kube.simulation.scenario.measuring.availability import AvailabilityTracker
+from kube.simulation.scenario.measuring.collector import PodStage, StatsCollector
+from kube.simulation.scenario.measuring.fleet import NodeCostTracker
 from kube.simulation.scenario.measuring.measurements import Measurements
-from kube.simulation.scenario.measuring.pod_log import PodLog
-from kube.simulation.scenario.observer import Observer
-from kube.simulation.scenario.player import Player
-from kube.simulation.scenario.result import OTHER, Outage, Result, conclude
-from kube.simulation.scenario.steps import Steps
-from kube.simulation.scenario.virtual_cluster import LEFT_OUT, VirtualCluster, machines
+from kube.simulation.scenario.measuring.pod_log import PodTimeline
+from kube.simulation.scenario.observer import ClusterObserver
+from kube.simulation.scenario.player import ScenarioPlayer
+from kube.simulation.scenario.result import OTHER, Outage, Result, build_result
+from kube.simulation.scenario.steps import StepRunner
+from kube.simulation.scenario.virtual_cluster import (
+    DISABLED_CONTROLLERS,
+    VirtualCluster,
+    virtual_kubelet_configs,
+)
 
 EPOCH: Final = 1_767_225_600.0
 """The wall-clock time at which a virtual-time run starts: 2026-01-01 00:00 UTC."""
-STEPS: Final = 1000
+PROGRESS_REPORTS: Final = 1000
 """The number of progress reports per run."""
-_LOOK: Final = 30
+_STEP_POLL_SECONDS: Final = 30
 """How often, in seconds, a run with ``ends_with_steps`` checks whether its steps have finished."""
 
 
@@ -50,7 +54,7 @@ class Progress(Struct, frozen=True, kw_only=True):
 
     now: float
     end: float
-    pods: dict[Stage, int]
+    pods: dict[PodStage, int]
     nodes: int
     """The number of ready nodes."""
 
@@ -73,15 +77,15 @@ def simulate(
     """
     require_sync("progress", progress)
     loaded = scenario if isinstance(scenario, LoadedScenario) else load(scenario)
-    return in_virtual_time(ScenarioRun(loaded, seed, progress, interruptible=interruptible))
+    return run_in_virtual_time(ScenarioRun(loaded, seed, progress, interruptible=interruptible))
 
 
-def in_virtual_time(run: "ScenarioRun") -> Result:
-    with asyncio.Runner(loop_factory=_loop) as runner:
+def run_in_virtual_time(run: "ScenarioRun") -> Result:
+    with asyncio.Runner(loop_factory=_create_loop) as runner:
         return runner.run(run.main())
 
 
-def _loop() -> VirtualTimeLoop:
+def _create_loop() -> VirtualTimeLoop:
     loop = VirtualTimeLoop()
     loop.max_turns = 10**15  # disable livelock detection; the scenario's duration bounds the run
     return loop
@@ -98,7 +102,7 @@ class ScenarioRun:
         *,
         interruptible: bool = False,
         connect: Connect | None = None,
-        log: PodLog | None = None,
+        log: PodTimeline | None = None,
         ends_with_steps: bool = False,
     ) -> None:
         """With ``interruptible``, cancelling the task ends the scenario early but still returns a result.
@@ -112,21 +116,21 @@ class ScenarioRun:
         self._interruptible = interruptible
         self._connect = connect
         workloads = [name for name, objects in loaded.objects.items() if has_pods(objects)]
-        collector = Collector(loaded.scenario.duration, workloads)
+        collector = StatsCollector(loaded.scenario.duration, workloads)
         tasks = {each.name for each in loaded.scenario.workloads if each.arrivals is not None}
-        fleet = Fleet(collector.length, self._classify)
-        self._measured = Measurements(collector, Tracker(collector.length, tasks), fleet, log)
+        fleet = NodeCostTracker(collector.length, self._node_group_and_price)
+        self._measured = Measurements(collector, AvailabilityTracker(collector.length, tasks), fleet, log)
         self._ends_with_steps = ends_with_steps
-        self._begun = inf
+        self._start_time = inf
 
     @property
     def now(self) -> float:
         """Seconds since the start of the scenario, capped at its duration."""
-        passed = asyncio.get_running_loop().time() - self._begun
+        passed = asyncio.get_running_loop().time() - self._start_time
         return min(max(0.0, passed), float(self.loaded.scenario.duration))
 
-    def _classify(self, node: Node) -> tuple[str, float | None]:
-        group = group_of(self.loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
+    def _node_group_and_price(self, node: Node) -> tuple[str, float | None]:
+        group = find_node_group(self.loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
         return (OTHER, None) if group is None else (group.name, group.price)
 
     async def main(self) -> Result:
@@ -134,17 +138,24 @@ class ScenarioRun:
         is_virtual = isinstance(asyncio.get_running_loop(), VirtualTimeLoop)
         if is_virtual:
             if self.loaded.has_extenders:
-                raise self.loaded.mistake(("scheduler",), "its extenders can be reached only in real time")
-            self.loaded = self.loaded.without(calls_a_server, "Left out, because they call other servers")
+                raise self.loaded.field_error(
+                    ("scheduler",), "its extenders can be reached only in real time"
+                )
+            self.loaded = self.loaded.without_objects(
+                calls_external_server, "Left out, because they call other servers"
+            )
         try:
-            async with self._cluster(is_virtual=is_virtual) as cluster, TaskOwner("measurements") as tasks:
+            async with (
+                self._create_cluster(is_virtual=is_virtual) as cluster,
+                TaskOwner("measurements") as tasks,
+            ):
                 if self._connect is not None:
                     await self._connect(cluster)
-                return await self._play(cluster, tasks, "virtual" if is_virtual else "real")
+                return await self._play_scenario(cluster, tasks, "virtual" if is_virtual else "real")
         except SnapshotError as error:
-            raise self.loaded.mistake(("from",), str(error)) from None
+            raise self.loaded.field_error(("from",), str(error)) from None
 
-    def _cluster(self, *, is_virtual: bool) -> Cluster:
+    def _create_cluster(self, *, is_virtual: bool) -> Cluster:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
@@ -153,7 +164,7 @@ class ScenarioRun:
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
         return (VirtualCluster if is_virtual else Cluster)(
             snapshot=snapshot,
-            nodes=tuple(machines(loaded)) if is_virtual else loaded.machines(),
+            nodes=tuple(virtual_kubelet_configs(loaded)) if is_virtual else loaded.initial_kubelet_configs(),
             node_groups=scenario.nodes,
             simulation=ClusterScript(
                 pods=scenario.pods, images=scenario.images, autoscaler=scenario.autoscaler, seed=self.seed
@@ -161,22 +172,26 @@ class ScenarioRun:
             seed=self.seed,
             clock=LoopClock((origin and origin.time) or EPOCH) if is_virtual else None,
             listen=None if self._connect is None else ("127.0.0.1", 0),
-            controllers=(*controllers, *(LEFT_OUT if is_virtual else ())),
+            controllers=(*controllers, *(DISABLED_CONTROLLERS if is_virtual else ())),
             scheduler=self._connect is None,
             scheduler_config=loaded.scheduler,
         )
 
-    async def _play(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Result:
+    async def _play_scenario(self, cluster: Cluster, tasks: TaskOwner, clock: str) -> Result:
         loaded, scenario, measured = self.loaded, self.loaded.scenario, self._measured
-        player = Player(cluster, loaded, Chance(self.seed).fork("scenario"), measured, lambda: self.now)
+        player = ScenarioPlayer(
+            cluster, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
+        )
         await player.prepare()
-        observer = Observer(cluster, measured, lambda: self.now, tasks)
-        pods = await observer.start(player.node)
-        steps = Steps(cluster, loaded, measured, pods=pods, now=lambda: self.now, explain=observer.explain)
-        self._begun = asyncio.get_running_loop().time()
+        observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
+        pods = await observer.start(player.on_node_change)
+        steps = StepRunner(
+            cluster, loaded, measured, pods=pods, now=lambda: self.now, explain=observer.explain_gap
+        )
+        self._start_time = asyncio.get_running_loop().time()
         player.start(steps)
         try:
-            await self._wait(scenario, steps)
+            await self._wait_until_finished(scenario, steps)
             end = duration = self.now if self._ends_with_steps else float(scenario.duration)
         except asyncio.CancelledError:
             task = asyncio.current_task()
@@ -187,11 +202,11 @@ class ScenarioRun:
         finally:
             await player.aclose()
         for replicas in list(measured.tracker.workloads.values()):
-            await observer.explain(replicas)
+            await observer.explain_gap(replicas)
         if tasks.failure is not None:
             raise tasks.failure
         schedulers = loaded.profiles if self._connect is None else None
-        result = conclude(
+        result = build_result(
             measured,
             max(end, self.now),
             pods.list(),
@@ -204,19 +219,21 @@ class ScenarioRun:
             scheduler="kube-actors" if self._connect is None else "another process",
             clock=clock,
             duration=duration,
-            outages=_outages(scenario, end),
+            outages=_scheduled_outages(scenario, end),
             steps=tuple(steps.results),
-            notes=(*loaded.notes, *omissions(loaded.everything(), schedulers)),
+            notes=(*loaded.notes, *describe_omissions(loaded.all_objects(), schedulers)),
         )
-        return replace(result, expectations=tuple(checks(scenario.expect, loaded.expected, result)))
+        return replace(
+            result, expectations=tuple(check_expectations(scenario.expect, loaded.expected, result))
+        )
 
-    async def _wait(self, scenario: Scenario, steps: Steps) -> None:
+    async def _wait_until_finished(self, scenario: Scenario, steps: StepRunner) -> None:
         """Waits for the scenario to end, and reports progress meanwhile."""
         collector = self._measured.collector
-        parts = ceil(scenario.duration / _LOOK) if self._ends_with_steps else STEPS
+        parts = ceil(scenario.duration / _STEP_POLL_SECONDS) if self._ends_with_steps else PROGRESS_REPORTS
         for part in range(1, parts + 1):
             await asyncio.sleep(
-                self._begun + scenario.duration * part / parts - asyncio.get_running_loop().time()
+                self._start_time + scenario.duration * part / parts - asyncio.get_running_loop().time()
             )
             if self._ends_with_steps and not steps.unfinished:
                 return
@@ -239,7 +256,7 @@ _EFFECTS: Final[dict[FailureKind, str]] = {
 }
 
 
-def _outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
+def _scheduled_outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
     """Returns the failures to mark in charts: those that happen once and hit all their nodes at the same time."""
     return tuple(
         [

@@ -19,22 +19,22 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
 from kube.simulation.scenario.inputs.definition import Step
 from kube.simulation.scenario.inputs.files import LoadedScenario
-from kube.simulation.scenario.measuring.availability import Losses, Replicas
+from kube.simulation.scenario.measuring.availability import Losses, ReplicaStats
 from kube.simulation.scenario.measuring.measurements import Measurements
-from kube.simulation.scenario.names import listed, reference
-from kube.simulation.scenario.result import Impact, StepResult, causes
+from kube.simulation.scenario.names import format_name_list, object_reference
+from kube.simulation.scenario.result import DrainImpact, StepResult, gap_causes
 
 FIELD_MANAGER: Final = "kube-simulate"
-_RETRY: Final = 5.0
+_EVICTION_RETRY_SECONDS: Final = 5.0
 """Seconds between retries of a rejected eviction, as in ``kubectl drain``."""
 _POLL: Final = 1.0
 _TIMEOUT: Final = 600.0
 """The default per-node timeout of a node-by-node drain, in seconds."""
-_REPLACING: Final = ("Job", "ReplicaSet", "ReplicationController", "StatefulSet")
+_REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "StatefulSet")
 """The controller kinds that replace an evicted pod."""
 
 
-class Steps:
+class StepRunner:
     """Executes steps. ``results`` has an entry for each started step, and one per node for steps that set ``each``."""
 
     def __init__(
@@ -45,7 +45,7 @@ class Steps:
         *,
         pods: Lister[Pod],
         now: Callable[[], float],
-        explain: Callable[[Replicas], Awaitable[None]],
+        explain: Callable[[ReplicaStats], Awaitable[None]],
     ) -> None:
         self.results: list[StepResult] = []
         self.unfinished = len(loaded.scenario.steps)
@@ -59,23 +59,23 @@ class Steps:
 
     async def run(self, index: int, step: Step) -> None:
         """Executes one step. If the cluster rejects it, the step is marked incomplete and the scenario continues."""
-        entry = self._begin(step.what)
+        entry = self._add_result(step.description)
         try:
-            completed = await self._act(index, step, entry)
+            completed = await self._execute_step(index, step, entry)
         except (ApiError, LookupError) as error:
             completed = False
-            self._update(entry, obstacle=error.message if isinstance(error, ApiError) else str(error))
-        self._update(entry, end=self._now(), completed=completed)
+            self._update_result(entry, obstacle=error.message if isinstance(error, ApiError) else str(error))
+        self._update_result(entry, end=self._now(), completed=completed)
         self.unfinished -= 1
 
-    def _begin(self, what: str, node: str = "") -> int:
+    def _add_result(self, what: str, node: str = "") -> int:
         self.results.append(StepResult(begin=round(self._now(), 3), what=what, node=node))
         return len(self.results) - 1
 
-    def _update(self, entry: int, **changes: object) -> None:
+    def _update_result(self, entry: int, **changes: object) -> None:
         self.results[entry] = replace(self.results[entry], **changes)
 
-    async def _act(self, index: int, step: Step, entry: int) -> bool:
+    async def _execute_step(self, index: int, step: Step, entry: int) -> bool:
         client = self._cluster.client
         if step.apply is not None:
             await client.apply(
@@ -96,15 +96,15 @@ class Steps:
             if not nodes:
                 raise LookupError("no such node exists at that time")
             if step.each:
-                return await self._take_turns(nodes, step)
+                return await self._drain_one_by_one(nodes, step)
             names = [node.metadata.name for node in nodes]
             if step.drain is not None:
                 return await self._drain(names, entry, self._now() + (step.timeout or inf))
             for name in names:
-                await self._remove(name)
+                await self._remove_node(name)
         return True
 
-    async def _remove(self, name: str) -> None:
+    async def _remove_node(self, name: str) -> None:
         """Removes a node as a cloud provider would. Its pods remain in the API until PodGC deletes them."""
         with suppress(KeyError):  # the node is already powered off
             await self._cluster.kill_node(name)
@@ -117,7 +117,7 @@ class Steps:
         with suppress(NotFoundError):  # the autoscaler may have removed the node
             await self._client.patch(Node, name, {"spec": {"unschedulable": unschedulable}})
 
-    async def _pods_on(self, node: str) -> Sequence[Pod]:
+    async def _list_pods_on_node(self, node: str) -> Sequence[Pod]:
         return (await self._client.list(Pod, field_selector=f"spec.nodeName={node}")).items
 
     async def _drain(self, nodes: Sequence[str], entry: int, deadline: float) -> bool:
@@ -126,27 +126,32 @@ class Steps:
         """
         for name in nodes:
             await self._cordon(name)
-        staying = leaving = [pod for name in nodes for pod in await self._pods_on(name) if _is_drained(pod)]
+        staying = leaving = [
+            pod for name in nodes for pod in await self._list_pods_on_node(name) if _is_evicted_by_drain(pod)
+        ]
         while staying := [pod for pod in staying if not await self._evict(pod, entry)]:
-            if self._now() + _RETRY > deadline:
+            if self._now() + _EVICTION_RETRY_SECONDS > deadline:
                 return False
-            await asyncio.sleep(_RETRY)
+            await asyncio.sleep(_EVICTION_RETRY_SECONDS)
         waited_for = self.results[entry].obstacle
-        while leaving := [pod for pod in leaving if self._exists(pod)]:
-            self._update(entry, obstacle=f"These pods do not terminate: {listed([*map(reference, leaving)])}")
+        while leaving := [pod for pod in leaving if self._pod_exists(pod)]:
+            self._update_result(
+                entry,
+                obstacle=f"These pods do not terminate: {format_name_list([*map(object_reference, leaving)])}",
+            )
             if self._now() >= deadline:
                 return False
             await asyncio.sleep(_POLL)
-        self._update(entry, obstacle=waited_for)
+        self._update_result(entry, obstacle=waited_for)
         return True
 
-    def _exists(self, pod: Pod) -> bool:
+    def _pod_exists(self, pod: Pod) -> bool:
         found = self._pods.get(pod.metadata.namespace, pod.metadata.name)
         return found is not None and found.metadata.uid == pod.metadata.uid
 
     async def _evict(self, pod: Pod, entry: int) -> bool:
         """Evicts the pod. Returns False if the eviction was rejected."""
-        if not self._exists(pod):
+        if not self._pod_exists(pod):
             return True
         name, namespace = pod.metadata.name, pod.metadata.namespace
         eviction = Eviction(metadata=ObjectMeta(name=name, namespace=namespace))
@@ -155,16 +160,20 @@ class Steps:
         except NotFoundError:
             pass
         except ApiError as error:
-            why = error.causes[0].message if error.causes else f"{error.message} {await self._budgets(pod)}"
-            self._update(
+            why = (
+                error.causes[0].message
+                if error.causes
+                else f"{error.message} {await self._describe_pdbs(pod)}"
+            )
+            self._update_result(
                 entry,
-                obstacle=f"{reference(pod)} can't be evicted: {why}".strip(),
-                blocker=self._measured.tracker.ready_peers(pod)[0],
+                obstacle=f"{object_reference(pod)} can't be evicted: {why}".strip(),
+                blocker=self._measured.tracker.get_workload_readiness(pod)[0],
             )
             return False
         return True
 
-    async def _budgets(self, pod: Pod) -> str:
+    async def _describe_pdbs(self, pod: Pod) -> str:
         """Returns a sentence naming the pod's PodDisruptionBudgets, because the API server's error omits them
         if there are several.
         """
@@ -173,89 +182,95 @@ class Steps:
         names = [
             each.metadata.name for each in budgets if from_stored_selector(each.spec.selector).matches(labels)
         ]
-        return f"Its PodDisruptionBudgets are {listed(names)}." if names else ""
+        return f"Its PodDisruptionBudgets are {format_name_list(names)}." if names else ""
 
     # Node-by-node drains
 
-    async def _take_turns(self, nodes: Sequence[Node], step: Step) -> bool:
+    async def _drain_one_by_one(self, nodes: Sequence[Node], step: Step) -> bool:
         """Drains the nodes one at a time. Returns False if a drain fails with ``each: uncordon``. With
         ``each: remove``, a node that can't be removed is not a failure.
         """
         removes, completed = step.each == "remove", True
-        for node in sorted(nodes, key=self._worth) if removes else nodes:
+        for node in sorted(nodes, key=self._removal_sort_key) if removes else nodes:
             name = node.metadata.name
-            entry = self._begin(f"{'remove' if removes else 'drain'} {name}", name)
-            is_done = await self._turn(node, entry, step.timeout or _TIMEOUT, removes=removes)
-            self._update(entry, end=self._now(), completed=is_done)
+            entry = self._add_result(f"{'remove' if removes else 'drain'} {name}", name)
+            is_done = await self._drain_single_node(node, entry, step.timeout or _TIMEOUT, removes=removes)
+            self._update_result(entry, end=self._now(), completed=is_done)
             completed &= is_done or removes
         return completed
 
-    def _worth(self, node: Node) -> tuple[int, float]:
+    def _removal_sort_key(self, node: Node) -> tuple[int, float]:
         """Sorts nodes so that the smallest is removed first, with ties broken by lowest utilization."""
         record = self._measured.collector.nodes[node.metadata.name]
         return record.allocatable.get("cpu", 0), record.fullness.value
 
-    async def _turn(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
+    async def _drain_single_node(self, node: Node, entry: int, timeout: float, *, removes: bool) -> bool:  # noqa: ASYNC109  # the timeout comes from the scenario
         """Drains a node and waits for its pods to be replaced. Then removes or uncordons the node."""
         name, windows = node.metadata.name, self._measured.tracker.windows
-        if removes and (bound := [reference(pod) for pod in await self._pods_on(name) if _is_bound(pod)]):
-            self._update(entry, obstacle=f"No controller would replace {listed(bound)}")
+        if removes and (
+            bound := [
+                object_reference(pod) for pod in await self._list_pods_on_node(name) if _is_irreplaceable(pod)
+            ]
+        ):
+            self._update_result(entry, obstacle=f"No controller would replace {format_name_list(bound)}")
             return False
         losses = windows[entry] = {}
         waiting, deadline = len(self._measured.collector.waiting), self._now() + timeout
         is_drained = await self._drain([name], entry, deadline)
-        is_recovered = await self._recover(losses, waiting, deadline)
-        impacts = [await self._impact(replicas, losses) for replicas in list(losses)]
-        self._update(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))
+        is_recovered = await self._wait_for_recovery(losses, waiting, deadline)
+        impacts = [await self._measure_impact(replicas, losses) for replicas in list(losses)]
+        self._update_result(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))
         if removes and is_drained and is_recovered:
-            await self._remove(name)
+            await self._remove_node(name)
         else:
             # Missing replicas also explain why a PodDisruptionBudget blocked further evictions.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
-                self._update(entry, obstacle=next(short, "Other nodes have no room for its pods"))
+                self._update_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))
             await self._cordon(name, unschedulable=node.spec.unschedulable)
-            await self._recover(losses, waiting, self._now() + timeout)
+            await self._wait_for_recovery(losses, waiting, self._now() + timeout)
         del windows[entry]
         return is_drained and (is_recovered or not removes)
 
-    async def _recover(self, losses: Losses, waiting: int, deadline: float) -> bool:
+    async def _wait_for_recovery(self, losses: Losses, waiting: int, deadline: float) -> bool:
         """Waits until the lost replicas are ready again and no more pods are pending than before."""
         while True:
             # Don't wait for pods without a controller, because they are never recreated.
-            is_short = any(not _is_back(each, losses) for each in losses if each.kind != "Pod")
+            is_short = any(not _has_recovered(each, losses) for each in losses if each.kind != "Pod")
             if not is_short and len(self._measured.collector.waiting) <= waiting:
-                return all(_is_back(each, losses) for each in losses)
+                return all(_has_recovered(each, losses) for each in losses)
             if self._now() >= deadline:
                 return False
             await asyncio.sleep(_POLL)
 
-    async def _impact(self, replicas: Replicas, losses: Losses) -> Impact:
+    async def _measure_impact(self, replicas: ReplicaStats, losses: Losses) -> DrainImpact:
         await self._explain(replicas)
         loss = losses[replicas]
-        return Impact(
+        return DrainImpact(
             name=replicas.name,
             desired=replicas.desired,
             fewest=loss.fewest,
-            recovered=_is_back(replicas, losses),
-            cause=" ".join(each.text for each in causes(loss.gap)),
+            recovered=_has_recovered(replicas, losses),
+            cause=" ".join(each.text for each in gap_causes(loss.gap)),
         )
 
 
-def _is_back(replicas: Replicas, losses: Losses) -> bool:
+def _has_recovered(replicas: ReplicaStats, losses: Losses) -> bool:
     return replicas.ready >= min(losses[replicas].before, replicas.desired)
 
 
-def _is_drained(pod: Pod) -> bool:
+def _is_evicted_by_drain(pod: Pod) -> bool:
     owner = controller_of(pod.metadata)
     return not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet")
 
 
-def _is_bound(pod: Pod) -> bool:
+def _is_irreplaceable(pod: Pod) -> bool:
     """Returns whether the pod would be lost for good if its node were removed. This includes static control
     plane pods.
     """
     owner = controller_of(pod.metadata)
     if is_mirror_pod(pod):
         return pod.metadata.labels.get("tier") == "control-plane"
-    return not is_pod_terminal(pod) and (owner is None or owner.kind not in (*_REPLACING, "DaemonSet"))
+    return not is_pod_terminal(pod) and (
+        owner is None or owner.kind not in (*_REPLACING_CONTROLLERS, "DaemonSet")
+    )

@@ -9,7 +9,7 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.authentication_v1 import UserInfo
-from kube.client.event_broadcaster import UnwantedError
+from kube.client.event_broadcaster import EventsDisabledError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.kubelet.config import KubeletConfig, SteadyNodeConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
@@ -26,7 +26,7 @@ _WORKLOAD_GROUPS: Final = frozenset(
 
 _FOREVER: Final = 10**9
 
-LEFT_OUT: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
+DISABLED_CONTROLLERS: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
 """Controllers disabled in virtual time. Nothing connects to Services, and these controllers would scan all of
 a Service's pods whenever one starts or stops.
 """
@@ -38,10 +38,10 @@ class VirtualCluster(Cluster):
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
-        return _Quiet(super().component_transport(component, user), component)
+        return _EventFilteringTransport(super().component_transport(component, user), component)
 
 
-class _Quiet:
+class _EventFilteringTransport:
     """A ``kube.client.interface.Transport`` wrapper that drops unneeded Events and disables watch timeouts."""
 
     def __init__(self, inner: Transport, component: str) -> None:
@@ -51,7 +51,7 @@ class _Quiet:
     async def call(self, request: Request) -> Any:
         if request.resource.plural == "events":
             if not self._has_events:
-                raise UnwantedError
+                raise EventsDisabledError
             if request.verb == "create" and request.body.type != "Warning":
                 return request.body
         return await self._inner.call(request)
@@ -64,16 +64,16 @@ class _Quiet:
         await self._inner.aclose()
 
 
-def machines(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
+def virtual_kubelet_configs(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
     """Yields the scenario's kubelet configurations. Nodes that never fail skip heartbeats, unless some object
     could observe that.
 
     Objects from a cluster dump are not checked, because they already allowed heartbeats in the original
     cluster.
     """
-    is_observed = any(map(_may_notice_heartbeats, loaded.created()))
-    for node in loaded.machines():
-        if is_observed or any(failure.node for failure in loaded.failures_of(node)):
+    is_observed = any(map(_may_notice_heartbeats, loaded.created_objects()))
+    for node in loaded.initial_kubelet_configs():
+        if is_observed or any(failure.node for failure in loaded.resolve_node_failures(node)):
             yield node
         else:
             yield SteadyNodeConfig(**asdict(node))

@@ -54,24 +54,24 @@ class ChangeLog:
         self._tail_offset = 0
 
     def __len__(self) -> int:
-        return self.end - (self._offsets[0] if self._offsets else self._tail_offset)
+        return self.end_position - (self._offsets[0] if self._offsets else self._tail_offset)
 
     def __iter__(self) -> Iterator[KeyValue]:
         return chain(chain.from_iterable(self._parts), self.tail)
 
     @property
-    def end(self) -> int:
+    def end_position(self) -> int:
         """The position that the next change will have."""
         return self._tail_offset + len(self.tail)
 
-    def position(self, revision: int) -> int:
+    def position_of_revision(self, revision: int) -> int:
         """Returns the position of the first change at or after ``revision``."""
         which = bisect_left(self._parts, revision, key=_last_revision)
         if which < len(self._parts):
             return self._offsets[which] + bisect_left(self._parts[which], revision, key=_mod_revision)
         return self._tail_offset + bisect_left(self.tail, revision, key=_mod_revision)
 
-    def between(self, first: int, last: int) -> Iterator[KeyValue]:
+    def iter_range(self, first: int, last: int) -> Iterator[KeyValue]:
         """Yields the changes at positions [first, last). They must not be dropped during the iteration."""
         while first < last:
             if first >= self._tail_offset:

@@ -14,12 +14,12 @@ from msgspec.structs import force_setattr
 from kube.base.cache import LruCache
 from kube.store.kv import KeyValue
 
-_LEAST: Final = 200
+_MIN_VALUE_BYTES: Final = 200
 """Values smaller than this many bytes are not worth compressing."""
 _FORMAT: Final = -zlib.MAX_WBITS
 _DICTIONARY_BYTES: Final = 32_000
 """Approximately the size of Deflate's window; a larger dictionary would not be used."""
-_LEARN_EVERY: Final = 256
+_MIN_VALUES_PER_DICTIONARY: Final = 256
 """The minimum number of values compressed with one dictionary. Each dictionary stays in memory for as long as
 a value uses it.
 """
@@ -27,7 +27,7 @@ _MAX_KINDS: Final = 200
 _SIZE_BYTES: Final = 4
 
 
-class Compressed(Struct, frozen=True, gc=False, eq=False):
+class CompressedValue(Struct, frozen=True, gc=False, eq=False):
     """A compressed value. Its length, hash and equality are those of the uncompressed value.
 
     ``data`` starts with the uncompressed length.
@@ -43,13 +43,13 @@ class Compressed(Struct, frozen=True, gc=False, eq=False):
         return int.from_bytes(self.data[:_SIZE_BYTES])
 
     def __eq__(self, other: object) -> bool:
-        return self.expand() == (other.expand() if isinstance(other, Compressed) else other)
+        return self.expand() == (other.expand() if isinstance(other, CompressedValue) else other)
 
     def __hash__(self) -> int:
         return hash(self.expand())
 
 
-class _Kind:
+class _PrefixCompressor:
     """Compresses the values under one key prefix with a shared dictionary.
 
     A value that compresses poorly is appended to the next dictionary, displacing the oldest content.
@@ -57,21 +57,21 @@ class _Kind:
 
     def __init__(self, value: bytes) -> None:
         self._dictionary = b""
-        self._learn(value)
+        self._extend_dictionary(value)
 
-    def _learn(self, value: bytes) -> None:
+    def _extend_dictionary(self, value: bytes) -> None:
         self._dictionary = (self._dictionary + value)[-_DICTIONARY_BYTES:]
         self._deflate = zlib.compressobj(3, zlib.DEFLATED, _FORMAT, 5, zlib.Z_FIXED, self._dictionary)
         self._compressed = 0
 
-    def compress(self, value: bytes) -> Compressed | None:
+    def compress(self, value: bytes) -> CompressedValue | None:
         """Returns None if compression would not at least halve the value's size."""
         deflate = self._deflate.copy()
         data = b"".join((len(value).to_bytes(_SIZE_BYTES), deflate.compress(value), deflate.flush()))
         self._compressed += 1
-        compressed = Compressed(data, self._dictionary) if len(data) < len(value) // 2 else None
-        if len(data) > len(value) // 4 and self._compressed >= _LEARN_EVERY:
-            self._learn(value)
+        compressed = CompressedValue(data, self._dictionary) if len(data) < len(value) // 2 else None
+        if len(data) > len(value) // 4 and self._compressed >= _MIN_VALUES_PER_DICTIONARY:
+            self._extend_dictionary(value)
         return compressed
 
 
@@ -79,17 +79,17 @@ class Compressor:
     """Compresses the values of one keyspace."""
 
     def __init__(self) -> None:
-        self._kinds: LruCache[bytes, _Kind] = LruCache(_MAX_KINDS)
+        self._kinds: LruCache[bytes, _PrefixCompressor] = LruCache(_MAX_KINDS)
 
     def compress(self, kv: KeyValue) -> bool:
         """Compresses the value in place, for everyone who shares ``kv``. Returns whether compression was attempted."""
         value = kv.content
-        if type(value) is not bytes or len(value) < _LEAST:
+        if type(value) is not bytes or len(value) < _MIN_VALUE_BYTES:
             return False
         name = b"/".join(kv.key.split(b"/", 3)[:3])  # such as /registry/pods
         kind = self._kinds.get(name)
         if kind is None:
-            kind = self._kinds[name] = _Kind(value)
+            kind = self._kinds[name] = _PrefixCompressor(value)
         compressed = kind.compress(value)
         if compressed is not None:
             force_setattr(kv, "content", compressed)

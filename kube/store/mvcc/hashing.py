@@ -22,7 +22,7 @@ _MASK = (1 << 64) - 1
 _header = Struct("<qqqqQ").pack
 
 
-def _hash(kv: KeyValue) -> int:
+def _hash_version(kv: KeyValue) -> int:
     """Returns a 64-bit hash of one version. The CRC is mixed nonlinearly, because in a sum of plain CRCs,
     swapped or similarly changed versions could cancel out.
     """
@@ -43,9 +43,9 @@ class KeySpaceHash:
         """A ``revision`` of 0 means the current revision. Raises CompactedError or FutureRevisionError."""
         self._kv = kv
         self.revision = revision if revision > 0 else kv.revision
-        self._begin()
+        self._reset()
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
         kv = self._kv
         if self.revision > kv.revision:
             raise FutureRevisionError(self.revision, kv.revision)
@@ -68,14 +68,14 @@ class KeySpaceHash:
         ``revision`` has been compacted in the meantime.
         """
         if self._kv.compact_revision != self._compact_revision:
-            self._begin()
-        work = self._add_bases(work)
-        if work <= 0 or not self._add_changes(work):
+            self._reset()
+        work = self._hash_base_versions(work)
+        if work <= 0 or not self._hash_changes(work):
             return None
         total = self._sum
         return HashKV((total ^ total >> 32) & 0xFFFFFFFF, self.revision, self._compact_revision)
 
-    def _add_bases(self, work: int) -> int:
+    def _hash_base_versions(self, work: int) -> int:
         """Hashes the values at the compact revision. Returns the unused ``work`` budget."""
         kv, keys, floor = self._kv, self._keys, self._compact_revision
         live, total = kv.live, self._sum
@@ -85,20 +85,20 @@ class KeySpaceHash:
             if base is None or base.mod_revision > floor:
                 base = kv.get_at(key, floor)
             if base is not None:
-                total += _hash(base)
+                total += _hash_version(base)
                 work -= len(base.content)
             work -= _VERSION_WORK
         self._sum = total & _MASK
         return work
 
-    def _add_changes(self, work: int) -> bool:
+    def _hash_changes(self, work: int) -> bool:
         """Hashes the changes after the compact revision. Returns whether all of them are done."""
         changes, total = self._kv.changes, self._sum
-        first = changes.position(self._compact_revision + 1) + self._changes
-        end = changes.position(self.revision + 1)
+        first = changes.position_of_revision(self._compact_revision + 1) + self._changes
+        end = changes.position_of_revision(self.revision + 1)
         added = 0
-        for change in changes.between(first, end):
-            total += _hash(change)
+        for change in changes.iter_range(first, end):
+            total += _hash_version(change)
             added += 1
             work -= len(change.content) + _VERSION_WORK
             if work <= 0:

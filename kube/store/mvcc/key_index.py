@@ -15,7 +15,9 @@ _CHUNK = 512
 
 
 class KeyIndex:
-    """A sorted index of the keys in ``present``. The caller must report added and removed keys with ``touch``."""
+    """A sorted index of the keys in ``present``. The caller must report added and removed keys with
+    ``mark_dirty``.
+    """
 
     def __init__(self, present: Mapping[bytes, object]) -> None:
         self._present = present
@@ -24,10 +26,12 @@ class KeyIndex:
         """For each chunk, a lower bound on its keys that is greater than every key in the previous chunk."""
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
-        """Whether the next query must rebuild the whole index. While this is true, ``touch`` does nothing."""
+        """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does
+        nothing.
+        """
         self._size = 0
 
-    def touch(self, key: bytes) -> None:
+    def mark_dirty(self, key: bytes) -> None:
         """Records that ``key`` was added to or removed from ``present``."""
         if self.stale:
             return
@@ -37,9 +41,9 @@ class KeyIndex:
             self.stale = True
             dirty.clear()
 
-    def between(self, key: bytes, range_end: bytes) -> list[bytes]:
+    def keys_in_range(self, key: bytes, range_end: bytes) -> list[bytes]:
         """Returns the sorted keys in [key, range_end). ``range_end`` must not be empty."""
-        first, last = self._span(key, range_end)
+        first, last = self._locate_range(key, range_end)
         if first == last:
             return []
         chunks = self._chunks
@@ -51,9 +55,9 @@ class KeyIndex:
             keys.extend(chunks[last[0]][: last[1]])
         return keys
 
-    def first_between(self, key: bytes, range_end: bytes, limit: int) -> list[bytes]:
+    def first_keys_in_range(self, key: bytes, range_end: bytes, limit: int) -> list[bytes]:
         """Returns the first ``limit`` keys in [key, range_end), without reading the rest."""
-        (chunk, at), last = self._span(key, range_end)
+        (chunk, at), last = self._locate_range(key, range_end)
         keys: list[bytes] = []
         while len(keys) < limit and (chunk, at) < last:
             stop = last[1] if chunk == last[0] else len(self._chunks[chunk])
@@ -61,30 +65,30 @@ class KeyIndex:
             chunk, at = chunk + 1, 0
         return keys
 
-    def count_between(self, key: bytes, range_end: bytes) -> int:
-        (chunk, at), (last_chunk, last_at) = self._span(key, range_end)
+    def count_in_range(self, key: bytes, range_end: bytes) -> int:
+        (chunk, at), (last_chunk, last_at) = self._locate_range(key, range_end)
         if chunk == last_chunk:
             return max(0, last_at - at)
         return sum(map(len, self._chunks[chunk:last_chunk])) - at + last_at
 
     # ---- positions
 
-    def _span(self, key: bytes, range_end: bytes) -> tuple[tuple[int, int], tuple[int, int]]:
+    def _locate_range(self, key: bytes, range_end: bytes) -> tuple[tuple[int, int], tuple[int, int]]:
         if self._dirty or self.stale:
-            self._settle()
+            self._merge_dirty_keys()
         first = self._locate(key)
         last = (len(self._chunks), 0) if range_end == ALL_KEYS_END else self._locate(range_end)
         return first, max(first, last)
 
     def _locate(self, key: bytes) -> tuple[int, int]:
         """Returns the (chunk, offset) position of the first key that is greater than or equal to ``key``."""
-        chunk = self._chunk_of(key)
+        chunk = self._find_chunk(key)
         if not self._chunks:
             return (0, 0)
         at = bisect_left(self._chunks[chunk], key)
         return (chunk, at) if at < len(self._chunks[chunk]) else (chunk + 1, 0)
 
-    def _chunk_of(self, key: bytes) -> int:
+    def _find_chunk(self, key: bytes) -> int:
         at = bisect_left(self._firsts, key)
         if at < len(self._firsts) and self._firsts[at] == key:
             return at
@@ -92,7 +96,7 @@ class KeyIndex:
 
     # ---- sorting
 
-    def _settle(self) -> None:
+    def _merge_dirty_keys(self) -> None:
         dirty = self._dirty
         if self.stale or len(dirty) > self._size // 8 + 64:
             self._rebuild_all()
@@ -123,7 +127,7 @@ class KeyIndex:
         if not self._chunks:
             self._chunks, self._firsts = [[key]], [key]
             return
-        at = self._chunk_of(key)
+        at = self._find_chunk(key)
         chunk = self._chunks[at]
         position = bisect_left(chunk, key)
         if position < len(chunk) and chunk[position] == key:
@@ -139,7 +143,7 @@ class KeyIndex:
     def _remove(self, key: bytes) -> None:
         if not self._chunks:
             return
-        at = self._chunk_of(key)
+        at = self._find_chunk(key)
         chunk = self._chunks[at]
         position = bisect_left(chunk, key)
         if position < len(chunk) and chunk[position] == key:

@@ -21,19 +21,19 @@ from kube.store.mvcc.key_index import KeyIndex
 
 NEVER_COMPACTED = -1
 """The compact revision of a new store. As in etcd, it is -1 so that revision 0 can be compacted once."""
-_PORTION = 64
+_PRUNE_BATCH_KEYS = 64
 """The number of keys that pruning examines in one step."""
-_KEYS_OF_A_CHANGE = 4
+_KEYS_PER_CHANGE = 4
 """Cost ratio: scanning this many keys takes about as long as pruning one change."""
-_CHANGES_OF_A_KEY = 16
+_CHANGES_PER_KEY = 16
 """Cost ratio: scanning this many changes takes about as long as pruning one key."""
-_FEW = 8
+_MAX_TUPLE_VERSIONS = 8
 """A key's older versions are stored in a tuple up to this count, and then in a list, because appending to a
 tuple copies it.
 """
-_CHANGES_OF_A_COMPRESSION = 12
+_CHANGES_PER_COMPRESSION = 12
 """Cost ratio: pruning this many changes takes about as long as compressing one value."""
-COMPRESSED_FROM = 64 << 20
+COMPRESSION_THRESHOLD_BYTES = 64 << 20
 """Once the live data reaches this size, values written before the compact revision are compressed."""
 
 # Measured memory overhead in bytes, excluding keys and values: per version, per change log slot, per key with
@@ -53,7 +53,7 @@ Change = tuple[KeyValue, KeyValue | None]
 T = TypeVar("T")
 
 
-def finished(steps: Generator[None, None, T]) -> T:
+def run_to_completion(steps: Generator[None, None, T]) -> T:
     """Runs a generator to completion and returns its return value."""
     while True:
         try:
@@ -63,7 +63,7 @@ def finished(steps: Generator[None, None, T]) -> T:
             return made
 
 
-def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
+def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
     """Yields lists of up to ``size`` items. The iterable must not be modified during the iteration."""
     rest = iter(items)
     while portion := list(islice(rest, size)):
@@ -99,7 +99,7 @@ class KVStore:
         self.dead: dict[bytes, KeyValue] = {}
         """The tombstone of each key that was deleted after the compact revision and has not been recreated."""
         self.older: dict[bytes, Sequence[KeyValue]] = {}
-        """Each key's superseded versions and tombstones, oldest first; see ``_retire``."""
+        """Each key's superseded versions and tombstones, oldest first; see ``_archive_version``."""
         self.changes = ChangeLog()
         """All changes from the base revision on, in order."""
         self.base_revision = NEVER_COMPACTED
@@ -150,20 +150,20 @@ class KVStore:
         if prev is None:
             self.size_in_use += size
             if not self._index.stale:
-                self._index.touch(key)
+                self._index.mark_dirty(key)
             if key in self.dead:
-                self._bury(key)
+                self._archive_tombstone(key)
         else:
             self.size_in_use += len(value) - len(prev.content)
-            self._retire(prev)
+            self._archive_version(prev)
         self.live[key] = kv
         self.changes.tail.append(kv)
         if self.journal is not None:
             is_first = prev is not None and prev.mod_revision != revision
-            self.journal.append((kv, prev if is_first else self._before(key, revision)))
+            self.journal.append((kv, prev if is_first else self._version_before(key, revision)))
         return prev
 
-    def _retire(self, kv: KeyValue) -> None:
+    def _archive_version(self, kv: KeyValue) -> None:
         """Appends a superseded version to its key's older versions.
 
         Short histories, the common case, are stored as tuples, which the garbage collector does not need to
@@ -175,12 +175,12 @@ class KVStore:
         elif type(older) is list:
             older.append(kv)
         else:
-            self.older[kv.key] = (*older, kv) if len(older) < _FEW else [*older, kv]
+            self.older[kv.key] = (*older, kv) if len(older) < _MAX_TUPLE_VERSIONS else [*older, kv]
 
-    def _bury(self, key: bytes) -> None:
+    def _archive_tombstone(self, key: bytes) -> None:
         """Moves the tombstone of a recreated key to the key's older versions."""
-        self._retire(self.dead.pop(key))
-        self._dead_index.touch(key)
+        self._archive_version(self.dead.pop(key))
+        self._dead_index.mark_dirty(key)
 
     def delete(self, key: bytes) -> KeyValue | None:
         """Returns the deleted version, or None if the key did not exist."""
@@ -188,15 +188,15 @@ class KVStore:
         if prev is None:
             return None
         tombstone = KeyValue(key, b"", 0, self.revision, 0, 0)
-        self._index.touch(key)
+        self._index.mark_dirty(key)
         self.dead[key] = tombstone
-        self._dead_index.touch(key)
-        self._retire(prev)
+        self._dead_index.mark_dirty(key)
+        self._archive_version(prev)
         self.changes.tail.append(tombstone)
         self.size_in_use -= len(key) + len(prev.content)
         self.size += len(key)
         if self.journal is not None:
-            self.journal.append((tombstone, self._before(key, self.revision)))
+            self.journal.append((tombstone, self._version_before(key, self.revision)))
         return prev
 
     # ---- reads
@@ -213,18 +213,18 @@ class KVStore:
             return self._count_at(key, range_end, revision)
         if not range_end:
             return int(key in self.live)
-        return self._index.count_between(key, range_end)
+        return self._index.count_in_range(key, range_end)
 
     def _count_at(self, key: bytes, range_end: bytes, revision: int) -> int:
         """Counts the keys at a past revision by undoing later changes from the current count, unless reading
         the range is cheaper.
         """
         changes = self.changes
-        first = changes.position(revision + 1)
+        first = changes.position_of_revision(revision + 1)
         count = self.count(key, range_end)
-        if changes.end - first > count or not range_end:
+        if changes.end_position - first > count or not range_end:
             return len(self._range_at(key, range_end, revision, 0))
-        since = {kv.key: None for kv in changes.between(first, changes.end)}
+        since = {kv.key: None for kv in changes.iter_range(first, changes.end_position)}
         for each in since:
             if key <= each and (range_end == ALL_KEYS_END or each < range_end):
                 count += (self.get_at(each, revision) is not None) - (each in self.live)
@@ -233,7 +233,7 @@ class KVStore:
     def keys(self, key: bytes, range_end: bytes) -> list[bytes]:
         if not range_end:
             return [key] if key in self.live else []
-        return self._index.between(key, range_end)
+        return self._index.keys_in_range(key, range_end)
 
     def range(self, key: bytes, range_end: bytes, revision: int = 0, limit: int = 0) -> list[KeyValue]:
         """Returns the versions in the range at ``revision``, sorted by key. A ``limit`` of 0 means no limit."""
@@ -243,15 +243,17 @@ class KVStore:
             kv = self.live.get(key)
             return [] if kv is None else [kv]
         if limit:
-            keys = self._index.first_between(key, range_end, limit)
+            keys = self._index.first_keys_in_range(key, range_end, limit)
         else:
-            keys = self._index.between(key, range_end)
+            keys = self._index.keys_in_range(key, range_end)
         return list(map(self.live.__getitem__, keys))
 
     def _range_at(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue]:
         keys: Iterable[bytes] = [key]
         if range_end:
-            keys = self._known_between(key, range_end, limit or max(1, len(self.live) + len(self.dead)))
+            keys = self._iter_live_and_deleted_keys(
+                key, range_end, limit or max(1, len(self.live) + len(self.dead))
+            )
         found: list[KeyValue] = []
         for each in keys:
             kv = self.get_at(each, revision)
@@ -261,11 +263,11 @@ class KVStore:
                     break
         return found
 
-    def _known_between(self, key: bytes, range_end: bytes, portion: int) -> Iterator[bytes]:
+    def _iter_live_and_deleted_keys(self, key: bytes, range_end: bytes, portion: int) -> Iterator[bytes]:
         """Yields, in order, the keys in the range that exist now or were deleted after the compact revision."""
         while True:
-            live = self._index.first_between(key, range_end, portion)
-            gone = self._dead_index.first_between(key, range_end, portion)
+            live = self._index.first_keys_in_range(key, range_end, portion)
+            gone = self._dead_index.first_keys_in_range(key, range_end, portion)
             full = [keys[-1] for keys in (live, gone) if len(keys) == portion]
             merged = live
             if gone:
@@ -291,17 +293,17 @@ class KVStore:
         if start_revision < self.compact_revision:
             raise CompactedError(start_revision, self.compact_revision)
         changes = self.changes
-        return changes.between(changes.position(start_revision), changes.end)
+        return changes.iter_range(changes.position_of_revision(start_revision), changes.end_position)
 
-    def get_before(self, change: KeyValue) -> KeyValue | None:
+    def get_previous_version(self, change: KeyValue) -> KeyValue | None:
         """Returns the version before ``change``, or None if the key did not exist or that version is compacted."""
         return (
             None
             if change.mod_revision == self.compact_revision
-            else self._before(change.key, change.mod_revision)
+            else self._version_before(change.key, change.mod_revision)
         )
 
-    def _before(self, key: bytes, revision: int) -> KeyValue | None:
+    def _version_before(self, key: bytes, revision: int) -> KeyValue | None:
         """Returns the key's last version before ``revision``. A transaction may write a key twice, so this is
         not always the previous write.
         """
@@ -327,18 +329,20 @@ class KVStore:
         self.compact_revision = revision
 
     @property
-    def unpruned(self) -> int:
+    def remaining_prune_work(self) -> int:
         """The remaining work for ``prune``, measured in changes. Four keys count as one change."""
         if self._pruning is not None:
             return self._to_prune
         if self.base_revision == self.compact_revision:
             return 0
-        return self._prunable(self.compact_revision)
+        return self._estimate_prune_work(self.compact_revision)
 
-    def _prunable(self, floor: int) -> int:
+    def _estimate_prune_work(self, floor: int) -> int:
         changes = self.changes
-        passed = changes.position(floor + 1) - changes.position(self.base_revision + 1)
-        return passed + (len(self.live) + len(self.dead)) // _KEYS_OF_A_CHANGE
+        passed = changes.position_of_revision(floor + 1) - changes.position_of_revision(
+            self.base_revision + 1
+        )
+        return passed + (len(self.live) + len(self.dead)) // _KEYS_PER_CHANGE
 
     def prune(self, limit: int) -> bool:
         """Frees versions that compaction made unreachable. Returns whether more work remains.
@@ -348,7 +352,7 @@ class KVStore:
         if self._pruning is None:
             if self.base_revision == self.compact_revision:
                 return False
-            self._to_prune = self._prunable(self.compact_revision)
+            self._to_prune = self._estimate_prune_work(self.compact_revision)
             self._pruning = self._prune_to(self.compact_revision)
         looked = 0
         for step in self._pruning:
@@ -369,20 +373,22 @@ class KVStore:
         If the store is compacted again meanwhile, the newer revision is pruned in a later pass.
         """
         changes = self.changes
-        passed = changes.between(changes.position(self.base_revision + 1), changes.position(floor + 1))
+        passed = changes.iter_range(
+            changes.position_of_revision(self.base_revision + 1), changes.position_of_revision(floor + 1)
+        )
         changed: dict[bytes, None] = {}
-        for some in portions(passed, _PORTION):
+        for some in iter_batches(passed, _PRUNE_BATCH_KEYS):
             changed.update(dict.fromkeys(map(_key, some)))
-            yield _PORTION // _CHANGES_OF_A_KEY
+            yield _PRUNE_BATCH_KEYS // _CHANGES_PER_KEY
         for changed_key in changed:
             self._prune_key(changed_key, floor)
             yield 1
         bases: list[KeyValue] = []
         live, get_at = self.live, self.get_at
-        compress = self._compressor.compress if self.size_in_use >= COMPRESSED_FROM else None
+        compress = self._compressor.compress if self.size_in_use >= COMPRESSION_THRESHOLD_BYTES else None
         keys = [*live, *self.dead]
-        for at in range(0, len(keys), _PORTION):
-            portion = keys[at : at + _PORTION]
+        for at in range(0, len(keys), _PRUNE_BATCH_KEYS):
+            portion = keys[at : at + _PRUNE_BATCH_KEYS]
             compressed = 0
             for key in portion:
                 base = live.get(key)
@@ -392,10 +398,10 @@ class KVStore:
                     bases.append(base)
                     if compress is not None and compress(base):
                         compressed += 1
-            yield _PORTION // _KEYS_OF_A_CHANGE + compressed * _CHANGES_OF_A_COMPRESSION
+            yield _PRUNE_BATCH_KEYS // _KEYS_PER_CHANGE + compressed * _CHANGES_PER_COMPRESSION
         self.bases = tuple(bases)
         self.base_revision = floor
-        changes.drop_before(changes.position(floor))
+        changes.drop_before(changes.position_of_revision(floor))
 
     def _prune_key(self, key: bytes, floor: int) -> None:
         """Drops the key's versions that are older than its newest version at or below ``floor``."""
@@ -405,7 +411,7 @@ class KVStore:
             current = self.dead.get(key)
             if current is not None and current.mod_revision <= floor:
                 del self.dead[key]
-                self._dead_index.touch(key)
+                self._dead_index.mark_dirty(key)
                 self.size -= len(key)
         if older is None:
             return
@@ -433,10 +439,12 @@ class KVStore:
 
     @classmethod
     def restore(cls, snapshot: KVSnapshot) -> "KVStore":
-        return finished(cls.restoring(snapshot, len(snapshot.bases) + len(snapshot.changes) + 1))
+        return run_to_completion(
+            cls.restore_incrementally(snapshot, len(snapshot.bases) + len(snapshot.changes) + 1)
+        )
 
     @classmethod
-    def restoring(cls, snapshot: KVSnapshot, portion: int) -> Generator[None, None, "KVStore"]:
+    def restore_incrementally(cls, snapshot: KVSnapshot, portion: int) -> Generator[None, None, "KVStore"]:
         """An incremental version of ``restore`` that yields after every ``portion`` key-value pairs and
         returns the store.
         """
@@ -446,27 +454,27 @@ class KVStore:
         store.base_revision = snapshot.base_revision
         store.bases = snapshot.bases
         live, dead, older = store.live, store.dead, store.older
-        for bases in portions(snapshot.bases, portion):
+        for bases in iter_batches(snapshot.bases, portion):
             live.update(zip(map(_key, bases), bases, strict=True))
             yield
-        for changes in portions(snapshot.changes, portion):
+        for changes in iter_batches(snapshot.changes, portion):
             store.changes.tail += changes
-            store._replay(changes)
+            store._replay_changes(changes)
             yield
-        for kvs in portions(live.values(), portion):
+        for kvs in iter_batches(live.values(), portion):
             store.size_in_use += sum([len(kv.key) + len(kv.content) for kv in kvs])
             yield
         store.size = store.size_in_use + sum(map(len, dead))
-        for histories in portions(older.values(), portion):
+        for histories in iter_batches(older.values(), portion):
             store.size += sum([len(kv.key) + len(kv.content) for versions in histories for kv in versions])
             yield
         store._index = KeyIndex(live)
         store._dead_index = KeyIndex(dead)
         return store
 
-    def _replay(self, changes: Iterable[KeyValue]) -> None:
+    def _replay_changes(self, changes: Iterable[KeyValue]) -> None:
         """Applies the changes to the current content."""
-        live, dead, retire = self.live, self.dead, self._retire
+        live, dead, retire = self.live, self.dead, self._archive_version
         for change in changes:
             key = change.key
             before = live.get(key)

@@ -40,7 +40,7 @@ def execute_range(kv: KVStore, request: Range) -> RangeResult:
         kvs = kv.range(request.key, request.range_end, revision, limit + 1)
         count = kv.count(request.key, request.range_end, revision) if len(kvs) > limit else len(kvs)
     if filtered:
-        kvs = _filter(kvs, request)
+        kvs = _filter_by_revision(kvs, request)
     if sorted_:
         kvs.sort(key=_SORT_KEYS[request.sort_target], reverse=request.sort_order is SortOrder.DESCEND)
     more = 0 < limit < len(kvs)
@@ -54,7 +54,7 @@ def execute_range(kv: KVStore, request: Range) -> RangeResult:
     return RangeResult(tuple(kvs), count, more, kv.revision)
 
 
-def _filter(kvs: list[KeyValue], request: Range) -> list[KeyValue]:
+def _filter_by_revision(kvs: list[KeyValue], request: Range) -> list[KeyValue]:
     min_mod, max_mod = request.min_mod_revision, request.max_mod_revision
     min_create, max_create = request.min_create_revision, request.max_create_revision
     return [

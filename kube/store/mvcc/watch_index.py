@@ -9,12 +9,12 @@ from kube.store.kv import ALL_KEYS_END, prefix_end
 T = TypeVar("T")
 
 
-class _Prefix(Generic[T]):
+class _PrefixNode(Generic[T]):
     """A node in the prefix tree. ``parent`` is the longest other indexed prefix that this prefix starts with."""
 
     __slots__ = ("items", "parent", "prefix")
 
-    def __init__(self, prefix: bytes, parent: "_Prefix[T] | None") -> None:
+    def __init__(self, prefix: bytes, parent: "_PrefixNode[T] | None") -> None:
         self.prefix = prefix
         self.parent = parent
         self.items: dict[T, None] = {}
@@ -33,7 +33,7 @@ class WatchIndex(Generic[T]):
         """The sorted prefixes. The last entry at or before a key is either the key's longest indexed prefix
         or a descendant of that prefix.
         """
-        self._nodes: list[_Prefix[T]] = []
+        self._nodes: list[_PrefixNode[T]] = []
         """The nodes in the order of ``_prefixes``."""
         self._ranges: dict[tuple[bytes, bytes], dict[T, None]] = {}
         """Ranges that are neither single keys nor prefixes. They are rare, so lookups scan them linearly."""
@@ -48,29 +48,29 @@ class WatchIndex(Generic[T]):
         elif prefix is None:
             self._ranges.setdefault((key, range_end), {})[item] = None
         else:
-            self._node(prefix).items[item] = None
+            self._get_or_create_node(prefix).items[item] = None
 
     def remove(self, key: bytes, range_end: bytes, item: T) -> None:
         prefix = _as_prefix(key, range_end)
         if not range_end:
-            _discard(self._keys, key, item)
+            _discard_item(self._keys, key, item)
         elif prefix is None:
-            _discard(self._ranges, (key, range_end), item)
+            _discard_item(self._ranges, (key, range_end), item)
         else:
-            node = self._node(prefix)
+            node = self._get_or_create_node(prefix)
             del node.items[item]
             if not node.items:
-                self._drop(node)
+                self._remove_node(node)
 
-    def matching(self, key: bytes) -> Collection[T]:
+    def find_matching(self, key: bytes) -> Collection[T]:
         """Returns the items whose range contains the key: exact matches, then prefixes from shortest to
         longest, then other ranges.
         """
-        node = self._longest(key)
+        node = self._find_longest_prefix(key)
         if key not in self._keys and not self._ranges and node is not None and node.parent is None:
             return node.items  # fast path for the common case
         found = list(self._keys.get(key, ()))
-        _extend(found, node)
+        _collect_prefix_items(found, node)
         for (start, end), items in self._ranges.items():
             if start <= key and (key < end or end == ALL_KEYS_END):
                 found.extend(items)
@@ -78,29 +78,31 @@ class WatchIndex(Generic[T]):
 
     # ---- prefixes
 
-    def _longest(self, key: bytes) -> _Prefix[T] | None:
+    def _find_longest_prefix(self, key: bytes) -> _PrefixNode[T] | None:
         at = bisect_right(self._prefixes, key)
         node = self._nodes[at - 1] if at else None
         while node is not None and not key.startswith(node.prefix):
             node = node.parent
         return node
 
-    def _node(self, prefix: bytes) -> _Prefix[T]:
+    def _get_or_create_node(self, prefix: bytes) -> _PrefixNode[T]:
         at = bisect_left(self._prefixes, prefix)
         if at < len(self._prefixes) and self._prefixes[at] == prefix:
             return self._nodes[at]
-        node: _Prefix[T] = _Prefix(prefix, self._longest(prefix))
-        self._adopt(at, prefix, node.parent, node)
+        node: _PrefixNode[T] = _PrefixNode(prefix, self._find_longest_prefix(prefix))
+        self._reparent_nodes(at, prefix, node.parent, node)
         self._prefixes.insert(at, prefix)
         self._nodes.insert(at, node)
         return node
 
-    def _drop(self, node: _Prefix[T]) -> None:
+    def _remove_node(self, node: _PrefixNode[T]) -> None:
         at = bisect_left(self._prefixes, node.prefix)
         del self._prefixes[at], self._nodes[at]
-        self._adopt(at, node.prefix, node, node.parent)
+        self._reparent_nodes(at, node.prefix, node, node.parent)
 
-    def _adopt(self, at: int, prefix: bytes, old: _Prefix[T] | None, new: _Prefix[T] | None) -> None:
+    def _reparent_nodes(
+        self, at: int, prefix: bytes, old: _PrefixNode[T] | None, new: _PrefixNode[T] | None
+    ) -> None:
         """Changes the parent from ``old`` to ``new`` in the nodes under ``prefix``, starting at index ``at``."""
         while at < len(self._prefixes) and self._prefixes[at].startswith(prefix):
             if self._nodes[at].parent is old:
@@ -108,8 +110,8 @@ class WatchIndex(Generic[T]):
             at += 1
 
 
-def _extend(found: list[T], node: _Prefix[T] | None) -> None:
-    chain: list[_Prefix[T]] = []
+def _collect_prefix_items(found: list[T], node: _PrefixNode[T] | None) -> None:
+    chain: list[_PrefixNode[T]] = []
     while node is not None:
         chain.append(node)
         node = node.parent
@@ -120,7 +122,7 @@ def _extend(found: list[T], node: _Prefix[T] | None) -> None:
 K = TypeVar("K")
 
 
-def _discard(items: dict[K, dict[T, None]], key: K, item: T) -> None:
+def _discard_item(items: dict[K, dict[T, None]], key: K, item: T) -> None:
     of_key = items[key]
     del of_key[item]
     if not of_key:

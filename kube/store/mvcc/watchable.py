@@ -18,16 +18,16 @@ from kube.store.kv import ALL_KEYS_END, Event, EventType, KeyValue, WatchBatch, 
 from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watch_index import WatchIndex
 
-CROWD = 64
+MAX_IMMEDIATE_WATCHES = 64
 """A group of ``patient`` watches is served immediately if it has at most this many watches."""
-FEW = 64
+MAX_UNINDEXED_CHANGES = 64
 """Up to this many changes, each watch scans all of them, which is cheaper than building an index."""
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 _PUT, _DELETE = EventType.PUT, EventType.DELETE
 
 
-class _Group(Struct, eq=False):
+class _WatchGroup(Struct, eq=False):
     """A group of watches that receive the same events. A nonzero ``floor`` is the future revision at which
     they start.
 
@@ -46,7 +46,7 @@ class _Group(Struct, eq=False):
     unserved: "list[RangeWatcher]" = []
 
     @property
-    def name(self) -> "_GroupName":
+    def group_key(self) -> "_GroupName":
         return self.key, self.range_end, self.unwanted, self.floor, self.patient
 
 
@@ -65,11 +65,11 @@ class RangeWatcher(Struct, eq=False):
     sink: WatchSink
     patient: bool
     active: bool = True
-    group: _Group | None = None
+    group: _WatchGroup | None = None
     """None while the watch is still catching up on history."""
 
 
-_Lack = tuple[bytes, bytes, int]
+_MissingRange = tuple[bytes, bytes, int]
 """The history that a watch still needs, as (key, range end, first missing revision)."""
 
 
@@ -79,14 +79,14 @@ class WatchableStore:
     def __init__(self, kv: KVStore) -> None:
         self.kv = kv
         self.failures: list[tuple[RangeWatcher, Exception]] = []
-        self.touched: dict[_Group, None] = {}
+        self.touched: dict[_WatchGroup, None] = {}
         """The groups with new events since the last flush."""
-        self.crowds: dict[_Group, None] = {}
-        """The large groups that are waiting to be served by ``pump``."""
+        self.crowds: dict[_WatchGroup, None] = {}
+        """The large groups that are waiting to be served by ``serve_deferred_watches``."""
         self._through = kv.revision
         """The revision up to which changes have been collected for the existing watches."""
-        self._groups: dict[_GroupName, _Group] = {}
-        self._index: WatchIndex[_Group] = WatchIndex()
+        self._groups: dict[_GroupName, _WatchGroup] = {}
+        self._index: WatchIndex[_WatchGroup] = WatchIndex()
 
     # ---- starting and stopping watches
 
@@ -104,7 +104,7 @@ class WatchableStore:
 
         A ``patient`` watch may receive a change slightly later if many watches share its range.
         """
-        unwanted = tuple(each.unwanted for each in sorted(set(filters)))
+        unwanted = tuple(each.excluded_event_type for each in sorted(set(filters)))
         return RangeWatcher(
             key, range_end, start_revision or self.kv.revision + 1, unwanted, sink, patient=patient
         )
@@ -118,44 +118,44 @@ class WatchableStore:
         if not self._is_behind(watch):
             return False
         events, through = self._read_history(watch, self.kv.changes_from(watch.next_revision), limit)
-        return self._give_history(watch, tuple(events), through)
+        return self._deliver_history(watch, tuple(events), through)
 
     def catch_up_all(self, watches: Iterable[RangeWatcher]) -> None:
         """Fully catches up all of the watches, reading the history only once."""
-        lacking: dict[_Lack, list[RangeWatcher]] = {}
+        lacking: dict[_MissingRange, list[RangeWatcher]] = {}
         for watch in watches:
             if self._is_behind(watch):
                 lacking.setdefault((watch.key, watch.range_end, watch.next_revision), []).append(watch)
         if lacking:
-            changes = self._changes_of(lacking)
+            changes = self._find_missing_changes(lacking)
             for lack, alike in lacking.items():
-                self._give_all(alike, changes[lack])
+                self._deliver_shared_history(alike, changes[lack])
 
-    def _changes_of(self, lacking: Iterable[_Lack]) -> dict[_Lack, list[KeyValue]]:
+    def _find_missing_changes(self, lacking: Iterable[_MissingRange]) -> dict[_MissingRange, list[KeyValue]]:
         """Returns the changes for each missing range. If there are few changes in total, they are not
         filtered by key.
         """
         every = list(self.kv.changes_from(min(first for _, _, first in lacking)))
-        if len(every) <= FEW:
+        if len(every) <= MAX_UNINDEXED_CHANGES:
             return {lack: every[bisect_left(every, lack[2], key=_mod_revision) :] for lack in lacking}
-        found: dict[_Lack, list[KeyValue]] = {lack: [] for lack in lacking}
-        index: WatchIndex[_Lack] = WatchIndex()
+        found: dict[_MissingRange, list[KeyValue]] = {lack: [] for lack in lacking}
+        index: WatchIndex[_MissingRange] = WatchIndex()
         for lack in found:
             index.add(lack[0], lack[1], lack)
         for change in every:
-            for lack in index.matching(change.key):
+            for lack in index.find_matching(change.key):
                 if change.mod_revision >= lack[2]:
                     found[lack].append(change)
         return found
 
-    def _give_all(self, alike: list[RangeWatcher], changes: list[KeyValue]) -> None:
+    def _deliver_shared_history(self, alike: list[RangeWatcher], changes: list[KeyValue]) -> None:
         known: dict[tuple[EventType, ...], tuple[Event, ...]] = {}
         for watch in alike:
             if watch.unwanted not in known:
                 events, _ = self._read_history(watch, changes, len(changes))
                 known[watch.unwanted] = tuple(events)
             if watch.active:  # another watch's sink may have cancelled this watch
-                self._give_history(watch, known[watch.unwanted], self.kv.revision)
+                self._deliver_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _is_behind(self, watch: RangeWatcher) -> bool:
         """Returns whether the watch needs history. An active watch that is up to date joins its group instead."""
@@ -169,11 +169,11 @@ class WatchableStore:
             self._deliver(watch, WatchBatch((), watch.next_revision - 1, error))
             return False
         if watch.next_revision > kv.revision:
-            self._join(watch)
+            self._join_group(watch)
             return False
         return True
 
-    def _give_history(self, watch: RangeWatcher, events: tuple[Event, ...], through: int) -> bool:
+    def _deliver_history(self, watch: RangeWatcher, events: tuple[Event, ...], through: int) -> bool:
         """Delivers historical events to the watch. Returns whether more history remains."""
         watch.next_revision = through + 1
         if events:
@@ -182,7 +182,7 @@ class WatchableStore:
             return False
         if through < self.kv.revision:
             return True
-        self._join(watch)
+        self._join_group(watch)
         return False
 
     def _read_history(
@@ -206,7 +206,7 @@ class WatchableStore:
                 continue
             kind = EventType.PUT if change.version else EventType.DELETE
             if kind not in unwanted:
-                events.append(Event(kind, change, kv.get_before(change)))
+                events.append(Event(kind, change, kv.get_previous_version(change)))
         return events, kv.revision
 
     def cancel(self, watch: RangeWatcher) -> None:
@@ -220,11 +220,11 @@ class WatchableStore:
             self._index.remove(group.key, group.range_end, group)
             self.touched.pop(group, None)
             self.crowds.pop(group, None)
-            del self._groups[group.name]
+            del self._groups[group.group_key]
             if not self._index:
                 self.kv.journal = None
 
-    def progress(self, watch: RangeWatcher) -> None:
+    def send_progress(self, watch: RangeWatcher) -> None:
         """Delivers all pending events, followed by a progress notification.
 
         As in etcd, a watch that starts at a future revision gets no notification, because the store has not
@@ -237,19 +237,19 @@ class WatchableStore:
             self._deliver(watch, WatchBatch((), watch.next_revision - 1))
             return
         if group.batch is not None:
-            self._serve(watch, group.batch)
+            self._deliver_unseen_events(watch, group.batch)
         if group.pending:
-            self._serve(watch, WatchBatch(tuple(group.pending), self.kv.revision))
+            self._deliver_unseen_events(watch, WatchBatch(tuple(group.pending), self.kv.revision))
         if watch.active:
             self._deliver(watch, WatchBatch((), self.kv.revision))
 
-    def _join(self, watch: RangeWatcher) -> None:
+    def _join_group(self, watch: RangeWatcher) -> None:
         kv = self.kv
         floor = watch.next_revision if watch.next_revision > kv.revision + 1 else 0
         name = (watch.key, watch.range_end, watch.unwanted, floor, watch.patient)
         group = self._groups.get(name)
         if group is None:
-            group = self._groups[name] = _Group(*name)
+            group = self._groups[name] = _WatchGroup(*name)
             self._index.add(watch.key, watch.range_end, group)
         group.watches[watch] = None
         watch.group = group
@@ -272,7 +272,7 @@ class WatchableStore:
 
     # ---- dispatch
 
-    def collect(self, notes: Mapping[bytes, object] | None = None) -> None:
+    def collect_events(self, notes: Mapping[bytes, object] | None = None) -> None:
         """Converts the changes of an applied request into pending events for the matching groups.
 
         ``notes`` maps keys to the objects that the writer passes to in-process watches.
@@ -281,7 +281,7 @@ class WatchableStore:
         if not journal:
             return
         for change, prev in journal:
-            groups = self._index.matching(change.key)
+            groups = self._index.find_matching(change.key)
             if not groups:
                 continue
             kind = _PUT if change.version else _DELETE
@@ -296,24 +296,24 @@ class WatchableStore:
     def flush(self) -> None:
         """Delivers the collected events as one batch per watch. Call this after applying a batch of requests.
 
-        Large groups of ``patient`` watches are deferred to ``pump``.
+        Large groups of ``patient`` watches are deferred to ``serve_deferred_watches``.
         """
         while self.touched:
             touched, self.touched = self.touched, {}
             for group in touched:
-                if group.patient and (len(group.watches) > CROWD or group.batch is not None):
+                if group.patient and (len(group.watches) > MAX_IMMEDIATE_WATCHES or group.batch is not None):
                     self.crowds[group] = None
                 elif not group.pending:
                     continue
                 elif len(group.watches) == 1 and group.batch is None:
                     events, group.pending = group.pending, []
                     (watch,) = group.watches
-                    self._serve(watch, WatchBatch(tuple(events), self.kv.revision))
+                    self._deliver_unseen_events(watch, WatchBatch(tuple(events), self.kv.revision))
                 else:
-                    self._open_round(group)
-                    self._serve_round(group, len(group.unserved))
+                    self._start_group_delivery(group)
+                    self._continue_group_delivery(group, len(group.unserved))
 
-    def pump(self, limit: int) -> bool:
+    def serve_deferred_watches(self, limit: int) -> bool:
         """Serves up to ``limit`` watches from the deferred large groups. Returns whether more are waiting."""
         while self.crowds and limit > 0:
             group = next(iter(self.crowds))
@@ -321,20 +321,20 @@ class WatchableStore:
                 if not group.pending:
                     del self.crowds[group]
                     continue
-                self._open_round(group)
-            limit -= self._serve_round(group, limit)
+                self._start_group_delivery(group)
+            limit -= self._continue_group_delivery(group, limit)
             if group.batch is None and group in self.crowds:
                 del self.crowds[group]
                 if group.pending:
                     self.crowds[group] = None
         return bool(self.crowds)
 
-    def _open_round(self, group: _Group) -> None:
+    def _start_group_delivery(self, group: _WatchGroup) -> None:
         events, group.pending = group.pending, []
         group.batch = WatchBatch(tuple(events), self.kv.revision)
         group.unserved = list(reversed(group.watches))
 
-    def _serve_round(self, group: _Group, limit: int) -> int:
+    def _continue_group_delivery(self, group: _WatchGroup, limit: int) -> int:
         """Returns the number of watches that were served."""
         batch, unserved = group.batch, group.unserved
         assert batch is not None
@@ -342,12 +342,12 @@ class WatchableStore:
         for _ in range(served):
             watch = unserved.pop()
             if watch.active and watch.group is group:
-                self._serve(watch, batch)
+                self._deliver_unseen_events(watch, batch)
         if not unserved:
             group.batch = None
         return served
 
-    def _serve(self, watch: RangeWatcher, batch: WatchBatch) -> None:
+    def _deliver_unseen_events(self, watch: RangeWatcher, batch: WatchBatch) -> None:
         """Delivers the batch's events that the watch has not seen. It may have seen some already if it joined
         late or requested progress.
         """

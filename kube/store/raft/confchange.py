@@ -12,7 +12,7 @@ class ConfChangeError(Exception):
     """The change can't be made to this configuration; the message gives the reason."""
 
 
-def changed(conf: ConfState, change: ConfChange) -> ConfState:
+def compute_new_conf(conf: ConfState, change: ConfChange) -> ConfState:
     """Returns the configuration with ``change`` applied. Raises ConfChangeError."""
     voters, learners = set(conf.voters), set(conf.learners)
     for each in change.changes:

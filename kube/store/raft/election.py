@@ -2,7 +2,7 @@
 
 from kube.store.raft.messages import NO_NODE, ConfChange, RequestVote, TimeoutNow, VoteResponse
 from kube.store.raft.quorum import VoteResult
-from kube.store.raft.replication import append_own
+from kube.store.raft.replication import append_and_broadcast
 from kube.store.raft.state import RaftState, Role
 
 
@@ -17,7 +17,7 @@ def campaign(raft: RaftState, *, transfer: bool = False) -> None:
     if raft.log.unstable_snapshot is not None or has_unapplied_conf_changes(raft):
         return
     if raft.config.pre_vote and not transfer:
-        raft.become(Role.PRE_CANDIDATE, raft.term, NO_NODE)
+        raft.become_role(Role.PRE_CANDIDATE, raft.term, NO_NODE)
         _request_votes(raft, raft.term + 1, pre=True, transfer=False)
     else:
         become_candidate(raft, transfer=transfer)
@@ -29,21 +29,21 @@ def has_unapplied_conf_changes(raft: RaftState) -> bool:
 
 
 def become_candidate(raft: RaftState, *, transfer: bool = False) -> None:
-    raft.become(Role.CANDIDATE, raft.term + 1, NO_NODE)
+    raft.become_role(Role.CANDIDATE, raft.term + 1, NO_NODE)
     raft.vote = raft.id
     _request_votes(raft, raft.term, pre=False, transfer=transfer)
 
 
 def become_leader(raft: RaftState) -> None:
-    raft.become(Role.LEADER, raft.term, raft.id)
+    raft.become_role(Role.LEADER, raft.term, raft.id)
     last = raft.log.last_index
     # The unapplied entries may contain a configuration change. Instead of searching them, the leader proposes
     # no new change until all of them are applied.
     raft.pending_conf_index = last
-    raft.track(last + 1)
+    raft.update_progress_map(last + 1)
     raft.progress[raft.id].recent_active = True
     # The leader's own log counts toward the quorum only in persisted(), once this entry has been written.
-    append_own(raft, None)
+    append_and_broadcast(raft, None)
 
 
 def _request_votes(raft: RaftState, term: int, *, pre: bool, transfer: bool) -> None:
@@ -87,11 +87,11 @@ def on_request_vote(raft: RaftState, message: RequestVote) -> None:
             VoteResponse(message.from_, raft.id, message.term, rejected=False, pre=message.pre)
         )
     else:
-        refuse_vote(raft, message)
-    _learn_commit(raft, message)
+        reject_vote(raft, message)
+    _adopt_peer_commit_index(raft, message)
 
 
-def refuse_vote(raft: RaftState, message: RequestVote) -> None:
+def reject_vote(raft: RaftState, message: RequestVote) -> None:
     commit = raft.log.committed
     raft.messages.append(
         VoteResponse(
@@ -104,7 +104,7 @@ def refuse_vote(raft: RaftState, message: RequestVote) -> None:
     )
 
 
-def _learn_commit(raft: RaftState, message: RequestVote | VoteResponse) -> None:
+def _adopt_peer_commit_index(raft: RaftState, message: RequestVote | VoteResponse) -> None:
     """Advances the commit index to the peer's commit index, if this log contains that entry.
 
     A candidate steps down if the newly committed entries include a configuration change, because it may have
@@ -124,7 +124,7 @@ def on_vote_response(raft: RaftState, message: VoteResponse) -> None:
         return  # this vote belongs to an earlier pre-vote round
     if message.rejected:
         role = raft.role
-        _learn_commit(raft, message)
+        _adopt_peer_commit_index(raft, message)
         if raft.role is not role:
             return
     _count_vote(raft, message.from_, granted=not message.rejected)
@@ -138,7 +138,7 @@ def on_timeout_now(raft: RaftState, message: TimeoutNow) -> None:  # noqa: ARG00
     raft.urged = raft.role is Role.FOLLOWER
 
 
-def quorum_active(raft: RaftState) -> bool:
+def check_quorum_active(raft: RaftState) -> bool:
     """Returns whether a quorum has been in contact with the leader since the last call (dissertation §6.2)."""
     active = {voter: raft.progress[voter].recent_active for voter in raft.voters.voters}
     for member, progress in raft.progress.items():

@@ -14,7 +14,7 @@ from kube.store.raft.state import RaftState, Role
 _FOLLOWER = Role.FOLLOWER
 
 
-def _follow(raft: RaftState, leader: int) -> None:
+def _record_leader_contact(raft: RaftState, leader: int) -> None:
     """Records contact with the current term's leader: a candidate steps down, and the election timer is reset."""
     if raft.role is not _FOLLOWER:
         raft.become_follower(raft.term, leader)
@@ -27,7 +27,7 @@ def on_append(raft: RaftState, message: AppendEntries) -> None:
         raft.election_elapsed = 0
         raft.leader = message.from_
     else:
-        _follow(raft, message.from_)
+        _record_leader_contact(raft, message.from_)
     log = raft.log
     prev = message.prev_index
     if prev < log.committed:
@@ -53,7 +53,7 @@ def on_append(raft: RaftState, message: AppendEntries) -> None:
 
 
 def on_heartbeat(raft: RaftState, message: Heartbeat) -> None:
-    _follow(raft, message.from_)
+    _record_leader_contact(raft, message.from_)
     raft.log.commit_to(message.commit)
     raft.messages.append(HeartbeatResponse(message.from_, raft.id, raft.term, message.context))
 
@@ -65,7 +65,7 @@ def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
     The snapshot's configuration takes effect only when the snapshot is applied, because the caller may still
     be applying earlier entries.
     """
-    _follow(raft, message.from_)
+    _record_leader_contact(raft, message.from_)
     snapshot = message.snapshot
     log = raft.log
     configured = raft.conf.voters or log.unstable_snapshot is not None

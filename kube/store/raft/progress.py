@@ -77,7 +77,7 @@ class Progress:
         """Returns whether the in-flight window is full."""
         return len(self.inflight) >= self.max_inflight or self.inflight_bytes >= self.max_inflight_bytes
 
-    def sent(self, last_index: int, count: int, size: int, commit: int) -> None:
+    def record_sent(self, last_index: int, count: int, size: int, commit: int) -> None:
         """Records a sent append with ``count`` entries, ``size`` bytes and the commit index ``commit``."""
         self.sent_commit = commit
         if self.state is _REPLICATE:
@@ -90,7 +90,7 @@ class Progress:
         else:
             self.paused = count > 0
 
-    def acknowledged(self, index: int) -> bool:
+    def record_ack(self, index: int) -> bool:
         """Records that the follower's log matches up to ``index``. Returns False if that was already known."""
         if index >= self.next:
             self.next = index + 1
@@ -103,11 +103,11 @@ class Progress:
             self.inflight_bytes -= inflight.popleft()[1]
         return True
 
-    def heartbeat_answered(self) -> None:
+    def record_heartbeat_response(self) -> None:
         self.recent_active = True
         self.paused = self.state is _SNAPSHOT
 
-    def rejected(self, index: int, hint: int) -> bool:
+    def record_rejection(self, index: int, hint: int) -> bool:
         """Lowers ``next`` after the follower rejected the append at ``index``. ``hint`` is the last index
         that may match. Returns False if the rejection is stale.
         """
@@ -122,6 +122,6 @@ class Progress:
         self.paused = False
         return True
 
-    def lacks_commit(self, committed: int) -> bool:
+    def can_bump_commit(self, committed: int) -> bool:
         """Returns whether sending an append, even an empty one, would advance the follower's commit index."""
         return committed > self.sent_commit and self.sent_commit < self.next - 1

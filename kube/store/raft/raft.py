@@ -72,10 +72,10 @@ class Raft(RaftState):
         if self.role is Role.LEADER:
             self.heartbeat_elapsed += 1
             if self.config.thrifty:
-                replication.send_what_lacks(self)
+                replication.send_held_back_entries(self)
             if self.election_elapsed >= self.config.election_ticks:
                 self.election_elapsed = 0
-                if self.config.check_quorum and not election.quorum_active(self):
+                if self.config.check_quorum and not election.check_quorum_active(self):
                     self.become_follower(self.term, NO_NODE)
                     return
                 if self.transferee:
@@ -141,7 +141,7 @@ class Raft(RaftState):
                 self.messages.append(
                     AppendEntries(member, self.id, term, prev, prev_term, entries, committed)
                 )
-                progress.sent(last, count, size, committed)
+                progress.record_sent(last, count, size, committed)
             else:
                 replication.send_append(self, member, progress)
         return first
@@ -153,7 +153,7 @@ class Raft(RaftState):
         Returns False if no leader is known or too many reads are pending.
         """
         if self.role is Role.LEADER:
-            return reads.lead_read(self, self.id, context)
+            return reads.start_read_index(self, self.id, context)
         if self.leader == NO_NODE:
             return False
         self.messages.append(ReadIndexRequest(self.leader, self.id, self.term, context))
@@ -177,7 +177,7 @@ class Raft(RaftState):
         if progress is not None and progress.state is ProgressState.REPLICATE:
             progress.become_probe()
             if self.config.thrifty:
-                replication.send_what_lacks(self, but=peer)
+                replication.send_held_back_entries(self, but=peer)
 
     def report_snapshot(self, peer: int, *, delivered: bool) -> None:
         progress = self.progress.get(peer)
@@ -209,4 +209,4 @@ class Raft(RaftState):
             # response makes it step down.
             self.messages.append(AppendResponse(message.from_, self.id, self.term, 0))
         elif isinstance(message, RequestVote) and message.pre:
-            election.refuse_vote(self, message)
+            election.reject_vote(self, message)

@@ -9,7 +9,7 @@ from kube.store.raft import reconfiguration, replication, transfer
 from kube.store.raft.config import Config
 from kube.store.raft.messages import ConfChange, ConfState, Entry, HardState, Message, ReadState, Snapshot
 from kube.store.raft.raft import Raft, Role
-from kube.store.raft.status import Status, status_of
+from kube.store.raft.status import Status, get_status
 from kube.store.raft.storage import Storage
 
 _LEADER = Role.LEADER
@@ -110,7 +110,7 @@ class RawNode:
         return self.raft.conf
 
     def status(self) -> Status:
-        return status_of(self.raft)
+        return get_status(self.raft)
 
     def has_ready(self) -> bool:
         raft = self.raft
@@ -176,13 +176,13 @@ class RawNode:
         if ready.snapshot is not None:
             log.stable_snapshot_to(ready.snapshot.index)
             raft.applied = log.applied
-            raft.use_conf(ready.snapshot.conf)
+            raft.set_conf(ready.snapshot.conf)
         entries = ready.entries
         if entries:
             last = entries[-1]
             log.stable_to(last.index, last.term)
             if raft.role is _LEADER:
-                replication.persisted(raft, last.index, last.term)
+                replication.on_leader_log_persisted(raft, last.index, last.term)
         if ready.committed:
             raft.applied = log.applied
         return (

@@ -21,7 +21,7 @@ class PendingRead(Struct):
     acks: dict[int, bool] = field(default_factory=dict)
 
 
-class ReadOnly:
+class ReadIndexQueue:
     """The pending reads in order of arrival. Confirming one round also confirms all earlier ones."""
 
     def __init__(self) -> None:

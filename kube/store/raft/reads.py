@@ -8,10 +8,10 @@ from kube.store.raft.state import RaftState
 
 def broadcast_heartbeat(raft: RaftState, round_: int) -> None:
     for member, progress in raft.peers:
-        raft.messages.append(heartbeat(raft, member, progress, round_))
+        raft.messages.append(build_heartbeat(raft, member, progress, round_))
 
 
-def heartbeat(raft: RaftState, to: int, progress: Progress, round_: int) -> Heartbeat:
+def build_heartbeat(raft: RaftState, to: int, progress: Progress, round_: int) -> Heartbeat:
     """Builds a heartbeat. Its commit index is capped at ``match``, because the logs may differ beyond that
     (Raft §5.3).
     """
@@ -21,10 +21,10 @@ def heartbeat(raft: RaftState, to: int, progress: Progress, round_: int) -> Hear
 
 
 def on_read_index_request(raft: RaftState, message: ReadIndexRequest) -> None:
-    lead_read(raft, message.from_, message.context)
+    start_read_index(raft, message.from_, message.context)
 
 
-def lead_read(raft: RaftState, asker: int, context: int) -> bool:
+def start_read_index(raft: RaftState, asker: int, context: int) -> bool:
     """Starts a ReadIndex request on the leader. Returns False if too many reads are pending."""
     if len(raft.reads) + len(raft.early_reads) >= raft.config.max_pending_reads:
         return False
@@ -34,20 +34,20 @@ def lead_read(raft: RaftState, asker: int, context: int) -> bool:
         # §8).
         raft.early_reads.append((asker, context))
     elif raft.voters.voters == (raft.id,):
-        answer_read(raft, PendingRead(asker, context, index, 0))
+        respond_to_read(raft, PendingRead(asker, context, index, 0))
     else:
         broadcast_heartbeat(raft, raft.reads.add(asker, context, index, raft.id))
     return True
 
 
-def lead_early_reads(raft: RaftState) -> None:
+def start_deferred_reads(raft: RaftState) -> None:
     """Starts the reads that were waiting for the first commit of this term."""
     early, raft.early_reads = raft.early_reads, []
     for asker, context in early:
-        lead_read(raft, asker, context)
+        start_read_index(raft, asker, context)
 
 
-def recount_reads(raft: RaftState) -> None:
+def recheck_pending_reads(raft: RaftState) -> None:
     """Rechecks the pending reads after the voters change, since they may now have a quorum."""
     if len(raft.reads):
         acknowledge_reads(raft, raft.id, raft.reads.last_round)
@@ -56,10 +56,10 @@ def recount_reads(raft: RaftState) -> None:
 def acknowledge_reads(raft: RaftState, member: int, round_: int) -> None:
     """Records that ``member`` confirmed this leader in ``round_``, and responds to the reads that now have a quorum."""
     for read in raft.reads.acknowledge(member, round_, raft.voters):
-        answer_read(raft, read)
+        respond_to_read(raft, read)
 
 
-def answer_read(raft: RaftState, read: PendingRead) -> None:
+def respond_to_read(raft: RaftState, read: PendingRead) -> None:
     if read.asker == raft.id:
         raft.read_states.append(ReadState(read.context, read.index))
     else:

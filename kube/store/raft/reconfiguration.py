@@ -5,12 +5,12 @@ proposes a change only after applying the previous change, and a member with a c
 does not campaign.
 """
 
-from kube.store.raft.confchange import ConfChangeError, changed
+from kube.store.raft.confchange import ConfChangeError, compute_new_conf
 from kube.store.raft.messages import NO_NODE, ConfChange, ConfState
-from kube.store.raft.reads import heartbeat, recount_reads
-from kube.store.raft.replication import append_own, broadcast_append, maybe_commit, send_append
+from kube.store.raft.reads import build_heartbeat, recheck_pending_reads
+from kube.store.raft.replication import append_and_broadcast, broadcast_append, maybe_commit, send_append
 from kube.store.raft.state import ProposalDroppedError, RaftState, Role
-from kube.store.raft.transfer import hand_over
+from kube.store.raft.transfer import step_down_after_removal
 
 
 def propose_conf_change(raft: RaftState, change: ConfChange, size: int) -> int:
@@ -26,40 +26,40 @@ def propose_conf_change(raft: RaftState, change: ConfChange, size: int) -> int:
             f"the previous change, up to index {raft.pending_conf_index}, may not be applied yet: the "
             f"applied index is {raft.applied}"
         )
-    changed(raft.conf, change)
+    compute_new_conf(raft.conf, change)
     raft.pending_conf_index = raft.log.last_index + 1
-    return append_own(raft, change, size)
+    return append_and_broadcast(raft, change, size)
 
 
 def apply_conf_change(raft: RaftState, change: ConfChange) -> ConfState:
     """Applies a committed change and returns the new configuration. Changes must be applied in log order.
     Raises ConfChangeError.
     """
-    raft.use_conf(changed(raft.conf, change))
+    raft.set_conf(compute_new_conf(raft.conf, change))
     if raft.role is Role.LEADER:
-        _lead_on(raft)
+        _update_leader_for_new_conf(raft)
     return raft.conf
 
 
-def _lead_on(raft: RaftState) -> None:
+def _update_leader_for_new_conf(raft: RaftState) -> None:
     """Updates the leader for a new configuration: probes new members from the end of the log, and commits the
     entries that the new quorum already has.
     """
     known = raft.progress
-    raft.track(max(raft.log.last_index, 1))
+    raft.update_progress_map(max(raft.log.last_index, 1))
     for member, progress in known.items():
         if member not in raft.progress and member != raft.id:
             # Notify the removed member that its removal is committed, so that it does not start elections.
-            raft.messages.append(heartbeat(raft, member, progress, 0))
+            raft.messages.append(build_heartbeat(raft, member, progress, 0))
     for member, progress in raft.progress.items():
         if member not in known:
             # Count the new member as active, so that the leader doesn't lose quorum before the member can
             # respond.
             progress.recent_active = True
     if raft.id not in raft.voters.voters:
-        hand_over(raft)
+        step_down_after_removal(raft)
         return
-    recount_reads(raft)
+    recheck_pending_reads(raft)
     if maybe_commit(raft):
         if not raft.eager_commit:
             broadcast_append(raft)

@@ -10,14 +10,14 @@ from kube.store.raft.messages import (
     TimeoutNow,
 )
 from kube.store.raft.progress import Progress, ProgressState
-from kube.store.raft.reads import acknowledge_reads, lead_early_reads
+from kube.store.raft.reads import acknowledge_reads, start_deferred_reads
 from kube.store.raft.state import RaftState
 from kube.store.raft.storage import LogCompactedError, SnapshotUnavailableError
 
 _PROBE, _REPLICATE = ProgressState.PROBE, ProgressState.REPLICATE
 
 
-def append_own(raft: RaftState, data: object | None, size: int = 0) -> int:
+def append_and_broadcast(raft: RaftState, data: object | None, size: int = 0) -> int:
     """Appends one entry in the current term and sends it to all peers. Returns its index."""
     log = raft.log
     index = log.last_index + 1
@@ -54,23 +54,23 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     committed = log.committed
     raft.messages.append(AppendEntries(to, raft.id, raft.term, prev, prev_term, entries, committed))
     count = len(entries)
-    progress.sent(prev + count, count, sum([entry.size for entry in entries]), committed)
+    progress.record_sent(prev + count, count, sum([entry.size for entry in entries]), committed)
     return True
 
 
-def send_all(raft: RaftState, to: int, progress: Progress) -> None:
+def send_pending_appends(raft: RaftState, to: int, progress: Progress) -> None:
     """Sends appends until the follower has all entries or its window is full."""
     log = raft.log
     while progress.next <= log.last_index and send_append(raft, to, progress, if_empty=False):
         pass
 
 
-def send_what_lacks(raft: RaftState, but: int = NO_NODE) -> None:
+def send_held_back_entries(raft: RaftState, but: int = NO_NODE) -> None:
     """Sends the entries held back in ``thrifty`` mode to all peers except ``but``."""
     last = raft.log.last_index
     for member, progress in raft.peers:
         if progress.next <= last and member != but:
-            send_all(raft, member, progress)
+            send_pending_appends(raft, member, progress)
 
 
 def _send_snapshot(raft: RaftState, to: int, progress: Progress) -> bool:
@@ -95,7 +95,7 @@ def on_append_response(raft: RaftState, message: AppendResponse) -> None:
         _on_append_rejected(raft, message, progress)
         return
     index, log, matched = message.index, raft.log, raft.matched
-    if not progress.acknowledged(index) and (progress.state is _REPLICATE or progress.match != index):
+    if not progress.record_ack(index) and (progress.state is _REPLICATE or progress.match != index):
         return
     if member in matched:
         matched[member] = progress.match
@@ -108,12 +108,12 @@ def on_append_response(raft: RaftState, message: AppendResponse) -> None:
             progress.become_probe()
             progress.become_replicate()
     committed = index > log.committed and maybe_commit(raft)
-    if not committed and raft.eager_commit and progress.lacks_commit(log.committed):
+    if not committed and raft.eager_commit and progress.can_bump_commit(log.committed):
         send_append(raft, member, progress)
     if progress.next <= log.last_index:
-        send_all(raft, member, progress)
+        send_pending_appends(raft, member, progress)
     if raft.transferee and member == raft.transferee and progress.match == log.last_index:
-        urge(raft, member)
+        send_timeout_now(raft, member)
 
 
 def _on_append_rejected(raft: RaftState, message: AppendResponse, progress: Progress) -> None:
@@ -125,7 +125,7 @@ def _on_append_rejected(raft: RaftState, message: AppendResponse, progress: Prog
     if message.hint_term > 0:
         # Skip the entries whose term is higher than the follower's term at the hint, since they can't match.
         hint, _ = raft.log.find_conflict_by_term(hint, message.hint_term)
-    if progress.rejected(message.index, hint):
+    if progress.record_rejection(message.index, hint):
         if progress.state is _REPLICATE:
             progress.become_probe()
         send_append(raft, message.from_, progress)
@@ -135,19 +135,19 @@ def on_heartbeat_response(raft: RaftState, message: HeartbeatResponse) -> None:
     progress = raft.progress.get(message.from_)
     if progress is None:
         return
-    progress.heartbeat_answered()
+    progress.record_heartbeat_response()
     if progress.match < raft.log.last_index or progress.state is _PROBE:
         send_append(raft, message.from_, progress)
     if message.context:
         acknowledge_reads(raft, message.from_, message.context)
 
 
-def urge(raft: RaftState, to: int) -> None:
+def send_timeout_now(raft: RaftState, to: int) -> None:
     """Tells a fully caught-up voter to start an election immediately."""
     raft.messages.append(TimeoutNow(to, raft.id, raft.term))
 
 
-def persisted(raft: RaftState, index: int, term: int) -> None:
+def on_leader_log_persisted(raft: RaftState, index: int, term: int) -> None:
     """Counts the leader's own log toward the quorum, now that it is persisted up to ``index`` (dissertation
     §10.2.1).
     """
@@ -174,7 +174,7 @@ def maybe_commit(raft: RaftState) -> bool:
         return False
     log.commit_to(index)
     if raft.early_reads:
-        lead_early_reads(raft)
+        start_deferred_reads(raft)
     if raft.eager_commit:
         broadcast_append(raft)
     return True

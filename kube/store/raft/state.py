@@ -15,7 +15,7 @@ from kube.store.raft.log import RaftLog
 from kube.store.raft.messages import NO_NODE, ConfState, HardState, Message, ReadState
 from kube.store.raft.progress import Progress
 from kube.store.raft.quorum import MajorityConfig
-from kube.store.raft.read_only import ReadOnly
+from kube.store.raft.read_only import ReadIndexQueue
 from kube.store.raft.storage import Storage
 
 
@@ -141,7 +141,7 @@ class RaftState:
         """The commit index that the leader advertises in ``thrifty`` mode. It lags the real one by at most
         ``config.thrifty``.
         """
-        self.reads = ReadOnly()
+        self.reads = ReadIndexQueue()
         self.early_reads: list[tuple[int, int]] = []
         """The (requesting member, context) of each read that is waiting for the first commit of this leader's term."""
         self.transferee = NO_NODE
@@ -174,7 +174,7 @@ class RaftState:
 
     # ---- roles (Raft figure 4)
 
-    def become(self, role: Role, term: int, leader: int) -> None:
+    def become_role(self, role: Role, term: int, leader: int) -> None:
         if role not in TRANSITIONS[self.role]:
             raise AssertionError(f"member {self.id}: {self.role.value} can't become {role.value}")
         if term < self.term:
@@ -193,7 +193,7 @@ class RaftState:
         self._reset_leadership()
 
     def become_follower(self, term: int, leader: int) -> None:
-        self.become(Role.FOLLOWER, term, leader)
+        self.become_role(Role.FOLLOWER, term, leader)
 
     def _reset_election_timeout(self) -> None:
         ticks = self.config.election_ticks
@@ -201,11 +201,11 @@ class RaftState:
 
     # ---- the configuration
 
-    def use_conf(self, conf: ConfState) -> None:
+    def set_conf(self, conf: ConfState) -> None:
         self.conf = conf
         self.voters = MajorityConfig(conf.voters)
 
-    def track(self, new_next: int) -> None:
+    def update_progress_map(self, new_next: int) -> None:
         """Updates ``progress`` to match the current members. Replication to a new member starts at index
         ``new_next``.
         """

@@ -47,7 +47,7 @@ class Status(msgspec.Struct, frozen=True):
     progress: tuple[ProgressStatus, ...]
 
 
-def status_of(raft: RaftState) -> Status:
+def get_status(raft: RaftState) -> Status:
     return Status(
         raft.id,
         raft.role,
@@ -57,11 +57,11 @@ def status_of(raft: RaftState) -> Status:
         raft.log.last_index,
         raft.conf,
         raft.transferee,
-        tuple(_progress(raft, member, progress) for member, progress in raft.progress.items()),
+        tuple(_progress_status(raft, member, progress) for member, progress in raft.progress.items()),
     )
 
 
-def _progress(raft: RaftState, member: int, progress: Progress) -> ProgressStatus:
+def _progress_status(raft: RaftState, member: int, progress: Progress) -> ProgressStatus:
     own = member == raft.id
     return ProgressStatus(
         member,

@@ -2,7 +2,7 @@
 
 from kube.store.raft.messages import NO_NODE
 from kube.store.raft.reads import broadcast_heartbeat
-from kube.store.raft.replication import send_append, urge
+from kube.store.raft.replication import send_append, send_timeout_now
 from kube.store.raft.state import RaftState, Role
 
 
@@ -20,13 +20,13 @@ def transfer_leadership(raft: RaftState, target: int) -> bool:
     raft.election_elapsed = 0
     progress = raft.progress[target]
     if progress.match == raft.log.last_index:
-        urge(raft, target)
+        send_timeout_now(raft, target)
     else:
         send_append(raft, target, progress)
     return True
 
 
-def hand_over(raft: RaftState) -> None:
+def step_down_after_removal(raft: RaftState) -> None:
     """Steps down after the leader has been removed from the voters.
 
     The commit index is broadcast first, because a member that doesn't know the change is committed would
@@ -36,5 +36,5 @@ def hand_over(raft: RaftState) -> None:
     broadcast_heartbeat(raft, 0)
     ready = [voter for voter in raft.conf.voters if raft.progress[voter].match == log.last_index]
     if ready:
-        urge(raft, ready[0])
+        send_timeout_now(raft, ready[0])
     raft.become_follower(raft.term, NO_NODE)

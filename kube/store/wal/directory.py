@@ -21,11 +21,11 @@ from kube.store.errors import CorruptError
 from kube.store.raft.messages import Snapshot
 from kube.store.wal.disk import LOCK, DataDirectoryError, Disk, OsDisk
 from kube.store.wal.segment import Identity
-from kube.store.wal.storage import Sharing, StorageOptions, WalStorage, first_snapshot
+from kube.store.wal.storage import InternPool, StorageOptions, WalStorage, first_snapshot
 from kube.store.wal.syncer import Syncer, ThreadSyncer
 
 STORE_FILE = "store.json"
-UNFINISHED = f"{STORE_FILE}.tmp"
+STORE_FILE_TMP = f"{STORE_FILE}.tmp"
 _log = get_logger(__name__)
 
 
@@ -48,7 +48,7 @@ class StoreFile(msgspec.Struct, frozen=True):
     format: int = codec.FORMAT
     crc: int = 0
 
-    def sealed(self) -> "StoreFile":
+    def with_crc(self) -> "StoreFile":
         """Returns a copy with the correct CRC."""
         bare = msgspec.structs.replace(self, crc=0)
         return msgspec.structs.replace(self, crc=zlib.crc32(msgspec.json.encode(bare)))
@@ -80,7 +80,7 @@ class StoreDirectory:
         self._shared = shared
         self._on_close = on_close
 
-    def starves_followers(self, pending: int) -> bool:
+    def would_starve_followers(self, pending: int) -> bool:
         """Returns whether writing ``pending`` bytes on the leader could use up the disk space that the
         followers need. Neither those writes nor any later deletions could then be committed.
         """
@@ -119,7 +119,7 @@ def open_store(
     Raises DataDirectoryError, whose message explains the problem to the user.
     """
 
-    def members(disk: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def open_or_create_members(disk: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
         if stored is None or not stored.complete:
             voters = tuple(range(1, replicas + 1))
             return create_members(disk, path, voters, first_snapshot(voters), rng=rng, options=options)
@@ -135,7 +135,7 @@ def open_store(
             )
         return _open_members(path, stored, rng, options), stored.cluster_id
 
-    return _opened(path, members)
+    return _lock_and_open(path, open_or_create_members)
 
 
 def open_member(
@@ -151,7 +151,7 @@ def open_member(
     Raises DataDirectoryError if the directory can't be used.
     """
 
-    def members(disk: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def open_or_create_member(disk: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
         member = identity.member_id
         if stored is None or not stored.complete:
             return create_members(
@@ -172,13 +172,13 @@ def open_member(
             )
         return _open_members(path, stored, rng, options), stored.cluster_id
 
-    return _opened(path, members)
+    return _lock_and_open(path, open_or_create_member)
 
 
-def open_one(path: Path, member: int, rng: random.Random) -> StoreDirectory:
+def open_member_for_reading(path: Path, member: int, rng: random.Random) -> StoreDirectory:
     """Opens a single member of any store in order to read its data. This call blocks. Raises DataDirectoryError."""
 
-    def members(_: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def open_existing_member(_: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
         if stored is None or not stored.complete:
             raise DataDirectoryError(f"{path} contains no store")
         if member not in stored.members:
@@ -187,7 +187,7 @@ def open_one(path: Path, member: int, rng: random.Random) -> StoreDirectory:
         one = msgspec.structs.replace(stored, members=(member,))
         return _open_members(path, one, rng, None), stored.cluster_id
 
-    return _opened(path, members)
+    return _lock_and_open(path, open_existing_member)
 
 
 def restore_store(
@@ -199,31 +199,31 @@ def restore_store(
     restore leaves no usable store and can be repeated. Raises DataDirectoryError.
     """
 
-    def made(disk: Disk, _: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def create_restored_members(disk: Disk, _: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
         return create_members(disk, path, members, snapshot, rng=rng, cluster_id=cluster_id, restoring=True)
 
-    with _told(path):
-        if not _may_be_restored_to(path):
+    with _as_data_directory_error(path):
+        if not _can_restore_to(path):
             raise DataDirectoryError(f"{path} is not empty: name a directory that does not exist yet")
-    _opened(path, made, restores=True).close()
+    _lock_and_open(path, create_restored_members, restores=True).close()
 
 
-def _may_be_restored_to(path: Path) -> bool:
+def _can_restore_to(path: Path) -> bool:
     """Returns whether ``path`` is missing, is empty, or contains only an interrupted restore."""
     if not path.exists():
         return True
-    there = {each.name for each in path.iterdir()} - {LOCK, UNFINISHED}
+    there = {each.name for each in path.iterdir()} - {LOCK, STORE_FILE_TMP}
     if STORE_FILE not in there:
         return not there
     stored = read_store_file(OsDisk(path))
     return stored is not None and stored.restoring and not stored.complete
 
 
-def stored_at(path: Path) -> StoreFile | None:
+def read_store_info(path: Path) -> StoreFile | None:
     """Returns the ``store.json`` of the store in ``path``, or None if there is no complete store. Raises
     DataDirectoryError.
     """
-    with _told(path):
+    with _as_data_directory_error(path):
         if not path.is_dir():
             return None
         stored = read_store_file(OsDisk(path))
@@ -233,8 +233,8 @@ def stored_at(path: Path) -> StoreFile | None:
 _Members = Callable[[Disk, StoreFile | None], tuple[dict[int, WalStorage], int]]
 
 
-def _opened(path: Path, members: _Members, *, restores: bool = False) -> StoreDirectory:
-    with _told(path):
+def _lock_and_open(path: Path, members: _Members, *, restores: bool = False) -> StoreDirectory:
+    with _as_data_directory_error(path):
         if (path / "member" / "wal").is_dir():
             raise DataDirectoryError(
                 f"{path} is a data directory of etcd: save its data with etcdctl snapshot save, and create "
@@ -266,7 +266,7 @@ def _opened(path: Path, members: _Members, *, restores: bool = False) -> StoreDi
 
 
 @contextlib.contextmanager
-def _told(path: Path) -> Iterator[None]:
+def _as_data_directory_error(path: Path) -> Iterator[None]:
     """Converts errors from reading or writing ``path`` to DataDirectoryError."""
     try:
         yield
@@ -283,7 +283,7 @@ def _told(path: Path) -> Iterator[None]:
 def _open_members(
     path: Path, stored: StoreFile, rng: random.Random, options: StorageOptions | None
 ) -> dict[int, WalStorage]:
-    sharing = Sharing() if len(stored.members) > 1 else None
+    sharing = InternPool() if len(stored.members) > 1 else None
     storages: dict[int, WalStorage] = {}
     try:
         for member in stored.members:
@@ -365,15 +365,15 @@ def read_store_file(disk: Disk) -> StoreFile | None:
             f"{disk.path} was written in format {stored.format}, but this version reads only formats up to "
             f"{codec.FORMAT}: use a newer version of kube-actors"
         )
-    if stored != stored.sealed():
+    if stored != stored.with_crc():
         raise DataDirectoryError(f"the data directory can't be trusted: {disk.path}/{STORE_FILE} is damaged")
     return stored
 
 
 def _write_store_file(disk: Disk, stored: StoreFile) -> None:
-    file = disk.create(UNFINISHED)
-    file.append(msgspec.json.encode(stored.sealed()))
+    file = disk.create(STORE_FILE_TMP)
+    file.append(msgspec.json.encode(stored.with_crc()))
     file.sync()
     file.close()
-    disk.rename(UNFINISHED, STORE_FILE)
+    disk.rename(STORE_FILE_TMP, STORE_FILE)
     disk.sync_dir()

@@ -187,12 +187,12 @@ if sys.platform == "win32":
         """Returns -1. Windows can't open directories, and NTFS journals name changes by itself."""
         return -1
 
-    def _sync(directory: int) -> None:
+    def _fsync_directory(directory: int) -> None:
         """Does nothing, because directories need no sync on Windows."""
 
     _READ_WRITE = os.O_RDWR | os.O_BINARY
 
-    def _lock(descriptor: int) -> bool:
+    def _try_lock(descriptor: int) -> bool:
         import msvcrt  # noqa: PLC0415  # Windows only
 
         # Lock a byte beyond the PID, so that other processes can still read it.
@@ -213,7 +213,7 @@ else:
 
     _READ_WRITE = os.O_RDWR | os.O_CLOEXEC
 
-    def _lock(descriptor: int) -> bool:
+    def _try_lock(descriptor: int) -> bool:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -223,7 +223,7 @@ else:
     def _open_directory(path: Path) -> int:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
 
-    _sync = os.fsync
+    _fsync_directory = os.fsync
 
     if sys.platform == "darwin":
 
@@ -236,7 +236,7 @@ else:
 def _sync_directory(path: Path) -> None:
     descriptor = _open_directory(path)
     try:
-        _sync(descriptor)
+        _fsync_directory(descriptor)
     finally:
         if descriptor >= 0:
             os.close(descriptor)
@@ -286,11 +286,11 @@ class OsDisk:
         if self._descriptor < 0:
             _sync_directory(self._directory)
         else:
-            _sync(self._descriptor)
+            _fsync_directory(self._descriptor)
 
     def lock(self) -> None:
         descriptor = os.open(self._directory / LOCK, _READ_WRITE | os.O_CREAT, 0o600)
-        if not _lock(descriptor):
+        if not _try_lock(descriptor):
             holder = _pread(descriptor, 32, 0).strip()
             os.close(descriptor)
             raise DirectoryLockedError(self.path, int(holder) if holder.isdigit() else 0)

@@ -16,7 +16,7 @@ from msgspec import Struct
 from kube.base.logging import get_logger
 from kube.store.raft.messages import Entry, HardState, Snapshot
 from kube.store.wal.disk import Disk, File
-from kube.store.wal.record import FRAME_BYTES, frame
+from kube.store.wal.record import FRAME_BYTES, encode_frame
 from kube.store.wal.segment import (
     MARK_BYTES,
     SYNCED,
@@ -25,16 +25,16 @@ from kube.store.wal.segment import (
     Identity,
     encode_batch,
     encode_header,
-    encode_mark,
-    mark_of,
+    encode_sync_mark,
     segment_name,
+    to_snapshot_mark,
 )
 
 NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 """The errno values that mean a file can't grow."""
 NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
 """The errno values for running out of file descriptors, which client connections can cause."""
-PASSING = NO_SPACE + NO_DESCRIPTOR
+TRANSIENT_ERRNOS = NO_SPACE + NO_DESCRIPTOR
 """Transient errno values. They don't indicate a broken disk, and a retry may succeed."""
 _log = get_logger(__name__)
 
@@ -50,7 +50,7 @@ class WalOptions(Struct, frozen=True, kw_only=True):
     reserve: int = 256 << 10
 
 
-class Site(Struct, frozen=True):
+class WalContext(Struct, frozen=True):
     """The disk, identity and options of a log. ``rng`` generates each segment's salt."""
 
     disk: Disk
@@ -81,12 +81,12 @@ class _NoSpaceError(Exception):
 class Wal:
     """The write-ahead log. ``full`` is true if the last attempt to allocate disk space failed."""
 
-    def __init__(self, site: Site, segments: list[Segment], file: File, *, end: int, salt: int) -> None:
+    def __init__(self, site: WalContext, segments: list[Segment], file: File, *, end: int, salt: int) -> None:
         """Opens the log for appending at offset ``end`` of the last segment. Everything before that must
         already be synced.
         """
         self.full = False
-        self._cramped = False  # whether the last segment rotation ran out of file descriptors
+        self._is_out_of_descriptors = False  # whether the last segment rotation ran out of file descriptors
         self.failed: OSError | None = None
         self.segments = segments
         self._site = site
@@ -98,23 +98,23 @@ class Wal:
         self._synced = end
         self._allocated = max(end, file.size())
         self._buffer: list[bytes] = []
-        self._mark = _mark_file(site.disk)
+        self._mark = _open_sync_mark_file(site.disk)
 
     @classmethod
-    def create(cls, site: Site, segment: Segment, hard_state: HardState) -> "Wal":
+    def create(cls, site: WalContext, segment: Segment, hard_state: HardState) -> "Wal":
         """Creates a log that starts with ``segment``. This call blocks."""
-        file, end, salt = _begin_segment(site, segment, hard_state)
+        file, end, salt = _create_segment(site, segment, hard_state)
         return cls(site, [segment], file, end=end, salt=salt)
 
     # ---- writing
 
     @property
-    def pending(self) -> bool:
+    def has_unflushed_records(self) -> bool:
         """Whether some appended records are not on disk yet."""
         return bool(self._buffer)
 
     @property
-    def appended(self) -> int:
+    def segment_size(self) -> int:
         """The size in bytes of the last segment, including records that are not written yet."""
         return self._end
 
@@ -124,9 +124,9 @@ class Wal:
         """Buffers a record for the next ``flush`` and returns its size in bytes. Raises LogFailedError."""
         if self.failed is not None:
             raise LogFailedError(str(self.failed))
-        mark = None if snapshot is None else mark_of(snapshot)
+        mark = None if snapshot is None else to_snapshot_mark(snapshot)
         batch = Batch(hard_state.term, hard_state.vote, hard_state.commit, list(entries), mark)
-        framed = frame(encode_batch(batch), offset=self._end, synced=self._synced, salt=self._salt)
+        framed = encode_frame(encode_batch(batch), offset=self._end, synced=self._synced, salt=self._salt)
         self._buffer.append(framed)
         self._end += len(framed)
         return len(framed)
@@ -163,12 +163,12 @@ class Wal:
             if error.errno not in NO_SPACE:
                 self.failed = error
                 raise
-            self._say_full(error)
+            self._mark_disk_full(error)
             return False
         self._allocated = size
         return True
 
-    def _say_full(self, error: OSError) -> None:
+    def _mark_disk_full(self, error: OSError) -> None:
         if not self.full:
             self.full = True
             _log.error(
@@ -192,9 +192,9 @@ class Wal:
                 self._write(data)
                 self._file.sync()
                 self._synced = self._end
-                self._write_mark()
+                self._write_sync_mark()
             if self._end >= self._site.options.segment_bytes:
-                self._switch(hard_state, next_index)
+                self._rotate_segment(hard_state, next_index)
         except _NoSpaceError as error:
             raise error.reason from None
         except OSError as error:
@@ -208,32 +208,32 @@ class Wal:
             if error.errno not in NO_SPACE:
                 raise
             self._buffer = [data]
-            self._say_full(error)
+            self._mark_disk_full(error)
             raise _NoSpaceError(error) from None
         self._buffer = []
 
-    def _write_mark(self) -> None:
-        self._mark.write(0, encode_mark(self.segments[-1].sequence, self._synced))
+    def _write_sync_mark(self) -> None:
+        self._mark.write(0, encode_sync_mark(self.segments[-1].sequence, self._synced))
 
-    def _switch(self, hard_state: HardState, next_index: int) -> None:
+    def _rotate_segment(self, hard_state: HardState, next_index: int) -> None:
         segment = Segment(self.segments[-1].sequence + 1, next_index)
         try:
-            file, end, salt = _begin_segment(self._site, segment, hard_state)
+            file, end, salt = _create_segment(self._site, segment, hard_state)
         except OSError as error:  # keep using the old segment while it has room
             if error.errno in NO_DESCRIPTOR:
-                if not self._cramped:
-                    self._cramped = True
+                if not self._is_out_of_descriptors:
+                    self._is_out_of_descriptors = True
                     _log.warning(
                         "the next segment of the log could not be created yet",
                         directory=self._disk.path,
                         reason=error.strerror,
                     )
             elif error.errno in NO_SPACE:
-                self._say_full(error)
+                self._mark_disk_full(error)
             else:
                 raise
             return
-        self._cramped = False
+        self._is_out_of_descriptors = False
         self._file.truncate(self._end)
         self._file.sync()
         self._file.close()
@@ -241,11 +241,11 @@ class Wal:
         self._file, self._salt = file, salt
         self._end = self._synced = end
         self._allocated = file.size()
-        self._write_mark()
+        self._write_sync_mark()
 
     # ---- releasing and closing
 
-    def release(self, index: int) -> int:
+    def remove_old_segments(self, index: int) -> int:
         """Removes the segments that have no entry after ``index``, and returns how many were removed. This
         call blocks.
         """
@@ -270,7 +270,7 @@ class Wal:
         self._file.close()
 
 
-def _mark_file(disk: Disk) -> File:
+def _open_sync_mark_file(disk: Disk) -> File:
     """Opens the sync mark file. It is created at its final size, so that writing to it never needs more space."""
     if SYNCED in disk.list():
         return disk.open(SYNCED)
@@ -279,12 +279,12 @@ def _mark_file(disk: Disk) -> File:
     return file
 
 
-def _begin_segment(site: Site, segment: Segment, hard_state: HardState) -> tuple[File, int, int]:
+def _create_segment(site: WalContext, segment: Segment, hard_state: HardState) -> tuple[File, int, int]:
     """Creates a segment. Returns its file, the offset of its first record, and its salt. This call blocks."""
     disk = site.disk
     salt = site.rng.getrandbits(32)
     header = encode_header(Header(site.identity, segment.sequence, segment.first_index, salt, hard_state))
-    framed = frame(header, offset=0, synced=0, salt=0)
+    framed = encode_frame(header, offset=0, synced=0, salt=0)
     passing = f"{segment.name}.tmp"
     file = disk.create(passing)
     try:

@@ -21,7 +21,7 @@ MAGIC = b"\xa7wal"
 _FRAME = struct.Struct("<4sIII")
 """The magic number, the length of the payload, the number of synced bytes, and the CRC."""
 FRAME_BYTES = _FRAME.size
-_SEARCHED = 64
+_MAX_SEARCH_FACTOR = 64
 _SPREAD = 0x9E3779B1
 """A multiplier that spreads adjacent offsets over all bits of the CRC seed."""
 
@@ -43,7 +43,7 @@ class Record(Struct, frozen=True):
     payload: memoryview
 
 
-def frame(payload: bytes, *, offset: int, synced: int, salt: int) -> bytes:
+def encode_frame(payload: bytes, *, offset: int, synced: int, salt: int) -> bytes:
     """Returns the framed record to be written at ``offset`` in its segment."""
     crc = zlib.crc32(payload, _head_crc(len(payload), synced, offset=offset, salt=salt))
     return b"".join((_FRAME.pack(MAGIC, len(payload), synced, crc), payload))
@@ -55,7 +55,7 @@ def _head_crc(length: int, synced: int, *, offset: int, salt: int) -> int:
     return zlib.crc32(_FRAME.pack(MAGIC, length, synced, 0), seed)
 
 
-def record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, int] | None:
+def read_record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, int] | None:
     """Returns the record at ``offset`` and the synced byte count from its frame, or None if the record is not
     intact.
     """
@@ -63,13 +63,13 @@ def record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, int] | 
     head = data[offset:start]
     length = payload_length(head)
     payload = data[start : start + length]
-    if length < 0 or not is_sound(head, payload, offset=offset, salt=salt):
+    if length < 0 or not is_valid_record(head, payload, offset=offset, salt=salt):
         return None
     synced: int = _FRAME.unpack(head)[2]
     return Record(offset, start + length, payload), synced
 
 
-def is_sound(head: bytes | memoryview, payload: bytes | memoryview, *, offset: int, salt: int) -> bool:
+def is_valid_record(head: bytes | memoryview, payload: bytes | memoryview, *, offset: int, salt: int) -> bool:
     """Returns whether the frame header (FRAME_BYTES long) and payload form a valid record written at ``offset``."""
     magic, length, synced, crc = _FRAME.unpack(head)
     if magic != MAGIC or len(payload) != length:
@@ -86,9 +86,9 @@ def payload_length(head: bytes | memoryview) -> int:
     return length
 
 
-def records(data: memoryview, offset: int, salt: int) -> Iterator[Record]:
+def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[Record]:
     """Yields the consecutive intact records starting at ``offset``."""
-    while (found := record_at(data, offset, salt)) is not None:
+    while (found := read_record_at(data, offset, salt)) is not None:
         yield found[0]
         offset = found[0].end
 
@@ -108,27 +108,27 @@ def check_tail(file: str, data: memoryview, end: int, *, synced: int, salt: int,
         return 0
     if sealed:
         raise DamagedError(file, end, "a record is damaged, and another segment follows")
-    at = _sound_behind(data, end, salt)
+    at = _find_intact_record_after(data, end, salt)
     if at is not None:
         raise DamagedError(file, end, f"a record is damaged, and an intact one follows at offset {at}")
     return torn
 
 
-def _sound_behind(data: memoryview, end: int, salt: int) -> int | None:
+def _find_intact_record_after(data: memoryview, end: int, salt: int) -> int | None:
     """Returns the offset of a later intact record that proves more than ``end`` bytes were synced, or None.
 
     A client's value may contain many fake frames that each claim a long payload. The search therefore reads
-    at most ``_SEARCHED`` times the segment size, and then treats the rest as torn.
+    at most ``_MAX_SEARCH_FACTOR`` times the segment size, and then treats the rest as torn.
     """
     whole = bytes(data)
-    left = _SEARCHED * len(whole)
+    left = _MAX_SEARCH_FACTOR * len(whole)
     last = len(whole) - FRAME_BYTES + len(MAGIC)
     at = whole.find(MAGIC, end + 1, last)
     while at >= 0 and left > 0:
         _, length, synced, _ = _FRAME.unpack_from(whole, at)
         if end < synced <= at and at + FRAME_BYTES + length <= len(whole):
             left -= length
-            if record_at(data, at, salt) is not None:
+            if read_record_at(data, at, salt) is not None:
                 return at
         at = whole.find(MAGIC, at + 1, last)
     return None

@@ -13,8 +13,8 @@ from kube.base.logging import get_logger
 from kube.store.errors import CorruptError
 from kube.store.raft.messages import NO_NODE, Entry, HardState, Snapshot
 from kube.store.wal.disk import Disk
-from kube.store.wal.log import Segment, Site, Wal
-from kube.store.wal.record import DamagedError, check_tail, record_at, records
+from kube.store.wal.log import Segment, Wal, WalContext
+from kube.store.wal.record import DamagedError, check_tail, iter_records, read_record_at
 from kube.store.wal.segment import (
     SYNCED,
     Header,
@@ -22,10 +22,10 @@ from kube.store.wal.segment import (
     SyncedMark,
     decode_batch,
     decode_header,
-    decode_mark,
-    parse_name,
+    decode_sync_mark,
+    parse_segment_name,
 )
-from kube.store.wal.snapshots import Shared, load, size_on, snapshots_on
+from kube.store.wal.snapshots import SharedKeyValues, list_snapshots, load_snapshot, snapshot_file_size
 
 _log = get_logger(__name__)
 
@@ -33,7 +33,7 @@ Intern = Callable[[list[Entry]], list[Entry]]
 """Replaces entries with equal entries that are already in memory."""
 
 
-class Tail(Struct):
+class RecoveredLog(Struct):
     """The log contents after the snapshot at index ``start``, accumulated during replay."""
 
     start: int
@@ -51,7 +51,7 @@ class Tail(Struct):
         return self.start + len(self.entries) + 1
 
 
-class _Open(Struct, frozen=True):
+class _LoadedSegment(Struct, frozen=True):
     """The last segment as read from disk. Its intact bytes stop at ``end``."""
 
     header: Header
@@ -60,8 +60,8 @@ class _Open(Struct, frozen=True):
 
 
 def recover(
-    site: Site, *, known: Shared | None = None, intern: Intern | None = None
-) -> tuple[Snapshot, Tail, Wal]:
+    site: WalContext, *, known: SharedKeyValues | None = None, intern: Intern | None = None
+) -> tuple[Snapshot, RecoveredLog, Wal]:
     """Reads the member's snapshot and the log after it, and opens the log for writing. This call blocks.
 
     The last segment is rewritten, because after a failed sync the page cache may hold data that is not on
@@ -72,31 +72,33 @@ def recover(
     for name in disk.list():
         if name.endswith(".tmp"):
             disk.remove(name)
-    segments = _segments(disk)
-    snapshot = _snapshot(site, segments, known)
+    segments = _list_segments(disk)
+    snapshot = _load_newest_snapshot(site, segments, known)
     first = max(
         (at for at, segment in enumerate(segments) if segment.first_index <= snapshot.index + 1), default=0
     )
-    tail = Tail(snapshot.index, HardState(), [], snapshot_size=size_on(disk, snapshot.index, snapshot.term))
-    mark = _mark(disk)
+    tail = RecoveredLog(
+        snapshot.index, HardState(), [], snapshot_size=snapshot_file_size(disk, snapshot.index, snapshot.term)
+    )
+    mark = _read_sync_mark(disk)
     if mark is not None and mark.sequence > segments[-1].sequence:
         raise CorruptError(f"{disk.path}: segment {mark.sequence} of the log is missing")
-    last: _Open | None = None
+    last: _LoadedSegment | None = None
     for at in range(first, len(segments)):
         sealed = at < len(segments) - 1
-        last = _read(site, segments[at], tail, intern)
-        _check_end(f"{disk.path}/{segments[at].name}", last, mark, sealed=sealed)
+        last = _replay_segment(site, segments[at], tail, intern)
+        _check_segment_tail(f"{disk.path}/{segments[at].name}", last, mark, sealed=sealed)
         _log.info("read", segment=at - first + 1, of=len(segments) - first, entries=len(tail.entries))
     assert last is not None
     if tail.start == snapshot.index:
-        _settle(snapshot, tail)
-    _check(disk, snapshot, tail)
-    wal = _write_anew(site, segments, last)
+        _reconcile_with_snapshot(snapshot, tail)
+    _check_log_consistency(disk, snapshot, tail)
+    wal = _rewrite_last_segment(site, segments, last)
     return snapshot, tail, wal
 
 
-def _segments(disk: Disk) -> list[Segment]:
-    found = sorted(parsed for parsed in map(parse_name, disk.list()) if parsed is not None)
+def _list_segments(disk: Disk) -> list[Segment]:
+    found = sorted(parsed for parsed in map(parse_segment_name, disk.list()) if parsed is not None)
     if not found:
         raise CorruptError(f"{disk.path}: the write-ahead log is missing")
     segments = [Segment(sequence, first_index) for sequence, first_index in found]
@@ -106,15 +108,17 @@ def _segments(disk: Disk) -> list[Segment]:
     return segments
 
 
-def _snapshot(site: Site, segments: list[Segment], known: Shared | None) -> Snapshot:
+def _load_newest_snapshot(
+    site: WalContext, segments: list[Segment], known: SharedKeyValues | None
+) -> Snapshot:
     """Returns the newest intact snapshot from which the log continues without a gap."""
     disk = site.disk
     failure: CorruptError | None = None
-    for index, term in snapshots_on(disk):
+    for index, term in list_snapshots(disk):
         if segments[0].first_index > index + 1:
             break
         try:
-            found, snapshot = load(disk, index, term, known)
+            found, snapshot = load_snapshot(disk, index, term, known)
         except DamagedError as error:
             failure = failure or error
             _log.warning("a snapshot is damaged, trying an older one", reason=error.detail)
@@ -142,24 +146,26 @@ def check_identity(path: str, wanted: Identity, found: Identity) -> None:
         )
 
 
-def _mark(disk: Disk) -> SyncedMark | None:
+def _read_sync_mark(disk: Disk) -> SyncedMark | None:
     if SYNCED not in disk.list():
         return None
     file = disk.open(SYNCED)
     try:
-        return decode_mark(file.read(0, 64))
+        return decode_sync_mark(file.read(0, 64))
     finally:
         file.close()
 
 
-def _read(site: Site, segment: Segment, tail: Tail, intern: Intern | None) -> _Open:
+def _replay_segment(
+    site: WalContext, segment: Segment, tail: RecoveredLog, intern: Intern | None
+) -> _LoadedSegment:
     name = f"{site.disk.path}/{segment.name}"
     file = site.disk.open(segment.name)
     try:
         data = memoryview(file.read(0, file.size()))
     finally:
         file.close()
-    first = record_at(data, 0, 0)
+    first = read_record_at(data, 0, 0)
     if first is None:
         raise DamagedError(name, 0, "the header of the segment is damaged")
     header = decode_header(name, first[0].payload)
@@ -170,14 +176,14 @@ def _read(site: Site, segment: Segment, tail: Tail, intern: Intern | None) -> _O
         )
     tail.hard_state = header.hard_state
     end = first[0].end
-    for record in records(data, end, header.salt):
-        _replay(name, record.offset, record.payload, tail, intern)
+    for record in iter_records(data, end, header.salt):
+        _replay_record(name, record.offset, record.payload, tail, intern)
         end = record.end
     tail.size += end
-    return _Open(header, data, end)
+    return _LoadedSegment(header, data, end)
 
 
-def _check_end(name: str, segment: _Open, mark: SyncedMark | None, *, sealed: bool) -> None:
+def _check_segment_tail(name: str, segment: _LoadedSegment, mark: SyncedMark | None, *, sealed: bool) -> None:
     synced = mark.offset if mark is not None and mark.sequence == segment.header.sequence else 0
     torn = check_tail(name, segment.data, segment.end, synced=synced, salt=segment.header.salt, sealed=sealed)
     if torn:
@@ -190,7 +196,9 @@ def _check_end(name: str, segment: _Open, mark: SyncedMark | None, *, sealed: bo
         )
 
 
-def _replay(name: str, offset: int, payload: memoryview, tail: Tail, intern: Intern | None) -> None:
+def _replay_record(
+    name: str, offset: int, payload: memoryview, tail: RecoveredLog, intern: Intern | None
+) -> None:
     batch = decode_batch(name, offset, payload)
     tail.hard_state = batch.hard_state
     if batch.snapshot is not None:
@@ -214,7 +222,7 @@ def _replay(name: str, offset: int, payload: memoryview, tail: Tail, intern: Int
     tail.entries.extend(entries if intern is None else intern(entries))
 
 
-def _settle(snapshot: Snapshot, tail: Tail) -> None:
+def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
     """Reconciles the log with a leader's snapshot that was written to disk, but not recorded in the log,
     before a crash.
     """
@@ -226,7 +234,7 @@ def _settle(snapshot: Snapshot, tail: Tail) -> None:
     tail.hard_state = HardState(term, vote, max(state.commit, snapshot.index))
 
 
-def _check(disk: Disk, snapshot: Snapshot, tail: Tail) -> None:
+def _check_log_consistency(disk: Disk, snapshot: Snapshot, tail: RecoveredLog) -> None:
     if tail.start != snapshot.index:
         raise CorruptError(
             f"{disk.path}: the log continues from a snapshot of entry {tail.start}, but the newest intact "
@@ -239,7 +247,7 @@ def _check(disk: Disk, snapshot: Snapshot, tail: Tail) -> None:
         )
 
 
-def _write_anew(site: Site, segments: list[Segment], last: _Open) -> Wal:
+def _rewrite_last_segment(site: WalContext, segments: list[Segment], last: _LoadedSegment) -> Wal:
     """Rewrites the last segment's intact bytes in place and syncs them.
 
     Writing in place is safe if it is interrupted by a crash, and needs no extra disk space.

@@ -80,7 +80,7 @@ def segment_name(sequence: int, first_index: int) -> str:
     return f"{sequence:016x}-{first_index:016x}.wal"
 
 
-def parse_name(name: str) -> tuple[int, int] | None:
+def parse_segment_name(name: str) -> tuple[int, int] | None:
     """Returns the sequence number and first index from a segment's file name, or None for any other file."""
     match = _NAME.fullmatch(name)
     return None if match is None else (int(match[1], 16), int(match[2], 16))
@@ -114,11 +114,11 @@ def decode_batch(file: str, offset: int, payload: memoryview) -> Batch:
         stored = _decode_batch(payload)
     except (msgspec.DecodeError, RecursionError) as error:
         raise DamagedError(file, offset, f"a record can't be read: {error}") from None
-    entries = codec.own_entries(stored.entries)
+    entries = codec.to_raft_entries(stored.entries)
     return Batch(stored.term, stored.vote, stored.commit, entries, stored.snapshot)
 
 
-def mark_of(snapshot: Snapshot) -> SnapshotMark:
+def to_snapshot_mark(snapshot: Snapshot) -> SnapshotMark:
     return SnapshotMark(snapshot.index, snapshot.term, snapshot.conf)
 
 
@@ -142,12 +142,12 @@ SYNCED = "synced"
 MARK_BYTES = 24
 
 
-def encode_mark(sequence: int, offset: int) -> bytes:
+def encode_sync_mark(sequence: int, offset: int) -> bytes:
     body = sequence.to_bytes(8, "little") + offset.to_bytes(8, "little")
     return body + zlib.crc32(body).to_bytes(8, "little")
 
 
-def decode_mark(data: bytes) -> SyncedMark | None:
+def decode_sync_mark(data: bytes) -> SyncedMark | None:
     body = data[:16]
     if len(data) < MARK_BYTES or zlib.crc32(body).to_bytes(8, "little") != data[16:MARK_BYTES]:
         return None

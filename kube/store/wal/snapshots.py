@@ -14,10 +14,10 @@ from kube.store.codec import SnapshotDecoder
 from kube.store.kv import KeyValue
 from kube.store.raft.messages import Snapshot
 from kube.store.wal.disk import Disk, File
-from kube.store.wal.record import FRAME_BYTES, DamagedError, frame, is_sound, payload_length
+from kube.store.wal.record import FRAME_BYTES, DamagedError, encode_frame, is_valid_record, payload_length
 from kube.store.wal.segment import Identity
 
-KEPT = 2
+SNAPSHOTS_TO_KEEP = 2
 """The number of snapshots kept on disk: the newest and one fallback."""
 SYNC_BYTES = 16 << 20
 """A snapshot file is synced after every this many bytes, which bounds how long it can delay the log's syncs."""
@@ -26,7 +26,7 @@ _encode = msgspec.msgpack.Encoder().encode
 _decode_identity = msgspec.msgpack.Decoder(Identity).decode
 _log = get_logger(__name__)
 
-Shared = dict[tuple[bytes, int], KeyValue]
+SharedKeyValues = dict[tuple[bytes, int], KeyValue]
 """KeyValue objects shared between replicas, keyed by (key, mod revision); see ``SnapshotDecoder``."""
 
 
@@ -43,22 +43,22 @@ def snapshot_name(index: int, term: int) -> str:
     return f"{index:016x}-{term:016x}.snap"
 
 
-def parse_name(name: str) -> tuple[int, int] | None:
+def parse_snapshot_name(name: str) -> tuple[int, int] | None:
     """Returns the index and term from a snapshot's file name, or None for any other file."""
     match = _NAME.fullmatch(name)
     return None if match is None else (int(match[1], 16), int(match[2], 16))
 
 
-def frames(identity: Identity, pieces: Iterator[bytes]) -> Iterator[bytes]:
+def encode_frames(identity: Identity, pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Yields the framed records of a snapshot file."""
     offset = count = 0
-    framed = frame(_encode(identity), offset=0, synced=0, salt=0)
+    framed = encode_frame(_encode(identity), offset=0, synced=0, salt=0)
     yield framed
     for count, piece in enumerate(pieces, 1):  # noqa: B007  # used after the loop as the chunk count
         offset += len(framed)
-        framed = frame(piece, offset=offset, synced=0, salt=0)
+        framed = encode_frame(piece, offset=offset, synced=0, salt=0)
         yield framed
-    yield frame(_encode(End(count)), offset=offset + len(framed), synced=0, salt=0)
+    yield encode_frame(_encode(End(count)), offset=offset + len(framed), synced=0, salt=0)
 
 
 Read = Callable[[int, int], bytes]
@@ -75,18 +75,18 @@ def read_frames(name: str, read: Read) -> Iterator[bytes]:
         if length < 0:
             break
         payload = read(offset + FRAME_BYTES, length)
-        if not is_sound(head, payload, offset=offset, salt=0):
+        if not is_valid_record(head, payload, offset=offset, salt=0):
             raise DamagedError(name, offset, "a piece of the snapshot is damaged")
         if last is not None:
             yield last
             count += 1
         last = payload
         offset += FRAME_BYTES + length
-    if last is None or _end(last) != count - 1:
+    if last is None or _decode_chunk_count(last) != count - 1:
         raise DamagedError(name, offset, "the snapshot is incomplete")
 
 
-def _end(payload: bytes) -> int:
+def _decode_chunk_count(payload: bytes) -> int:
     try:
         return _decode_end(payload).pieces
     except msgspec.DecodeError:
@@ -94,7 +94,7 @@ def _end(payload: bytes) -> int:
 
 
 def decode_frames(
-    name: str, payloads: Iterator[bytes], known: Shared | None = None
+    name: str, payloads: Iterator[bytes], known: SharedKeyValues | None = None
 ) -> tuple[Identity, Snapshot]:
     """Raises DamagedError if the snapshot can't be decoded, or CodecError if it has a newer format."""
     decoder = SnapshotDecoder(known)
@@ -145,13 +145,15 @@ class SnapshotWriter:
             self._disk.remove(f"{self._name}.tmp")
 
 
-def snapshots_on(disk: Disk) -> list[tuple[int, int]]:
+def list_snapshots(disk: Disk) -> list[tuple[int, int]]:
     """Returns the (index, term) of each snapshot on disk, newest first."""
-    found = [parse_name(name) for name in disk.list()]
+    found = [parse_snapshot_name(name) for name in disk.list()]
     return sorted((each for each in found if each is not None), reverse=True)
 
 
-def load(disk: Disk, index: int, term: int, known: Shared | None = None) -> tuple[Identity, Snapshot]:
+def load_snapshot(
+    disk: Disk, index: int, term: int, known: SharedKeyValues | None = None
+) -> tuple[Identity, Snapshot]:
     """Loads a snapshot file. Raises DamagedError, CodecError or OSError."""
     name = snapshot_name(index, term)
     place = f"{disk.path}/{name}"
@@ -165,7 +167,7 @@ def load(disk: Disk, index: int, term: int, known: Shared | None = None) -> tupl
     return identity, snapshot
 
 
-def size_on(disk: Disk, index: int, term: int) -> int:
+def snapshot_file_size(disk: Disk, index: int, term: int) -> int:
     """Returns the size in bytes of a snapshot file."""
     file = disk.open(snapshot_name(index, term))
     try:
@@ -174,9 +176,9 @@ def size_on(disk: Disk, index: int, term: int) -> int:
         file.close()
 
 
-def remove_old(disk: Disk, count: int = KEPT) -> None:
+def remove_old_snapshots(disk: Disk, count: int = SNAPSHOTS_TO_KEEP) -> None:
     """Removes all but the newest ``count`` snapshots."""
-    old = snapshots_on(disk)[count:]
+    old = list_snapshots(disk)[count:]
     for index, term in old:
         disk.remove(snapshot_name(index, term))
     if old:

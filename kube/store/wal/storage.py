@@ -1,9 +1,9 @@
 """Stores a member's log, hard state and snapshots both in memory, where Raft reads them, and on disk.
 
-``save`` and ``apply_snapshot`` update memory and queue the same change for the disk. ``settle`` writes and
-syncs it; the member must not send anything that depends on the change before then. The member's own snapshots
-are written in chunks whenever the log has grown by the size of the state. Each byte is therefore written
-about twice, and startup reads about twice the size of the state.
+``save`` and ``apply_snapshot`` update memory and queue the same change for the disk. ``sync_to_disk`` writes
+and syncs it; the member must not send anything that depends on the change before then. The member's own
+snapshots are written in chunks whenever the log has grown by the size of the state. Each byte is therefore
+written about twice, and startup reads about twice the size of the state.
 """
 
 import asyncio
@@ -21,12 +21,19 @@ from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
 from kube.store.raft.storage import MemoryStorage
 from kube.store.wal import recovery
 from kube.store.wal.disk import Disk
-from kube.store.wal.log import NO_SPACE, PASSING, Segment, Site, Wal, WalOptions
+from kube.store.wal.log import NO_SPACE, TRANSIENT_ERRNOS, Segment, Wal, WalContext, WalOptions
 from kube.store.wal.segment import Identity
-from kube.store.wal.snapshots import KEPT, Shared, SnapshotWriter, frames, remove_old, snapshots_on
+from kube.store.wal.snapshots import (
+    SNAPSHOTS_TO_KEEP,
+    SharedKeyValues,
+    SnapshotWriter,
+    encode_frames,
+    list_snapshots,
+    remove_old_snapshots,
+)
 from kube.store.wal.syncer import Syncer
 
-SPACE_SECONDS = 0.5
+DISK_FULL_RETRY_SECONDS = 0.5
 """Seconds between retries when a member must wait for disk space."""
 _log = get_logger(__name__)
 
@@ -41,7 +48,7 @@ class StorageOptions(Struct, frozen=True, kw_only=True):
     piece_bytes: int = codec.PIECE_BYTES
 
 
-class Sharing:
+class InternPool:
     """Deduplicates equal KeyValue objects and log entries across in-process members while their directories
     are loaded.
 
@@ -49,7 +56,7 @@ class Sharing:
     """
 
     def __init__(self) -> None:
-        self.key_values: Shared = {}
+        self.key_values: SharedKeyValues = {}
         self._entries: dict[int, Entry] = {}
 
     def intern(self, entries: list[Entry]) -> list[Entry]:
@@ -74,7 +81,7 @@ class WalStorage(MemoryStorage):
         options: StorageOptions,
         *,
         snapshot: Snapshot,
-        tail: recovery.Tail,
+        tail: recovery.RecoveredLog,
         wal: Wal,
     ) -> None:
         super().__init__(snapshot.conf.voters)
@@ -124,12 +131,12 @@ class WalStorage(MemoryStorage):
                 raise FileExistsError(f"{disk.path} already contains a member")
             hard_state = HardState(snapshot.term, 0, snapshot.index)
             _write_snapshot(disk, identity, snapshot, options.piece_bytes)
-            site = Site(disk, identity, rng, options.wal)
+            site = WalContext(disk, identity, rng, options.wal)
             wal = Wal.create(site, Segment(0, snapshot.index + 1), hard_state)
         except BaseException:
             disk.close()
             raise
-        tail = recovery.Tail(snapshot.index, hard_state, [])
+        tail = recovery.RecoveredLog(snapshot.index, hard_state, [])
         return cls(disk, identity, options, snapshot=snapshot, tail=tail, wal=wal)
 
     @classmethod
@@ -139,7 +146,7 @@ class WalStorage(MemoryStorage):
         identity: Identity,
         rng: random.Random,
         options: StorageOptions | None = None,
-        sharing: Sharing | None = None,
+        sharing: InternPool | None = None,
     ) -> "WalStorage":
         """Opens an existing member's storage. This call blocks. Raises DirectoryLockedError or any error of
         ``recover``.
@@ -147,7 +154,7 @@ class WalStorage(MemoryStorage):
         options = options or StorageOptions()
         disk.lock()
         try:
-            site = Site(disk, identity, rng, options.wal)
+            site = WalContext(disk, identity, rng, options.wal)
             known, intern = (None, None) if sharing is None else (sharing.key_values, sharing.intern)
             snapshot, tail, wal = recovery.recover(site, known=known, intern=intern)
         except BaseException:
@@ -172,7 +179,7 @@ class WalStorage(MemoryStorage):
 
     @property
     def unsynced(self) -> bool:
-        return self._wal.pending or self._incoming is not None
+        return self._wal.has_unflushed_records or self._incoming is not None
 
     @property
     def path(self) -> str:
@@ -197,7 +204,7 @@ class WalStorage(MemoryStorage):
         self._incoming = self._unmarked = snapshot
         super().apply_snapshot(snapshot)
 
-    async def settle(self, syncer: Syncer) -> None:
+    async def sync_to_disk(self, syncer: Syncer) -> None:
         """Waits until everything that was saved is durable.
 
         If the disk is full and the file system does not support preallocation, this waits for free space,
@@ -205,7 +212,7 @@ class WalStorage(MemoryStorage):
         """
         incoming = self._incoming
         if incoming is not None:
-            await self._write_incoming(incoming, syncer)
+            await self._write_leader_snapshot(incoming, syncer)
             self._incoming = None
             self._logged = 0
             if self._unmarked is not None:
@@ -218,18 +225,18 @@ class WalStorage(MemoryStorage):
                     raise
             else:
                 return
-            await asyncio.sleep(SPACE_SECONDS)
+            await asyncio.sleep(DISK_FULL_RETRY_SECONDS)
 
-    async def _write_incoming(self, snapshot: Snapshot, syncer: Syncer) -> None:
+    async def _write_leader_snapshot(self, snapshot: Snapshot, syncer: Syncer) -> None:
         """Writes a snapshot from the leader, retrying while disk space or file descriptors are exhausted.
 
         The member can't continue without this snapshot.
         """
         while True:
             try:
-                await self._write(snapshot, syncer)
+                await self._write_snapshot_file(snapshot, syncer)
             except OSError as error:
-                if error.errno not in PASSING:
+                if error.errno not in TRANSIENT_ERRNOS:
                     self._wal.failed = error
                     raise
                 _log.error(
@@ -239,7 +246,7 @@ class WalStorage(MemoryStorage):
                 )
             else:
                 return
-            await asyncio.sleep(SPACE_SECONDS)
+            await asyncio.sleep(DISK_FULL_RETRY_SECONDS)
 
     # ---- snapshots of this member's state machine
 
@@ -251,9 +258,9 @@ class WalStorage(MemoryStorage):
     def save_snapshot(self, snapshot: Snapshot) -> None:
         super().save_snapshot(snapshot)
         if self._logged > max(self.options.snapshot_bytes, self._state_bytes):
-            self._want_snapshot()
+            self._request_snapshot()
 
-    def reclaim(self, state_bytes: int) -> None:
+    def reclaim_disk_space(self, state_bytes: int) -> None:
         """Frees space on a full disk by requesting a new snapshot, if that would be smaller than the snapshot
         on disk.
 
@@ -262,10 +269,12 @@ class WalStorage(MemoryStorage):
         snapshot.
         """
         if state_bytes < self._state_bytes:
-            self._want_snapshot(make_room=True)
+            self._request_snapshot(make_room=True)
 
-    def _want_snapshot(self, *, make_room: bool = False) -> None:
-        """Requests a snapshot write, unless a snapshot from the leader is pending, which ``settle`` writes instead."""
+    def _request_snapshot(self, *, make_room: bool = False) -> None:
+        """Requests a snapshot write, unless a snapshot from the leader is pending, which ``sync_to_disk``
+        writes instead.
+        """
         if self._snapshot_wanted is not None and self._incoming is None:
             self._make_room |= make_room
             if not self._writing:
@@ -283,13 +292,13 @@ class WalStorage(MemoryStorage):
         try:
             if snapshot.index > self._disk_index:
                 if self._make_room:
-                    await syncer.run(partial(self._release, 1))
-                await self._write(snapshot, syncer)
+                    await syncer.run(partial(self._remove_obsolete_files, 1))
+                await self._write_snapshot_file(snapshot, syncer)
                 # A snapshot from the leader may have reset the counter.
                 self._logged = max(0, self._logged - logged)
-                await syncer.run(self._release)
+                await syncer.run(self._remove_obsolete_files)
         except OSError as error:
-            if error.errno not in PASSING:
+            if error.errno not in TRANSIENT_ERRNOS:
                 raise
             _log.warning(
                 "no snapshot could be written, so the log keeps growing",
@@ -300,10 +309,10 @@ class WalStorage(MemoryStorage):
         finally:
             self._writing = self._make_room = False
 
-    async def _write(self, snapshot: Snapshot, syncer: Syncer) -> None:
+    async def _write_snapshot_file(self, snapshot: Snapshot, syncer: Syncer) -> None:
         for each in tuple(self._abandoned):
             abandoned, theirs = each
-            await theirs.run(partial(_abort, abandoned))
+            await theirs.run(partial(_abort_writers, abandoned))
             if each in self._abandoned:
                 self._abandoned.remove(each)
         opened: list[SnapshotWriter] = []
@@ -311,7 +320,9 @@ class WalStorage(MemoryStorage):
         try:
             await syncer.run(lambda: opened.append(SnapshotWriter(self.disk, snapshot.index, snapshot.term)))
             (writer,) = opened
-            for framed in frames(self.identity, codec.encode_snapshot(snapshot, self.options.piece_bytes)):
+            for framed in encode_frames(
+                self.identity, codec.encode_snapshot(snapshot, self.options.piece_bytes)
+            ):
                 await syncer.run(partial(writer.write, framed))
                 written += len(framed)
             await syncer.run(writer.finish)
@@ -321,17 +332,17 @@ class WalStorage(MemoryStorage):
             self._abandoned.append((opened, syncer))
             raise
         except BaseException:
-            await syncer.run(partial(_abort, opened))
+            await syncer.run(partial(_abort_writers, opened))
             raise
         self._disk_index, self._state_bytes = max(self._disk_index, snapshot.index), written
 
-    def _release(self, count: int = KEPT) -> None:
+    def _remove_obsolete_files(self, count: int = SNAPSHOTS_TO_KEEP) -> None:
         """Removes old snapshots, and the log segments before the oldest remaining snapshot. Call this only on
         the snapshot thread.
         """
-        remove_old(self.disk, count)
-        kept = snapshots_on(self.disk)
-        self._wal.release(kept[-1][0])
+        remove_old_snapshots(self.disk, count)
+        kept = list_snapshots(self.disk)
+        self._wal.remove_old_segments(kept[-1][0])
 
     # ---- closing
 
@@ -339,12 +350,12 @@ class WalStorage(MemoryStorage):
         """Closes the files. Unsynced changes are lost. This call blocks."""
         with suppress(OSError):  # leftover files are removed on the next start
             for abandoned, _ in self._abandoned:
-                _abort(abandoned)
+                _abort_writers(abandoned)
         self._wal.close()
         self.disk.close()
 
 
-def _abort(writers: list[SnapshotWriter]) -> None:
+def _abort_writers(writers: list[SnapshotWriter]) -> None:
     for writer in writers:
         writer.abort()
 
@@ -352,7 +363,7 @@ def _abort(writers: list[SnapshotWriter]) -> None:
 def _write_snapshot(disk: Disk, identity: Identity, snapshot: Snapshot, piece_bytes: int) -> None:
     writer = SnapshotWriter(disk, snapshot.index, snapshot.term)
     try:
-        for framed in frames(identity, codec.encode_snapshot(snapshot, piece_bytes)):
+        for framed in encode_frames(identity, codec.encode_snapshot(snapshot, piece_bytes)):
             writer.write(framed)
         writer.finish()
     finally:

@@ -68,7 +68,9 @@ class ThreadSyncer:
 
     async def run(self, work: Callable[[], T]) -> T:
         if self._thread is None:
-            self._thread = threading.Thread(target=_serve, args=(self._queue,), name=self._name, daemon=True)
+            self._thread = threading.Thread(
+                target=_run_worker, args=(self._queue,), name=self._name, daemon=True
+            )
             self._thread.start()
         job = _Job(asyncio.get_running_loop(), work)
         self._queue.put(job)
@@ -83,7 +85,7 @@ class ThreadSyncer:
             self._thread = None
 
 
-def _serve(queue: "SimpleQueue[_Job | None]") -> None:
+def _run_worker(queue: "SimpleQueue[_Job | None]") -> None:
     while (job := queue.get()) is not None:
         job.run()
         with suppress(RuntimeError):  # the loop is closed, so no caller is waiting

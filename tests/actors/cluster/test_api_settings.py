@@ -53,9 +53,9 @@ def test_reads_and_writes_in_flight_have_separate_limits():
     limits = MaxInFlight(reads=0, writes=1)
     for _ in range(2):
         with (
-            limits.slot(is_write=True) as first,
-            limits.slot(is_write=True) as second,
-            limits.slot(is_write=False) as read,
+            limits.try_acquire(is_write=True) as first,
+            limits.try_acquire(is_write=True) as second,
+            limits.try_acquire(is_write=False) as read,
         ):
             assert (first, second, read) == (True, False, True)
 

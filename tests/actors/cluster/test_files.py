@@ -5,7 +5,7 @@ import json
 import pytest
 
 from kube import Cluster, ClusterConfig, ConfigurationError, write_kubeconfig
-from kube.client.kubeconfig.kubeconfig import for_cluster
+from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.testing import serving_certificate
 
 API = "apiserver.config.k8s.io/v1"
@@ -72,7 +72,7 @@ def test_keys_and_the_kubeconfigs_of_webhooks_are_read_from_files(tmp_path):
     certificate, key, hook = (tmp_path / name for name in ("tls.crt", "tls.key", "hook.yaml"))
     certificate.write_text(made.certificate, encoding="utf-16")
     key.write_text(made.key)
-    write_kubeconfig(hook, for_cluster("hook", "https://127.0.0.1:1", ca=made.authority.encode()))
+    write_kubeconfig(hook, build_kubeconfig("hook", "https://127.0.0.1:1", ca=made.authority.encode()))
     config = ClusterConfig(
         serving_certificate=(certificate, str(key)),
         authentication={"client_ca": certificate, "signing_key": key, "other_keys": [key], "webhook": hook},

@@ -8,12 +8,12 @@ import dns.rcode
 import pytest
 
 from kube import Cluster
-from kube.actors.network.dns import ClusterDns, Ready, Settings
+from kube.actors.network.dns import ClusterDns, Settings, WaitReady
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Service
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.dns.server import listen_at
-from kube.dns.service import cluster_ip, publish
+from kube.dns.server import make_listener
+from kube.dns.service import cluster_ip, publish_dns_service
 from tests.dns.test_zone import endpoint_slice, service
 from tests.dns.upstream import Upstream
 
@@ -22,9 +22,9 @@ from tests.dns.upstream import Upstream
 async def world():
     async with Upstream() as upstream, Cluster(nodes=0) as cluster, ActorSystem() as system:
         settings = Settings(upstreams=(upstream.address,))
-        make = lambda: ClusterDns(cluster.client.transport, listen_at("127.0.0.1", 0), settings)  # noqa: E731  # passed on
+        make = lambda: ClusterDns(cluster.client.transport, make_listener("127.0.0.1", 0), settings)  # noqa: E731  # passed on
         ref = await system.start(make, name="cluster-dns")
-        yield cluster.client, await ref.ask(Ready(), timeout=10)
+        yield cluster.client, await ref.ask(WaitReady(), timeout=10)
 
 
 async def ask(address, name, kind="A", ask_by=dns.asyncquery.udp):
@@ -59,7 +59,7 @@ async def test_other_names_come_from_upstream(world):
 async def test_the_service_kube_dns_leads_to_the_server(world):
     client, address = world
     for port in (5300, 53):
-        await publish(client, cluster_ip("10.96.0.0/12"), ("172.30.0.1", port))
+        await publish_dns_service(client, cluster_ip("10.96.0.0/12"), ("172.30.0.1", port))
     (found,) = (await client.list(EndpointSlice, namespace="kube-system")).items
     assert (found.endpoints[0].addresses, {port.port for port in found.ports}) == (("172.30.0.1",), {53})
     async with asyncio.timeout(10):
@@ -67,6 +67,6 @@ async def test_the_service_kube_dns_leads_to_the_server(world):
             pass
     selector = {"spec": {"selector": {"k8s-app": "kube-dns"}}}
     await client.patch(Service, "kube-dns", selector, namespace="kube-system")
-    await publish(client, "10.96.0.10", ("172.30.0.1", 1))
+    await publish_dns_service(client, "10.96.0.10", ("172.30.0.1", 1))
     unchanged = await client.get(EndpointSlice, "kube-dns", namespace="kube-system")
     assert unchanged.ports == found.ports

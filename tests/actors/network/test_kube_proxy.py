@@ -3,14 +3,14 @@
 import pytest
 
 from kube import Cluster
-from kube.actors.network.kube_proxy import KubeProxy, Settled
+from kube.actors.network.kube_proxy import KubeProxy, WaitUntilSynced
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.proxy.network import OwnNetwork
+from kube.proxy.network import ProcessNetwork
 from kube.proxy.proxier import ProxierError
-from kube.proxy.proxy_health import ProxyHealth
+from kube.proxy.proxy_health import ProxyHealthServer
 from tests.proxy.objects import endpoint, endpoint_slice
 from tests.store.waiting import until
 
@@ -42,7 +42,7 @@ async def world():
     recorders = {"IPv4": Recorder(), "IPv6": Recorder()}
     async with Cluster(nodes=1, listen=("127.0.0.1", 0)) as cluster:
         async with ActorSystem() as system:
-            health = ProxyHealth("test", system.clock, OwnNetwork(), "", "")
+            health = ProxyHealthServer("test", system.clock, ProcessNetwork(), "", "")
             make = lambda family: recorders[family]  # noqa: E731  # passed on
             ref = await system.start(
                 lambda: KubeProxy(
@@ -51,8 +51,8 @@ async def world():
                 name="kube-proxy",
             )
             recorders["IPv4"].metrics = health.metrics
-            yield cluster.client, recorders["IPv4"], lambda: ref.ask(Settled(), timeout=10)
-            assert health.health("/healthz").status == 200
+            yield cluster.client, recorders["IPv4"], lambda: ref.ask(WaitUntilSynced(), timeout=10)
+            assert health.handle_health_request("/healthz").status == 200
         assert recorders["IPv4"].closed
 
 

@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from kube.actors.runtime.system import ActorSystem
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 try:
     import uvloop
@@ -36,7 +36,7 @@ def pytest_asyncio_loop_factories(config, item):
 @pytest.fixture
 async def system():
     before = asyncio.all_tasks()
-    system = ActorSystem(chance=Chance(1))
+    system = ActorSystem(chance=SeededRandom(1))
     yield system
     await system.stop()
     left = asyncio.all_tasks() - before - {asyncio.current_task()}

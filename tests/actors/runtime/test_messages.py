@@ -18,7 +18,7 @@ from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.runtime.turns import BATCH
 from kube.base.cause import CURRENT, because
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.clock import FakeClock
 
 
@@ -553,7 +553,7 @@ async def test_the_same_seed_gives_the_same_run():
                 if message == "fail":
                     raise ValueError("again")
 
-        async with ActorSystem(chance=Chance(seed), clock=FakeClock()) as system:
+        async with ActorSystem(chance=SeededRandom(seed), clock=FakeClock()) as system:
             refs = [system.spawn(Drawing, name=name) for name in "ab"]
             for ref in refs:
                 ref.tell("draw")

@@ -9,9 +9,9 @@ from kube.actors.runtime.cell import Cell
 from kube.actors.runtime.errors import (
     ActorFailedError,
     ActorStoppedError,
-    HopelessError,
     NameTakenError,
     RestartIntensityError,
+    UnrecoverableError,
 )
 from kube.actors.runtime.supervision import Restart, Strategy, Supervision
 from kube.actors.runtime.system import ActorSystem
@@ -393,13 +393,13 @@ async def test_a_failure_that_reaches_the_root_stops_everything_and_is_raised():
 async def test_a_failure_that_no_restart_can_fix_is_escalated_without_a_traceback(strategy, caplog):
     class Hopeless(Child):
         def receive(self, message):
-            raise HopelessError("the house is gone")
+            raise UnrecoverableError("the house is gone")
 
     log = []
     plan = Supervision(strategy=strategy, max_restarts=5, backoff=AT_ONCE)
     system = ActorSystem(clock=FakeClock(), supervision=plan)
     system.spawn(lambda: Hopeless("x", log), name="x").tell("anything")
-    with pytest.raises(HopelessError, match="the house is gone"):
+    with pytest.raises(UnrecoverableError, match="the house is gone"):
         await system.wait()
     await system.stop()
     assert log.count("start x") == 1

@@ -14,7 +14,7 @@ from kube.actors.runtime.errors import ActorError, NameTakenError
 from kube.actors.runtime.supervision import Restart, Strategy, Supervision
 from kube.actors.runtime.system import ActorSystem
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.clock import FakeClock
 
 NAMES = "abcd"
@@ -70,7 +70,7 @@ async def scenario(strategy, turns, script):
     before = asyncio.all_tasks()
     clock, log, background = FakeClock(), [], []
     plan = Supervision(strategy, max_restarts=10_000, backoff=Backoff(initial=1, cap=1))
-    system = ActorSystem(clock=clock, chance=Chance(1), supervision=plan, stopwatch=clock.monotonic)
+    system = ActorSystem(clock=clock, chance=SeededRandom(1), supervision=plan, stopwatch=clock.monotonic)
 
     async def spin(count):
         for _ in range(count):

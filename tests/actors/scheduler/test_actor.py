@@ -38,13 +38,13 @@ from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.table import serve
+from kube.apiserver.registry.table import install_resource
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import Code, Status
@@ -162,16 +162,16 @@ def pod(name, *, cpu="100m", memory="64Mi", **spec):
 async def world():
     clock = SystemClock()
     plan = Supervision(backoff=Backoff(initial=0, cap=0))
-    async with ActorSystem(clock=clock, chance=Chance(7), supervision=plan) as system:
-        store = LocalStore(StoreConfig(), clock, Chance(8))
+    async with ActorSystem(clock=clock, chance=SeededRandom(7), supervision=plan) as system:
+        store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_members(system, store)
         factory = StorageFactory(store, clock)
         table = builtin_table()
         registry = Registry(table)
         for group, plural in (("", "pods"), ("", "nodes"), ("", "events"), ("apps", "replicasets")):
             row = table.get(group, "v1", plural)
-            serve(registry, row, factory.storage, strategy_of(row))
-        verbs = Verbs(registry, ALLOW_ALL, Chain(), clock=clock, chance=Chance(3))
+            install_resource(registry, row, factory.storage, strategy_of(row))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=SeededRandom(3))
         world = World(system, verbs, table)
         yield world
         await world.client.aclose()

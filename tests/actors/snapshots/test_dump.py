@@ -53,7 +53,7 @@ def test_pods_stay_as_they_are_until_a_node_is_drained():
 
     async def main():
         text = EXAMPLE.read_text().replace("\napiVersion: v1\n", "\n---\napiVersion: v1\n")
-        pods = [item.tree for item in sources.read(text) if item.type == ("v1", "Pod")]
+        pods = [item.tree for item in sources.read_objects(text) if item.type == ("v1", "Pod")]
         before = {"pods/{namespace}/{name}".format(**each["metadata"]): state(each) for each in pods}
         async with Cluster(snapshot=Snapshot.load(EXAMPLE), clock=LoopClock(WRITTEN + 86400), seed=1) as copy:
             client = copy.client

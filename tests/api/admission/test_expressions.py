@@ -24,7 +24,7 @@ def test_a_condition_of_a_webhook(source: str, fault: str) -> None:
 
 def test_a_policy_reads_parameters_and_the_variables_defined_before() -> None:
     compiler = Compiler(params=True, composed=True)
-    assert compiler.define("a", "params.a").fault == ""
-    assert compiler.define("b", "variables.c").fault
+    assert compiler.define_variable("a", "params.a").fault == ""
+    assert compiler.define_variable("b", "variables.c").fault
     assert compiler.compile("string(variables.a)", MESSAGE).fault == ""
     assert "undefined field 'c'" in compiler.compile("string(variables.c)", MESSAGE).fault

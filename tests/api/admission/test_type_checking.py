@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.api.admission.type_checking import check
+from kube.api.admission.type_checking import type_check_policy
 from kube.api.resources import builtin_table
 from kube.api.types.admissionregistration_v1 import (
     MatchResources,
@@ -55,14 +55,16 @@ def policy(resource: str, *expressions: str, params: str = "", **variables: str)
     ],
 )
 def test_an_expression_about_deployments(expression: str, column: int, fault: str) -> None:
-    found = check(policy("apps/v1/deployments", expression, labels="object.metadata.labels"), TABLE)
+    found = type_check_policy(
+        policy("apps/v1/deployments", expression, labels="object.metadata.labels"), TABLE
+    )
     place = f" | {expression}\n | {'.' * (column - 1)}^\n"
     wanted = f"apps/v1, Kind=Deployment: ERROR: <input>:1:{column}: {fault}\n{place}"
     assert [each.warning for each in found] == ([wanted] if fault else [])
 
 
 def test_each_kind_has_its_own_fault() -> None:
-    (found,) = check(policy("/v1/secrets,configmaps", "true", "object.data.a == 1"), TABLE)
+    (found,) = type_check_policy(policy("/v1/secrets,configmaps", "true", "object.data.a == 1"), TABLE)
     assert found.field_ref == "spec.validations[1].expression"
     maps, secrets = found.warning.split("\n\n")
     assert maps.startswith("/v1, Kind=ConfigMap: ")
@@ -72,13 +74,15 @@ def test_each_kind_has_its_own_fault() -> None:
 
 
 def test_parameters_have_the_type_of_their_kind() -> None:
-    (found,) = check(policy("/v1/pods", "params.data.a == 'b'", "params.x", params="ConfigMap"), TABLE)
+    (found,) = type_check_policy(
+        policy("/v1/pods", "params.data.a == 'b'", "params.x", params="ConfigMap"), TABLE
+    )
     assert found.field_ref == "spec.validations[1].expression"
 
 
 @pytest.mark.parametrize("resource", ["*/v1/pods", "/v1/*", "/v1/pods/status", "example.com/v1/widgets"])
 def test_unnamed_and_unknown_resources_are_not_checked(resource: str) -> None:
-    assert check(policy(resource, "object.nothing"), TABLE) == ()
+    assert type_check_policy(policy(resource, "object.nothing"), TABLE) == ()
 
 
 def crontabs(**properties: str) -> CustomResourceDefinition:
@@ -104,8 +108,8 @@ def test_custom_resources_have_the_types_of_their_definition() -> None:
         "object.spec.maxRetries < 10",
     )
     about = policy("stable.example.com/v1/crontabs", *expressions)
-    assert check(about, TABLE) == ()
-    first, second = check(about, TABLE, [crontabs(replicas="integer")])
+    assert type_check_policy(about, TABLE) == ()
+    first, second = type_check_policy(about, TABLE, [crontabs(replicas="integer")])
     assert "stable.example.com/v1, Kind=CronTab" in first.warning
     assert NO_OVERLOAD.format(">", "int, string") in first.warning
     assert "undefined field 'maxRetries'" in second.warning

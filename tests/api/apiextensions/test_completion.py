@@ -4,7 +4,7 @@ import copy
 
 import pytest
 
-from kube.api.apiextensions.completion import complete, unknown_fields
+from kube.api.apiextensions.completion import prune_and_default, unknown_fields
 from kube.api.apiextensions.schema import Schema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import decode, encode
@@ -64,7 +64,7 @@ CASES = {
 def test_objects_are_completed(tree, value, expected, unknown):
     before, whole = copy.deepcopy(value), schema(**tree)
     assert list(unknown_fields(value, whole)) == unknown
-    completed = complete(value, whole)
+    completed = prune_and_default(value, whole)
     assert completed == expected
     assert value == before
-    assert complete(completed, whole) is completed
+    assert prune_and_default(completed, whole) is completed

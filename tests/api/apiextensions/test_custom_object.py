@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.apiextensions.custom_object import body_of, custom_object, tree_of, with_body
+from kube.api.apiextensions.custom_object import body_of, custom_object, to_json_tree, with_body
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import decode, encode
 
@@ -20,7 +20,7 @@ from kube.apimachinery.serializer import decode, encode
 def test_the_body_survives(body):
     obj = custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), body)
     assert body_of(obj) == body
-    assert tree_of(obj) == {
+    assert to_json_tree(obj) == {
         "apiVersion": "example.com/v1",
         "kind": "Widget",
         "metadata": {"name": "w"},

@@ -2,11 +2,11 @@
 
 import pytest
 
-from kube.api.apiextensions.custom_object import tree_of
-from kube.api.apiextensions.objects import CustomObjects
+from kube.api.apiextensions.custom_object import to_json_tree
+from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import DecodeError, decode, encode
-from kube.base.cost import ON_LOOP, LengthyError, Work
+from kube.base.cost import ON_LOOP, TooSlowForLoopError, WorkBudget
 
 OBJECT = {
     "type": "object",
@@ -17,10 +17,10 @@ SCHEMA = {"type": "object", "properties": {"all": {"type": "array", "items": OBJ
 
 
 def decoded(inner, mode="Strict"):
-    objects = CustomObjects("example.com/v1", "Widget", decode(JSONSchemaProps, encode(SCHEMA)))
+    objects = CustomObjectHandler("example.com/v1", "Widget", decode(JSONSchemaProps, encode(SCHEMA)))
     tree = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}, "all": [inner]}
     found = objects.decode_strict(encode(tree), mode)
-    return tree_of(found.object)["all"][0], found.problems
+    return to_json_tree(found.object)["all"][0], found.problems
 
 
 def test_metadata_has_only_its_own_fields():
@@ -50,13 +50,13 @@ def test_wrong_types_cannot_be_decoded(inner, message):
 
 def test_the_first_object_of_a_large_schema_is_checked_outside_of_the_event_loop():
     fields = {f"f{number}": {"type": "string"} for number in range(4_000)}
-    objects = CustomObjects(
+    objects = CustomObjectHandler(
         "example.com/v1", "Widget", decode(JSONSchemaProps, encode({"properties": fields}))
     )
     for begin in (lambda: objects.decode_strict(b"{}"), lambda: objects.merge_schema):
-        token = ON_LOOP.set(Work())
+        token = ON_LOOP.set(WorkBudget())
         try:
-            with pytest.raises(LengthyError):
+            with pytest.raises(TooSlowForLoopError):
                 begin()
         finally:
             ON_LOOP.reset(token)

@@ -5,10 +5,10 @@ import re2
 
 from kube.api.apiextensions.rule_evaluation import RuleValidator
 from kube.api.apiextensions.schema import Schema
-from kube.api.apiextensions.validation import Errors, validate
+from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
-from kube.base.cache import forget_all
+from kube.base.cache import clear_memoized_caches
 
 
 def test_further_values_compile_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -18,17 +18,17 @@ def test_further_values_compile_nothing(monkeypatch: pytest.MonkeyPatch) -> None
         pattern=r"^[\p{L}\p{Z}]{0,256}$",
         x_kubernetes_validations=tuple(ValidationRule(rule=rule) for rule in rules),
     )
-    schema, validator = Schema(source), RuleValidator.of(source, is_root=False)
+    schema, validator = Schema(source), RuleValidator.from_schema(source, is_root=False)
     assert validator is not None
 
     def count_errors(value: str) -> int:
-        errors, place = Errors(""), Field("spec")
+        errors, place = SchemaErrors(""), Field("spec")
         validate(value, schema, "", errors)
         validator.validate(value, None, place)
         return len(errors) + len(place.errors)
 
     assert count_errors("größe") == 0
-    forget_all()
+    clear_memoized_caches()
     monkeypatch.delattr(re2, "compile")
     assert count_errors("漢字") == 0
     assert count_errors("€") == 3

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kube.api.apiextensions.rows import served_rows
+from kube.api.apiextensions.rows import served_resources
 from kube.api.descriptions import Descriptions
 from kube.api.openapi.documents import OpenAPI
 from kube.api.resources import builtin_table
@@ -32,13 +32,13 @@ def published(path: str) -> dict:
         "status": {"acceptedNames": names},
     }
     table = builtin_table()
-    for row in served_rows(decode(CustomResourceDefinition, encode(tree))):
+    for row in served_resources(decode(CustomResourceDefinition, encode(tree))):
         table.add(row)
     documents = OpenAPI(table, "v1.37.0", texts=lambda: Descriptions("", {}))
     if path == "v2":
         found = json.loads(documents.v2_json().body)["definitions"]
     else:
-        found = json.loads(documents.v3("apis/example.com/v1")().body)["components"]["schemas"]
+        found = json.loads(documents.v3_builder("apis/example.com/v1")().body)["components"]["schemas"]
     assert found["com.example.v1.WidgetList"]["properties"]["items"]["type"] == "array"
     return found["com.example.v1.Widget"]
 

@@ -172,7 +172,7 @@ REQUIRED = {"rule": "self.n > 1", "reason": "FieldValueRequired", "fieldPath": "
     ],
 )  # fmt: skip
 def test_rules_for_objects(spec: Json, new: Json, old: Json | None, errors: list[str]) -> None:
-    validator = RuleValidator.of(schema_of(spec))
+    validator = RuleValidator.from_schema(schema_of(spec))
     assert validator is not None
     field = Field()
     validator.validate({"spec": new}, old and {"spec": old}, field)
@@ -195,4 +195,4 @@ def test_no_more_rules_run_when_the_budget_is_spent() -> None:
 
 
 def test_a_schema_without_rules_needs_no_validator() -> None:
-    assert RuleValidator.of(schema_of(object_of(a=TEXT))) is None
+    assert RuleValidator.from_schema(schema_of(object_of(a=TEXT))) is None

@@ -4,7 +4,7 @@ import pytest
 
 from kube.api.apiextensions.correlation import Correlation
 from kube.api.apiextensions.schema import Schema
-from kube.api.apiextensions.validation import Errors, validate
+from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import decode, encode
 
@@ -13,7 +13,7 @@ TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
 
 
 def errors(schema, new, *old):
-    found, compiled = Errors(), Schema(decode(JSONSchemaProps, encode(schema)))
+    found, compiled = SchemaErrors(), Schema(decode(JSONSchemaProps, encode(schema)))
     before = Correlation(new, old[0], compiled) if old else None
     validate(new, compiled, "", found, before)
     return [str(error) for error in found.values()]

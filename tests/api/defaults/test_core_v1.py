@@ -5,7 +5,7 @@ import json
 import msgspec
 import pytest
 
-from kube.api.defaults import default, defaulter
+from kube.api.defaults import apply_defaults, get_defaulter
 from kube.api.types import core_v1
 from kube.apimachinery.serializer import decode
 
@@ -412,16 +412,16 @@ def test_defaults(kind, given, expected):
 
     obj = build(given)
     before = msgspec.json.encode(obj)
-    filled = default(obj)
+    filled = apply_defaults(obj)
     assert filled == build(expected)
-    assert default(filled) is filled
+    assert apply_defaults(filled) is filled
     assert msgspec.json.encode(obj) == before
 
 
 def test_a_kind_without_defaults_comes_back_itself():
     account = core_v1.ServiceAccount()
-    assert defaulter(core_v1.ServiceAccount) is None
-    assert default(account) is account
+    assert get_defaulter(core_v1.ServiceAccount) is None
+    assert apply_defaults(account) is account
 
 
 def test_a_type_of_a_group_without_defaults_comes_back_itself():
@@ -429,4 +429,4 @@ def test_a_type_of_a_group_without_defaults_comes_back_itself():
         pass
 
     foreign = Foreign()
-    assert default(foreign) is foreign
+    assert apply_defaults(foreign) is foreign

@@ -5,7 +5,7 @@ import json
 import msgspec
 import pytest
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types import (
     admissionregistration_v1,
     apiextensions_v1,
@@ -523,7 +523,7 @@ TABLE = {**WORKLOADS, **GROUPS}
 
 @pytest.mark.parametrize(("cls", "given", "expected"), TABLE.values(), ids=TABLE)
 def test_defaults(cls, given, expected):
-    obj = default(decode(cls, json.dumps(given).encode()))
+    obj = apply_defaults(decode(cls, json.dumps(given).encode()))
     wanted = decode(cls, json.dumps(expected).encode())
     assert msgspec.to_builtins(obj) == msgspec.to_builtins(wanted)
     assert encode(obj) == encode(wanted)
@@ -532,7 +532,7 @@ def test_defaults(cls, given, expected):
 @pytest.mark.parametrize(("cls", "given", "expected"), TABLE.values(), ids=TABLE)
 def test_a_defaulted_object_is_left_alone(cls, given, expected):
     assert expected
-    obj = default(decode(cls, json.dumps(given).encode()))
-    assert default(obj) is obj
+    obj = apply_defaults(decode(cls, json.dumps(given).encode()))
+    assert apply_defaults(obj) is obj
     again = decode(cls, encode(obj))
-    assert default(again) is again
+    assert apply_defaults(again) is again

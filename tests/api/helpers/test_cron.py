@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.api.helpers.cron import CronError, location, parse
+from kube.api.helpers.cron import CronError, load_time_zone, parse
 
 
 def at(text):
@@ -54,7 +54,7 @@ BERLIN = {
 
 @pytest.mark.parametrize(("schedule", "after", "due"), BERLIN.values(), ids=BERLIN)
 def test_daylight_saving(schedule, after, due):
-    assert parse(schedule, location("Europe/Berlin")).next(at(after)) == at(due)
+    assert parse(schedule, load_time_zone("Europe/Berlin")).next(at(after)) == at(due)
 
 
 MALFORMED = {

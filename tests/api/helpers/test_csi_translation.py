@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from kube.api.helpers.csi_translation import of_inline, translated
+from kube.api.helpers.csi_translation import translate_inline_to_csi, translate_pv_to_csi
 from kube.api.types.core_v1 import PersistentVolume, Volume
 
 ZONE, OLD_ZONE = "topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone"
@@ -55,19 +55,21 @@ def volume(source, labels=None, modes=("ReadWriteMany",), **metadata):
     ("source", "labels", "driver", "handle", "attributes"), VOLUMES.values(), ids=VOLUMES
 )
 def test_volumes(source, labels, driver, handle, attributes):
-    found = translated(volume(source, labels))
+    found = translate_pv_to_csi(volume(source, labels))
     csi = found.spec.csi
     assert (csi.driver, csi.volume_handle, dict(csi.volume_attributes)) == (driver, handle, attributes)
-    assert translated(found) is found, "the old source is gone"
+    assert translate_pv_to_csi(found) is found, "the old source is gone"
 
 
 def test_details():
-    assert translated(volume(EBS)).spec.csi.fs_type == "ext4"
-    assert translated(volume(PD)).spec.access_modes == ("ReadWriteOnce",)
-    assert translated(volume(PD, modes=("ReadOnlyMany",))).spec.access_modes == ("ReadOnlyMany",)
-    assert translated(volume(PORTWORX, annotations=SECRET)).spec.csi.node_stage_secret_ref.name == "n"
+    assert translate_pv_to_csi(volume(EBS)).spec.csi.fs_type == "ext4"
+    assert translate_pv_to_csi(volume(PD)).spec.access_modes == ("ReadWriteOnce",)
+    assert translate_pv_to_csi(volume(PD, modes=("ReadOnlyMany",))).spec.access_modes == ("ReadOnlyMany",)
+    assert (
+        translate_pv_to_csi(volume(PORTWORX, annotations=SECRET)).spec.csi.node_stage_secret_ref.name == "n"
+    )
     shared = {"azureDisk": {**DISK["azureDisk"], "kind": "Shared"}}
-    assert translated(volume(shared)).spec.csi is None
+    assert translate_pv_to_csi(volume(shared)).spec.csi is None
 
 
 INLINE = {
@@ -84,7 +86,7 @@ INLINE = {
 
 @pytest.mark.parametrize(("source", "name", "handle", "mode"), INLINE.values(), ids=INLINE)
 def test_volumes_that_pods_name(source, name, handle, mode):
-    found = of_inline(msgspec.convert({"name": "v", **source}, Volume), "team")
+    found = translate_inline_to_csi(msgspec.convert({"name": "v", **source}, Volume), "team")
     assert (found.metadata.name, found.spec.csi.volume_handle) == (name, handle)
     assert (found.spec.access_modes, found.spec.volume_mode) == ((mode,), "Filesystem")
-    assert of_inline(Volume(name="v"), "team") is None
+    assert translate_inline_to_csi(Volume(name="v"), "team") is None

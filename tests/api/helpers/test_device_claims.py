@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from kube.api.helpers.device_claims import consumer
+from kube.api.helpers.device_claims import consumer_reference
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.api.types.scheduling_v1beta1 import PodGroup
@@ -28,5 +28,5 @@ NAMED = [{"name": "shared", "resourceClaimName": "ours"}]
 def test_a_claim_is_reserved_for_the_group_if_its_pods_share_the_claim(claim, named, group, expected):
     spec, status = {"resourceClaims": [SHARED, OWN]}, {"resourceClaimStatuses": named}
     pod = msgspec.convert({"metadata": {"name": "web"}, "spec": spec, "status": status}, Pod)
-    user = consumer(pod, group, msgspec.convert({"metadata": {"name": claim}}, ResourceClaim))
+    user = consumer_reference(pod, group, msgspec.convert({"metadata": {"name": claim}}, ResourceClaim))
     assert (user.resource, user.name) == expected

@@ -8,7 +8,7 @@ from kube.api.helpers import resource_names as names
 from kube.api.helpers.resources import (
     pod_limits,
     pod_requests,
-    quantities,
+    to_quantities,
 )
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import decode
@@ -68,12 +68,12 @@ REQUESTS = {
 
 @pytest.mark.parametrize(("spec", "expected"), REQUESTS.values(), ids=REQUESTS)
 def test_requests(spec, expected):
-    assert quantities(pod_requests(pod({"spec": spec}))) == expected
+    assert to_quantities(pod_requests(pod({"spec": spec}))) == expected
 
 
 def test_what_is_not_requested_can_have_a_stand_in():
     spec = {"containers": [container("1"), container()]}
-    assert quantities(pod_requests(pod({"spec": spec}), non_missing={"cpu": 10**8})) == {"cpu": "1100m"}
+    assert to_quantities(pod_requests(pod({"spec": spec}), non_missing={"cpu": 10**8})) == {"cpu": "1100m"}
 
 
 def status(allocated=None, actual=None, conditions=()):
@@ -98,8 +98,8 @@ RESIZES = {
 @pytest.mark.parametrize(("asked", "reported", "counted"), RESIZES.values(), ids=RESIZES)
 def test_a_resize_under_way_counts_at_its_larger_side(asked, reported, counted):
     tree = {"spec": {"containers": [container(asked)]}, "status": reported}
-    assert quantities(pod_requests(pod(tree), use_status=True)) == {"cpu": counted}
-    assert quantities(pod_requests(pod(tree))) == {"cpu": asked}
+    assert to_quantities(pod_requests(pod(tree), use_status=True)) == {"cpu": counted}
+    assert to_quantities(pod_requests(pod(tree))) == {"cpu": asked}
 
 
 LIMITS = {
@@ -118,14 +118,14 @@ LIMITS = {
 
 @pytest.mark.parametrize(("spec", "expected"), LIMITS.values(), ids=LIMITS)
 def test_limits(spec, expected):
-    assert quantities(pod_limits(pod({"spec": spec}))) == expected
+    assert to_quantities(pod_limits(pod({"spec": spec}))) == expected
 
 
 def test_limits_of_a_resize_under_way():
     spec = {"containers": [container(limit="1")]}
     actual = {"containerStatuses": [{"name": "c", "resources": {"limits": {"cpu": "2"}}}]}
     tree = {"spec": spec, "status": actual}
-    assert quantities(pod_limits(pod(tree))) == {"cpu": "2"}
+    assert to_quantities(pod_limits(pod(tree))) == {"cpu": "2"}
     infeasible = {"spec": spec, "status": {"conditions": [INFEASIBLE]}}
     assert pod_limits(pod(infeasible)) == {}
 
@@ -143,7 +143,7 @@ def test_claims_of_node_resources_are_added():
         "spec": {"containers": [container("1")]},
         "status": {"nodeAllocatableResourceClaimStatuses": claims},
     }
-    assert quantities(pod_requests(pod(tree))) == {"cpu": "2", "memory": "3Mi"}
+    assert to_quantities(pod_requests(pod(tree))) == {"cpu": "2", "memory": "3Mi"}
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,7 @@ def upstream() -> dict[str, Any]:
     if spec is None or not spec.submodule_search_locations:
         pytest.skip("needs the extra 'explain'")
     root = texts.Path(next(iter(spec.submodule_search_locations))) / "kubernetes-json-schema"
-    folder = texts.descriptions().source
+    folder = texts.load_descriptions().source
     if folder != "v1.37.0-local":
         pytest.skip(f"needs upstream's definitions of 1.37, found {folder}")
     found: dict[str, Any] = msgspec.json.decode((root / folder / "_definitions.json").read_bytes())["$defs"]
@@ -66,11 +66,11 @@ def comparable(definition: dict[str, Any]) -> dict[str, Any]:
 
 
 def every_type() -> list[tuple[str, str]]:
-    return [(package, name) for package in GENERATED for name in schema.types_of(package)]
+    return [(package, name) for package in GENERATED for name in schema.type_names_in_package(package)]
 
 
 def built(*, v3: bool, described: bool = False) -> dict[str, Any]:
-    builder = SchemaBuilder(v3=v3, texts=texts.descriptions() if described else NO_TEXTS)
+    builder = SchemaBuilder(v3=v3, texts=texts.load_descriptions() if described else NO_TEXTS)
     for package, name in every_type():
         builder.reference((package, name))
     return builder.definitions()

@@ -10,7 +10,7 @@ from kube.api.descriptions import Descriptions
 from kube.api.openapi import gnostic
 from kube.api.openapi.documents import OpenAPI
 from kube.api.resources import Resource, ResourceTable, builtin_table
-from kube.base.wire.protowire import bool_field, bytes_field, varint
+from kube.base.wire.protowire import bool_field, bytes_field, encode_varint
 
 NO_TEXTS = Descriptions("", {})
 
@@ -43,7 +43,7 @@ def openapi(table: ResourceTable) -> OpenAPI:
 
 
 def v3(openapi: OpenAPI, path: str) -> Any:
-    make = openapi.v3(path)
+    make = openapi.v3_builder(path)
     assert make is not None
     return json.loads(make().body)
 
@@ -53,7 +53,7 @@ class TestV3:
         paths = json.loads(openapi.v3_index())["paths"]
         assert {"api", "api/v1", "apis", "apis/apps", "apis/apps/v1", "version"} <= set(paths)
         for path, entry in paths.items():
-            make = openapi.v3(path)
+            make = openapi.v3_builder(path)
             assert make is not None
             assert entry == {"serverRelativeURL": f"/openapi/v3/{path}?hash={make().etag}"}
 
@@ -79,7 +79,7 @@ class TestV3:
 
     def test_what_is_not_served_has_no_document(self, openapi: OpenAPI) -> None:
         for path in ("apis/apps/v1beta1", "apis/nope", "api/v2", "nope", ""):
-            assert openapi.v3(path) is None
+            assert openapi.v3_builder(path) is None
 
     def test_every_reference_is_defined(self, openapi: OpenAPI) -> None:
         for path in openapi.v3_paths():
@@ -89,7 +89,7 @@ class TestV3:
             assert used == schemas, path
 
     def test_documents_are_kept(self, openapi: OpenAPI) -> None:
-        assert openapi.v3("api/v1")() is openapi.v3("api/v1")()
+        assert openapi.v3_builder("api/v1")() is openapi.v3_builder("api/v1")()
 
 
 def references(tree: Any) -> Iterator[str]:
@@ -106,7 +106,7 @@ def references(tree: Any) -> Iterator[str]:
 class TestCustomResources:
     def test_appear_and_disappear(self, table: ResourceTable, openapi: OpenAPI) -> None:
         before = openapi.v2_json()
-        kept = openapi.v3("api/v1")()
+        kept = openapi.v3_builder("api/v1")()
         table.add(widget())
         assert "/apis/example.com/v1/widgets" in json.loads(openapi.v2_json().body)["paths"]
         body = v3(openapi, "apis/example.com/v1")["components"]["schemas"]["com.example.v1.Widget"]
@@ -114,9 +114,9 @@ class TestCustomResources:
         assert body["x-kubernetes-group-version-kind"] == [
             {"group": "example.com", "kind": "Widget", "version": "v1"}
         ]
-        assert openapi.v3("api/v1")() is kept
+        assert openapi.v3_builder("api/v1")() is kept
         table.remove("example.com", "v1", "widgets")
-        assert openapi.v3("apis/example.com/v1") is None
+        assert openapi.v3_builder("apis/example.com/v1") is None
         assert openapi.v2_json().etag == before.etag
 
     def test_publish_their_schema(self, table: ResourceTable) -> None:
@@ -246,6 +246,6 @@ class Decoder:
 
 def test_varints() -> None:
     for number in (0, 1, 127, 128, 300, 16383, 16384, 2**31, 2**63):
-        assert Decoder.varint(varint(number), 0) == (number, len(varint(number)))
+        assert Decoder.varint(encode_varint(number), 0) == (number, len(encode_varint(number)))
     assert bytes_field(1, b"ab") == b"\x0a\x02ab"
     assert bool_field(4, True) == b"\x20\x01"

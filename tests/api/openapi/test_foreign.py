@@ -7,7 +7,7 @@ import pytest
 
 from kube.api.descriptions import Descriptions
 from kube.api.openapi.documents import OpenAPI
-from kube.api.openapi.foreign import ForeignDocument
+from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.api.resources import Resource, ResourceTable, builtin_table
 from tests.api.openapi.test_documents import widget
 
@@ -39,9 +39,9 @@ def merged(row: Resource, foreign: bytes) -> Any:
     assert pods is not None
     table = ResourceTable([pods, row])
     documents = OpenAPI(table, "v1.37.0", texts=lambda: Descriptions("", {}))
-    others = [ForeignDocument("example.com", "v1", foreign, "1")]
-    assert documents.v2("protobuf", others)().body
-    return json.loads(documents.v2("json", others)().body)
+    others = [ExtensionServerDocument("example.com", "v1", foreign, "1")]
+    assert documents.v2_builder("protobuf", others)().body
+    return json.loads(documents.v2_builder("json", others)().body)
 
 
 def test_the_types_of_the_server_replace_those_that_discovery_gives() -> None:

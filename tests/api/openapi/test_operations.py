@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from kube.api.openapi.operations import Operation, PathItem, resource_keys, resource_paths
+from kube.api.openapi.operations import Operation, PathItem, resource_paths, resource_schema_keys
 from kube.api.resources import BUILTIN, Resource
 
 CLIENT = find_spec("kubernetes")
@@ -117,7 +117,10 @@ def test_custom_resources_have_definitions_of_their_own_and_no_strategic_merge()
     )
     assert widgets.is_custom
     assert not pods.is_custom
-    assert resource_keys(widgets) == ("com.example.stable.v1.Widget", "com.example.stable.v1.WidgetList")
+    assert resource_schema_keys(widgets) == (
+        "com.example.stable.v1.Widget",
+        "com.example.stable.v1.WidgetList",
+    )
     patch = next(one for item in resource_paths(widgets) for one in item.operations if one.action == "patch")
     assert "application/strategic-merge-patch+json" not in patch.consumes
     assert patch.id == "patchStableExampleComV1NamespacedWidget"

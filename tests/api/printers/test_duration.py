@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.api.printers.duration import DAY, HOUR, MINUTE, YEAR, human
+from kube.api.printers.duration import DAY, HOUR, MINUTE, YEAR, human_duration
 
 CASES = [
     (-5, "<invalid>"),
@@ -42,14 +42,14 @@ CASES = [
 
 @pytest.mark.parametrize(("seconds", "text"), CASES, ids=[text + str(seconds) for seconds, text in CASES])
 def test_human(seconds: float, text: str) -> None:
-    assert human(seconds) == text
+    assert human_duration(seconds) == text
 
 
 @given(st.integers(min_value=0, max_value=20 * YEAR))
 def test_never_more_than_it_is_and_never_a_tenth_less(seconds: int) -> None:
     units = {"s": 1, "m": MINUTE, "h": HOUR, "d": DAY, "y": YEAR}
     shown, number = 0, ""
-    for character in human(seconds):
+    for character in human_duration(seconds):
         if character.isdigit():
             number += character
         else:

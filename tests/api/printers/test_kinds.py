@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from kube.api.printers.registry import printer_for, printers
+from kube.api.printers.registry import load_printers, printer_for
 from kube.api.resources import BUILTIN, Resource, builtin_table
 from kube.api.resources.extension import NODE_METRICS, POD_METRICS
 from kube.apimachinery.time import from_seconds
@@ -32,7 +32,7 @@ def cells(api_version: str, kind: str, **fields: Any) -> tuple[object, ...]:
     ids=lambda row: f"{row.group}/{row.version}/{row.kind}",
 )
 def test_an_empty_object_fills_every_column(resource: Resource) -> None:
-    home = TABLE.storage_of(resource)
+    home = TABLE.storage_resource_for(resource)
     assert home is not None
     printer = printer_for(resource.group, resource.kind)
     found = printer.cells(home.type(), NOW)
@@ -45,7 +45,7 @@ def test_every_printer_is_of_a_kind_that_exists() -> None:
     known = {(row.group, row.kind) for row in (*BUILTIN, POD_METRICS, NODE_METRICS)} | {
         ("autoscaling", "Scale")
     }
-    assert set(printers()) <= known
+    assert set(load_printers()) <= known
 
 
 def test_kinds_without_a_printer_show_name_and_creation() -> None:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from kube.api.protobuf import protobuf_to_json as to_json
 from kube.api.protobuf.messages import MAGIC
 from kube.api.resources import builtin_table
-from kube.api.schema import message_of
+from kube.api.schema import protobuf_fields
 from kube.api.types.core_v1 import Pod, Secret
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import DecodeError, decode
@@ -77,7 +77,7 @@ def one(kind, value):
 def message(package, name, tree):
     """The reverse of the tested function, which uses the same field numbers."""
     out = b""
-    for entry in message_of(package, name):
+    for entry in protobuf_fields(package, name):
         kind = entry.type
         wrappers = [wrapper for wrapper in kind.wrappers if wrapper != "*"]
         if not entry.json:
@@ -252,7 +252,7 @@ async def test_a_body_is_read_like_any_other():
 def test_fixed_width_numbers():
     """Only fields of type double have them, and no built-in kind has other ones."""
     entry = next(
-        entry for entry in message_of("apiextensions/v1", "JSONSchemaProps") if entry.json == "maximum"
+        entry for entry in protobuf_fields("apiextensions/v1", "JSONSchemaProps") if entry.json == "maximum"
     )
     schema = varint(entry.proto << 3 | 1) + pack("<d", 2.5)
     raw = field(2, field(7, field(4, field(1, schema))))

@@ -8,21 +8,21 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.api.protobuf import (
-    around_items,
-    envelope,
-    has_message,
+    encode_list_item,
+    encode_message,
+    encode_watch_event,
     json_to_protobuf,
-    list_item,
-    message,
+    list_prefix_and_suffix,
     protobuf_to_json,
-    watch_event,
+    supports_protobuf,
+    wrap_in_envelope,
 )
-from kube.api.protobuf.messages import message_type, struct_of
+from kube.api.protobuf.messages import message_type, struct_class_for_kind
 from kube.api.resources import builtin_table
 from kube.api.schema import fields_of
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import decode, encode
-from kube.base.wire.protowire import fields
+from kube.base.wire.protowire import iter_fields
 from tests.api.protobuf.test_decoder import POD
 
 OBJECTS = [
@@ -50,7 +50,7 @@ OBJECTS = [
 
 def assert_same(data, obj):
     """An absent field equals its zero value, so both sides pass through the kind's Struct."""
-    cls = struct_of(obj["apiVersion"], obj["kind"])
+    cls = struct_class_for_kind(obj["apiVersion"], obj["kind"])
     assert json.loads(encode(decode(cls, data))) == json.loads(encode(decode(cls, json.dumps(obj).encode())))
 
 
@@ -61,19 +61,19 @@ def test_an_object_comes_back(obj):
 
 def test_a_list_has_the_messages_of_its_items():
     head = b'{"kind":"PodList","apiVersion":"v1","metadata":{"resourceVersion":"7"},"items":[]}'
-    items = list_item(message(decode(Pod, json.dumps(POD).encode()))) * 2
-    before, after = around_items(head, len(items))
+    items = encode_list_item(encode_message(decode(Pod, json.dumps(POD).encode()))) * 2
+    before, after = list_prefix_and_suffix(head, len(items))
     item = {key: value for key, value in POD.items() if key not in ("kind", "apiVersion")}
     assert_same(protobuf_to_json(before + items + after), json.loads(head) | {"items": [item] * 2})
 
 
 def test_a_frame_of_a_watch():
     obj = json_to_protobuf(json.dumps(POD).encode())
-    frame = watch_event("ADDED", obj)
+    frame = encode_watch_event("ADDED", obj)
     assert unpack(">I", frame[:4]) == (len(frame) - 4,)
-    event = dict(fields(frame[4:]))
+    event = dict(iter_fields(frame[4:]))
     assert event[1] == b"ADDED"
-    assert dict(fields(event[2])) == {1: obj}
+    assert dict(iter_fields(event[2])) == {1: obj}
 
 
 def test_verbs_are_a_message():
@@ -126,11 +126,15 @@ def filled(package, name, samples, outer=()):
 @pytest.mark.parametrize("samples", [SAMPLES, SAMPLES | ZEROS], ids=["values", "zeros"])
 def test_every_field_of_every_served_kind_comes_back(samples):
     kinds = {
-        (each.api_version, each.kind) for each in builtin_table() if has_message(each.api_version, each.kind)
+        (each.api_version, each.kind)
+        for each in builtin_table()
+        if supports_protobuf(each.api_version, each.kind)
     }
     assert ("v1", "Pod") in kinds
     for api_version, kind in sorted(kinds):
-        cls = struct_of(api_version, kind)
+        cls = struct_class_for_kind(api_version, kind)
         tree = {"apiVersion": api_version, "kind": kind, **filled(*message_type(api_version, kind), samples)}
         obj = decode(cls, json.dumps(tree, separators=(",", ":"), ensure_ascii=False).encode())
-        assert decode(cls, protobuf_to_json(envelope(api_version, kind, message(obj)))) == obj, kind
+        assert (
+            decode(cls, protobuf_to_json(wrap_in_envelope(api_version, kind, encode_message(obj)))) == obj
+        ), kind

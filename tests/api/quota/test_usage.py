@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX
-from kube.api.quota.scopes import in_scope
-from kube.api.quota.usage import printable, stated, usage
+from kube.api.quota.scopes import matches_scopes
+from kube.api.quota.usage import declared_quantities, format_amounts, object_usage
 from kube.api.resources import builtin_table
 from kube.api.types.core_v1 import (
     PersistentVolumeClaim,
@@ -79,7 +79,7 @@ def test_an_object_uses(group: str, plural: str, tree: Any, expected: dict[str, 
     row = builtin_table().get(group, "v1", plural)
     assert row is not None
     obj = decode(row.type, msgspec.json.encode(tree))
-    assert expected.items() <= printable(usage(row, obj, 0.0), stated(obj)).items()
+    assert expected.items() <= format_amounts(object_usage(row, obj, 0.0), declared_quantities(obj)).items()
 
 
 @pytest.mark.parametrize(("size", "others"), [("512M", "1Gi"), ("1Gi", "512M"), ("1536Mi", "1")])
@@ -90,7 +90,9 @@ def test_the_usage_has_the_suffixes_of_the_first_container(size: str, others: st
         {"name": name, "resources": {"requests": {"memory": of}}} for name, of in (("a", size), ("b", others))
     ]
     pod = decode(row.type, msgspec.json.encode({"spec": {"containers": containers}}))
-    assert printable(usage(row, pod, 0.0), stated(pod))["memory"] == add(Quantity(size), Quantity(others))
+    assert format_amounts(object_usage(row, pod, 0.0), declared_quantities(pod))["memory"] == add(
+        Quantity(size), Quantity(others)
+    )
 
 
 def test_a_pod_whose_end_is_overdue_uses_nothing() -> None:
@@ -100,8 +102,8 @@ def test_a_pod_whose_end_is_overdue_uses_nothing() -> None:
     pod = decode(
         row.type, msgspec.json.encode({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}})
     )
-    assert "pods" in usage(row, pod, 130.0)
-    assert usage(row, pod, 131.0).keys() == {"count/pods"}
+    assert "pods" in object_usage(row, pod, 130.0)
+    assert object_usage(row, pod, 131.0).keys() == {"count/pods"}
 
 
 @pytest.mark.parametrize(
@@ -127,4 +129,4 @@ def test_a_quota_chooses_claims_by_their_attributes(
         "status": {"currentVolumeAttributesClassName": current},
     }
     claim = decode(PersistentVolumeClaim, msgspec.json.encode(tree))
-    assert in_scope(quota, claim) is expected
+    assert matches_scopes(quota, claim) is expected

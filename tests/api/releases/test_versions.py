@@ -9,8 +9,8 @@ import pytest
 import kube
 from kube import ApiError, Cluster, ConfigurationError
 from kube.api import schema
-from kube.api.releases.features import CHANGES, features_of
-from kube.api.resources.table import switchable_names
+from kube.api.releases.features import CHANGES, resolve_features
+from kube.api.resources.table import runtime_config_keys
 from kube.api.types.core_v1 import Lifecycle
 from kube.apiserver.admission.plugins.names import PLUGINS
 from kube.base.version import KUBERNETES_VERSIONS
@@ -43,7 +43,7 @@ def test_the_table_names_what_exists_and_each_working_gate_has_an_effect() -> No
             assert change.name in asked or change.fields or change.resources or change.plugins, change.name
         for package, kind, field in (name.split(".") for name in change.fields):
             assert field in [each.json for each in schema.fields_of(package, kind)]
-        assert {"/".join(name.split("/")[:3]) for name in change.resources} <= switchable_names()
+        assert {"/".join(name.split("/")[:3]) for name in change.resources} <= runtime_config_keys()
         assert set(change.plugins) <= set(PLUGINS)
 
 
@@ -63,13 +63,13 @@ def test_what_a_version_cannot_do_is_refused(version: str, gates: dict[str, bool
 
 
 def test_a_runtime_config_is_honoured_or_refused() -> None:
-    assert "GenericWorkload" in features_of(None, {}, {"api/all": True})
+    assert "GenericWorkload" in resolve_features(None, {}, {"api/all": True})
     with pytest.raises(ValueError, match=r"1\.33 does not serve resource\.k8s\.io/v1"):
-        features_of("1.33", {}, {"resource.k8s.io/v1": True})
+        resolve_features("1.33", {}, {"resource.k8s.io/v1": True})
 
 
 def test_a_removed_gate_keeps_its_last_value() -> None:
-    assert "LoadBalancerIPMode" in features_of("1.37")
+    assert "LoadBalancerIPMode" in resolve_features("1.37")
 
 
 async def test_two_versions_run_in_one_process() -> None:

@@ -15,7 +15,7 @@ from scripts import generate_api_types as generator
 KINDS = [
     pytest.param(package, name, id=f"{package}.{name}")
     for package in generator.GENERATED
-    for name in schema.types_of(package)
+    for name in schema.type_names_in_package(package)
     if schema.is_kind(package, name) and name != "TypeMeta"
 ]
 

@@ -8,15 +8,15 @@ from kube.api.types.core_v1 import Container, PodSpec, RBDVolumeSource, Resource
 from kube.api.types.resource_v1 import CapacityRequestPolicy, OpaqueDeviceConfiguration
 from kube.api.validation import validate
 from kube.api.validation.checks import (
-    cidr_complaints,
-    ip_complaints,
+    cidr_errors,
+    ip_errors,
     is_dual_stack,
     validate_local_non_reserved_path,
 )
 from kube.api.validation.diff import diff
-from kube.api.validation.signers import trust_bundle_name_complaints
+from kube.api.validation.signers import trust_bundle_name_errors
 from kube.api.validation_base.equality import semantic_equal
-from kube.api.validation_base.field import errors_of
+from kube.api.validation_base.field import collect_errors
 from kube.apimachinery.serializer import decode
 
 NOT_AN_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
@@ -36,7 +36,7 @@ NOT_A_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
     ],
 )
 def test_ip(text, complaint):
-    assert ip_complaints(text) == ((complaint,) if complaint else ())
+    assert ip_errors(text) == ((complaint,) if complaint else ())
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_ip(text, complaint):
     ],
 )
 def test_cidr(text, complaint):
-    assert cidr_complaints(text) == ((complaint,) if complaint else ())
+    assert cidr_errors(text) == ((complaint,) if complaint else ())
 
 
 def test_dual_stack():
@@ -77,7 +77,7 @@ def test_dual_stack():
     ],
 )
 def test_local_path(target, complaints):
-    errors = errors_of(validate_local_non_reserved_path, target)
+    errors = collect_errors(validate_local_non_reserved_path, target)
     assert [error.detail for error in errors] == complaints
 
 
@@ -95,7 +95,7 @@ def test_local_path(target, complaints):
     ],
 )
 def test_trust_bundle_name(name, signer, complaints):
-    assert trust_bundle_name_complaints(name, signer) == complaints
+    assert trust_bundle_name_errors(name, signer) == complaints
 
 
 def spec(**fields):

@@ -3,8 +3,8 @@
 import pytest
 
 from kube.api.types.core_v1 import Event
-from kube.api.validation.event import validate_event, validate_new_event, validate_new_event_update
-from kube.api.validation_base.field import errors_of
+from kube.api.validation.event import validate_event, validate_events_v1_event, validate_events_v1_update
+from kube.api.validation_base.field import collect_errors
 
 OLD = {
     "metadata": {"name": "e.1", "namespace": "default", "resourceVersion": "1"},
@@ -60,7 +60,7 @@ CASES = {
 
 @pytest.mark.parametrize(("tree", "changes", "expected"), CASES.values(), ids=CASES)
 def test_core_event(build, tree, changes, expected):
-    errors = [str(error) for error in errors_of(validate_event, build(Event, tree, changes))]
+    errors = [str(error) for error in collect_errors(validate_event, build(Event, tree, changes))]
     assert len(errors) == len(expected), errors
     assert all(error.startswith(start) for error, start in zip(errors, expected, strict=True))
 
@@ -96,14 +96,16 @@ STRICT = {
 
 @pytest.mark.parametrize(("changes", "expected"), STRICT.values(), ids=STRICT)
 def test_new_event(build, changes, expected):
-    assert [str(error) for error in errors_of(validate_new_event, build(Event, NEW, changes))] == expected
+    assert [
+        str(error) for error in collect_errors(validate_events_v1_event, build(Event, NEW, changes))
+    ] == expected
 
 
 def test_only_the_series_of_a_new_event_changes(build):
     series = {"series": {"count": 2, "lastObservedTime": "2026-01-01T00:00:01.000000Z"}}
     old = build(Event, NEW)
-    assert errors_of(validate_new_event_update, build(Event, NEW, series), old) == []
+    assert collect_errors(validate_events_v1_update, build(Event, NEW, series), old) == []
     changed = build(Event, NEW, {**series, "action": "Stop"})
-    assert [str(error) for error in errors_of(validate_new_event_update, changed, old)] == [
+    assert [str(error) for error in collect_errors(validate_events_v1_update, changed, old)] == [
         'action: Invalid value: "Stop": field is immutable'
     ]

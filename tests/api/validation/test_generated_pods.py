@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types.core_v1 import Pod
 from kube.api.validation import validate, validate_update
 from kube.apimachinery.serializer import decode
@@ -114,7 +114,7 @@ def build(tree):
 @given(pods())
 @settings(max_examples=60, deadline=None)
 def test_a_sound_pod_has_no_errors(tree):
-    assert [str(error) for error in validate(default(build(tree)))] == []
+    assert [str(error) for error in validate(apply_defaults(build(tree)))] == []
 
 
 @pytest.mark.long
@@ -123,8 +123,8 @@ def test_a_sound_pod_has_no_errors(tree):
 def test_defaulting_is_idempotent_and_changes_nothing_that_was_given(tree):
     pod = build(tree)
     before = msgspec.json.encode(pod)
-    filled = default(pod)
-    assert default(filled) is filled
+    filled = apply_defaults(pod)
+    assert apply_defaults(filled) is filled
     assert msgspec.json.encode(pod) == before
     assert build(json.loads(msgspec.json.encode(filled))) == filled
 
@@ -133,8 +133,8 @@ def test_defaulting_is_idempotent_and_changes_nothing_that_was_given(tree):
 @settings(max_examples=30, deadline=None)
 def test_an_unchanged_pod_can_be_written_again(tree):
     tree["metadata"]["resourceVersion"] = "1"
-    pod = default(build(tree))
-    again = default(build(json.loads(msgspec.json.encode(pod))))
+    pod = apply_defaults(build(tree))
+    again = apply_defaults(build(json.loads(msgspec.json.encode(pod))))
     assert validate_update(again, pod) == []
 
 
@@ -164,5 +164,5 @@ def test_whatever_decodes_is_judged_without_raising(tree, data):
         pod = build(tree)
     except (ValueError, msgspec.ValidationError):
         return
-    errors = validate(default(pod))
+    errors = validate(apply_defaults(pod))
     assert all(str(error) for error in errors)

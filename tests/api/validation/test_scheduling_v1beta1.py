@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.scheduling_v1beta1 import PodGroup, Workload
-from kube.apimachinery.names import dns1123_subdomain
+from kube.apimachinery.names import check_dns1123_subdomain
 
 META = {"name": "n", "namespace": "d", "resourceVersion": "1"}
 GANG, BASIC = {"gang": {"minCount": 2}}, {"basic": {}}
@@ -68,7 +68,7 @@ NEW = {
                 "`resourceClaimTemplateName`"
             ),
             'spec.resourceClaims[1]: Duplicate value: "gpu"',
-            f'spec.resourceClaims[1].resourceClaimName: Invalid value: "a/b": {dns1123_subdomain("a/b")[0]}',
+            f'spec.resourceClaims[1].resourceClaimName: Invalid value: "a/b": {check_dns1123_subdomain("a/b")[0]}',
         ],
     ),
     "workload whose templates have two priorities": (

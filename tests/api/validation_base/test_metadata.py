@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.validation_base.field import errors_of
+from kube.api.validation_base.field import collect_errors
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta, OwnerReference
 from kube.apimachinery.names import name_is_dns_subdomain
@@ -112,14 +112,15 @@ CASES = {
 @pytest.mark.parametrize(("changes", "expected"), CASES.values(), ids=CASES)
 def test_create(changes, expected):
     errors = [
-        str(e) for e in errors_of(validate_object_meta, replace(META, **changes), True, name_is_dns_subdomain)
+        str(e)
+        for e in collect_errors(validate_object_meta, replace(META, **changes), True, name_is_dns_subdomain)
     ]
     assert len(errors) == len(expected)
     assert all(error.startswith(start) for error, start in zip(errors, expected, strict=True))
 
 
 def test_cluster_scoped_objects_have_no_namespace():
-    errors = errors_of(validate_object_meta, META, False, name_is_dns_subdomain)
+    errors = collect_errors(validate_object_meta, META, False, name_is_dns_subdomain)
     assert [str(e) for e in errors] == ["metadata.namespace: Forbidden: not allowed on this type"]
 
 
@@ -162,5 +163,5 @@ UPDATES = {
 
 @pytest.mark.parametrize(("before", "after", "expected"), UPDATES.values(), ids=UPDATES)
 def test_update(before, after, expected):
-    errors = errors_of(validate_object_meta_update, replace(META, **after), replace(META, **before))
+    errors = collect_errors(validate_object_meta_update, replace(META, **after), replace(META, **before))
     assert [str(e) for e in errors] == expected

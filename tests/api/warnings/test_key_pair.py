@@ -5,12 +5,12 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from kube.api.types.core_v1 import Secret
-from kube.api.warnings.kinds import warnings
+from kube.api.warnings.kinds import warnings_for_kind
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
-AUTHORITY = CertificateAuthority.create(1_700_000_000, Chance(1))
-PAIR = AUTHORITY.server(1_700_000_000, ("localhost",))
+AUTHORITY = CertificateAuthority.create(1_700_000_000, SeededRandom(1))
+PAIR = AUTHORITY.issue_server_cert(1_700_000_000, ("localhost",))
 OTHER = ec.generate_private_key(ec.SECP256R1()).private_bytes(
     serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
 )
@@ -50,6 +50,6 @@ OTHER = ec.generate_private_key(ec.SECP256R1()).private_bytes(
 )
 def test_of_a_secret(certificate, key, complaint):
     secret = Secret(type="kubernetes.io/tls", data={"tls.crt": certificate, "tls.key": key})
-    found = warnings(Secret).create(secret)
+    found = warnings_for_kind(Secret).create(secret)
     assert len(found) == bool(complaint)
     assert not found or found[0].startswith(complaint)

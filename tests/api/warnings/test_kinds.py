@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from kube.api.resources import builtin_table
-from kube.api.warnings.kinds import HOMES, warnings
+from kube.api.warnings.kinds import KINDS_BY_MODULE, warnings_for_kind
 from kube.apimachinery.serializer import decode
 
 TABLE = builtin_table({"api/all": True})
@@ -251,7 +251,7 @@ CASES = {
 
 @pytest.mark.parametrize(("obj", "expected"), CASES.values(), ids=CASES)
 def test_of_a_new_object(obj, expected):
-    found = warnings(type(obj)).create(obj)
+    found = warnings_for_kind(type(obj)).create(obj)
     assert len(found) == len(expected), found
     for said, begins in zip(found, expected, strict=True):
         assert said.startswith(begins)
@@ -259,7 +259,7 @@ def test_of_a_new_object(obj, expected):
 
 def test_an_update_of_a_template_warns_again_if_the_spec_has_changed():
     made = CASES["Deployment"][0]
-    rules = warnings(type(made))
+    rules = warnings_for_kind(type(made))
     assert rules.update(made, made) == []
     changed = msgspec.structs.replace(made, metadata=msgspec.structs.replace(made.metadata, generation=2))
     assert rules.update(changed, made) == rules.create(made)
@@ -267,11 +267,11 @@ def test_an_update_of_a_template_warns_again_if_the_spec_has_changed():
 
 def test_only_new_oddities_of_a_definition_are_told():
     made = CASES["CustomResourceDefinition"][0]
-    assert warnings(type(made)).update(made, made) == []
+    assert warnings_for_kind(type(made)).update(made, made) == []
 
 
 def test_every_kind_is_where_the_table_says():
-    for module, kinds in HOMES.items():
+    for module, kinds in KINDS_BY_MODULE.items():
         found = {
             f"{kind.__module__.rpartition('.')[2]}.{kind.__name__}"
             for kind in import_module(f"kube.api.warnings.{module}").WARNINGS
@@ -281,4 +281,8 @@ def test_every_kind_is_where_the_table_says():
 
 def test_a_kind_that_nobody_is_warned_of():
     kind = TABLE.by_api_version("v1", "ConfigMap").type
-    assert (warnings(kind).create, warnings(kind).update, warnings(kind).status) == (None, None, None)
+    assert (
+        warnings_for_kind(kind).create,
+        warnings_for_kind(kind).update,
+        warnings_for_kind(kind).status,
+    ) == (None, None, None)

@@ -24,7 +24,7 @@ trees = st.recursive(
 def test_both_readers_agree_with_the_standard_one(tree, indent, ascii_only):
     text = json.dumps(tree, indent=indent, ensure_ascii=ascii_only).encode()
     assert jsontext.parse(text) == tree
-    assert jsontext.plain(jsontext.parse_exact(text)) == tree
+    assert jsontext.to_plain_tree(jsontext.parse_exact(text)) == tree
 
 
 @pytest.mark.parametrize(
@@ -110,13 +110,13 @@ def test_the_exact_reader_keeps_repetitions_and_the_spelling_of_numbers():
     assert [key for key, _ in tree] == ["a", "a"]
     assert bytes(tree[0][1]) == b"1e3"
     assert msgspec.json.encode(tree[1][1]) == b"[1.50,2]"
-    assert jsontext.plain(tree) == {"a": [1.5, 2]}
+    assert jsontext.to_plain_tree(tree) == {"a": [1.5, 2]}
 
 
 @given(trees, st.booleans())
 def test_a_text_without_repeated_keys_is_not_suspected(tree, ascii_only):
     text = json.dumps(tree, ensure_ascii=ascii_only).encode()
-    assert b"\\u003" in text or not jsontext.may_repeat_keys(text)
+    assert b"\\u003" in text or not jsontext.may_have_duplicate_keys(text)
 
 
 @pytest.mark.parametrize(
@@ -130,4 +130,4 @@ def test_a_text_without_repeated_keys_is_not_suspected(tree, ascii_only):
     ],
 )
 def test_a_repeated_key_is_suspected(text):
-    assert jsontext.may_repeat_keys(text)
+    assert jsontext.may_have_duplicate_keys(text)

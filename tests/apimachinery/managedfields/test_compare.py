@@ -3,12 +3,12 @@
 import pytest
 
 from kube.apimachinery.managedfields.compare import compare, field_set
-from kube.apimachinery.managedfields.fieldsets import show
+from kube.apimachinery.managedfields.fieldsets import format_path
 from tests.apimachinery.managedfields.test_merge import ROOT
 
 
 def shown(fields):
-    return " ".join(sorted(map(show, fields)))
+    return " ".join(sorted(map(format_path, fields)))
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,12 @@ import json
 
 import pytest
 
-from kube.apimachinery.managedfields.fieldsets import from_fields, show, to_fields, without
+from kube.apimachinery.managedfields.fieldsets import (
+    decode_fields_v1,
+    encode_fields_v1,
+    exclude_fields,
+    format_path,
+)
 
 FIELDS = (
     '{"f:metadata":{"f:labels":{".":{},"f:a":{}}},"f:spec":{"f:containers":{"k:{\\"name\\":\\"a\\"}":{".":{},"f:image":{}}},'
@@ -13,11 +18,11 @@ FIELDS = (
 
 
 def test_a_set_is_encoded_as_it_was():
-    assert bytes(to_fields(from_fields(FIELDS.encode()))).decode() == FIELDS
+    assert bytes(encode_fields_v1(decode_fields_v1(FIELDS.encode()))).decode() == FIELDS
 
 
 def test_members_are_told_from_what_is_only_above_them():
-    assert from_fields(b'{"f:a":{"f:b":{},"f:c":{".":{},"f:d":{}}}}') == {
+    assert decode_fields_v1(b'{"f:a":{"f:b":{},"f:c":{".":{},"f:d":{}}}}') == {
         ("f:a", "f:b"),
         ("f:a", "f:c"),
         ("f:a", "f:c", "f:d"),
@@ -28,7 +33,7 @@ def test_elements_have_upstreams_order():
     """Fields come first, then keys by their values, then values: numbers, strings, booleans; then places."""
     ordered = '{"f:b":{},"f:c":{},"k:{\\"port\\":80}":{},"k:{\\"port\\":443}":{},"v:9":{},"v:10":{},"v:\\"1\\"":{},"v:true":{},"i:2":{},"i:10":{}}'
     backwards = dict(reversed(json.loads(ordered).items()))
-    assert bytes(to_fields(from_fields(json.dumps(backwards).encode()))).decode() == ordered
+    assert bytes(encode_fields_v1(decode_fields_v1(json.dumps(backwards).encode()))).decode() == ordered
 
 
 @pytest.mark.parametrize(
@@ -41,32 +46,32 @@ def test_elements_have_upstreams_order():
     ids=["spaces and order in a key", "an element of an unknown kind", "no fields"],
 )
 def test_other_spellings(given, canonical):
-    assert bytes(to_fields(from_fields(given.encode()))).decode() == canonical
+    assert bytes(encode_fields_v1(decode_fields_v1(given.encode()))).decode() == canonical
 
 
 @pytest.mark.parametrize("data", [b"{", b"[]", b'{"f:a":1}', b'{"a":{}}', b'{"k:{":{}}', b"[" * 5000])
 def test_what_is_no_set(data):
     with pytest.raises(ValueError, match=r"."):
-        from_fields(data)
+        decode_fields_v1(data)
 
 
 def test_paths_in_messages():
     path = ("f:spec", 'k:{"containerPort":80,"protocol":"TCP"}', 'v:"a"', "i:3", "f:name")
-    assert show(path) == '.spec[containerPort=80,protocol="TCP"][="a"][3].name'
+    assert format_path(path) == '.spec[containerPort=80,protocol="TCP"][="a"][3].name'
 
 
 def test_without_a_field_and_everything_below_it():
-    fields = from_fields(
+    fields = decode_fields_v1(
         b'{"f:spec":{"f:a":{}},"f:status":{"f:b":{}},"f:metadata":{"f:labels":{"f:c":{}},"f:name":{}}}'
     )
     excluded = frozenset((("f:status",), ("f:metadata", "f:labels")))
-    assert without(fields, excluded) == {("f:spec", "f:a"), ("f:metadata", "f:name")}
+    assert exclude_fields(fields, excluded) == {("f:spec", "f:a"), ("f:metadata", "f:name")}
 
 
 def test_large_sets_are_not_remembered():
     """Thousands of them would fill the memory."""
     small, large = (frozenset([(f"f:{number}",) for number in range(size)]) for size in (9, 2000))
-    assert to_fields(small) is to_fields(small)
-    assert to_fields(large) is not to_fields(large)
-    assert from_fields(bytes(to_fields(large))) == large
-    assert from_fields(bytes(to_fields(large))) is not large
+    assert encode_fields_v1(small) is encode_fields_v1(small)
+    assert encode_fields_v1(large) is not encode_fields_v1(large)
+    assert decode_fields_v1(bytes(encode_fields_v1(large))) == large
+    assert decode_fields_v1(bytes(encode_fields_v1(large))) is not large

@@ -4,15 +4,15 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.managedfields import manager as manager_module
-from kube.apimachinery.managedfields.conflicts import apply_conflict
-from kube.apimachinery.managedfields.fieldsets import from_fields, show
+from kube.apimachinery.managedfields.conflicts import apply_conflict_error
+from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, format_path
 from kube.apimachinery.managedfields.last_applied import ANNOTATION
-from kube.apimachinery.managedfields.manager import FieldManager, ManagedFieldsError, State
+from kube.apimachinery.managedfields.manager import FieldManager, ManagedFieldsError, ManagedFieldsState
 from kube.apimachinery.managedfields.schema import STRING, Map, Node
 from kube.apimachinery.managedfields.updater import Conflict, Manager, Updater
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
 from kube.apimachinery.time import from_seconds
-from kube.apiserver.registry.reset_fields import everything
+from kube.apiserver.registry.reset_fields import keep_all_fields
 from tests.apimachinery.managedfields.test_merge import ROOT
 
 NODE = Node(
@@ -27,7 +27,7 @@ NODE = Node(
 
 
 class OneVersion:
-    def node(self, api_version):
+    def schema_for(self, api_version):
         return NODE
 
     def convert(self, tree, api_version):
@@ -39,9 +39,9 @@ class Thing:
 
     def __init__(self, **spec):
         self.tree = {"apiVersion": "v1", "spec": spec}
-        self.state = State()
+        self.state = ManagedFieldsState()
         self.now = 0
-        self.fields = FieldManager(Updater(OneVersion(), "v1", everything, everything), "v1", "")
+        self.fields = FieldManager(Updater(OneVersion(), "v1", keep_all_fields, keep_all_fields), "v1", "")
 
     def update(self, manager, **spec):
         self.now += 1
@@ -74,9 +74,9 @@ class Thing:
         """The fields below spec, by manager and the last digit of the time."""
         return {
             f"{entry.manager}{(entry.time or '??')[-2:-1]}": " ".join(
-                sorted(show(path[1:]) for path in from_fields(bytes(entry.fields_v1)) if path[1:])
+                sorted(format_path(path[1:]) for path in decode_fields_v1(bytes(entry.fields_v1)) if path[1:])
             )
-            for entry in self.state.entries()
+            for entry in self.state.to_entries()
         }
 
 
@@ -107,7 +107,7 @@ def test_conflicts():
 
 def test_conflicts_with_a_subresource_come_first():
     managers = (Manager("a", "Update", "v1"), Manager("a", "Update", "v1", "scale"))
-    error = apply_conflict([Conflict(manager, ("f:spec", "f:text")) for manager in managers])
+    error = apply_conflict_error([Conflict(manager, ("f:spec", "f:text")) for manager in managers])
     assert [cause.message for cause in error.causes] == [
         'conflict with "a" with subresource "scale" using v1',
         'conflict with "a" using v1',
@@ -150,9 +150,9 @@ def test_what_was_there_before_the_first_apply():
 def test_applying_again_changes_nothing():
     thing = Thing()
     thing.apply("a", text="x", items=[{"name": "n"}])
-    entries = thing.state.entries()
+    entries = thing.state.to_entries()
     assert not thing.apply("a", text="x", items=[{"name": "n"}])
-    assert thing.state.entries() == entries
+    assert thing.state.to_entries() == entries
 
 
 def test_an_update_that_removes_a_field_takes_it_from_its_owners():
@@ -177,10 +177,10 @@ def test_new_values_of_ones_own_fields_only_renew_the_time(manager, changes, is_
     thing = Thing()
     thing.apply("a", port=1)
     thing.update("u", port=1, text="x")
-    before, changed = thing.state.entries(), frozenset(("f:spec", f"f:{name}") for name in changes)
-    quick = thing.fields.renewed(before, changed, manager, from_seconds(thing.now + 1))
+    before, changed = thing.state.to_entries(), frozenset(("f:spec", f"f:{name}") for name in changes)
+    quick = thing.fields.try_fast_update(before, changed, manager, from_seconds(thing.now + 1))
     thing.update(manager, **{"port": 1, "text": "x", **changes})
-    assert quick == (thing.state.entries() if is_quick else None)
+    assert quick == (thing.state.to_entries() if is_quick else None)
 
 
 def test_the_oldest_updaters_share_an_entry():
@@ -219,5 +219,5 @@ def test_kubectl_takes_over_from_client_side_apply():
 def test_entries_that_cannot_be_read(change, message):
     good = {"manager": "a", "operation": "Apply", "api_version": "v1", "fields_type": "FieldsV1"}
     with pytest.raises(ManagedFieldsError) as caught:
-        State([ManagedFieldsEntry(**{**good, **change})])
+        ManagedFieldsState([ManagedFieldsEntry(**{**good, **change})])
     assert str(caught.value) == message

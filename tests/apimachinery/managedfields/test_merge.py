@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.apimachinery.managedfields.merge import Selection, merge, remove
+from kube.apimachinery.managedfields.merge import FieldTrie, merge, remove_fields
 from kube.apimachinery.managedfields.schema import DEDUCED, NUMERIC, SCALAR, STRING, List, Map, Node
 
 ITEM = Node(map=Map({"name": STRING, "value": NUMERIC, "protocol": STRING}))
@@ -105,4 +105,8 @@ def test_remove():
         ("f:items", 'k:{"name":"a"}', "f:value"),
         ("f:items", 'k:{"name":"b"}'),
     ]
-    assert remove(ROOT, tree, Selection(fields)) == {"labels": None, "items": [{"name": "a"}], "list": ["x"]}
+    assert remove_fields(ROOT, tree, FieldTrie(fields)) == {
+        "labels": None,
+        "items": [{"name": "a"}],
+        "list": ["x"],
+    }

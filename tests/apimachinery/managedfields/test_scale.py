@@ -2,24 +2,24 @@
 
 import pytest
 
-from kube.apimachinery.managedfields.manager import Entries, State
-from kube.apimachinery.managedfields.scale import API_VERSION, REPLICAS, to_object, to_scale
-from kube.apimachinery.managedfields.updater import Manager, Owned
+from kube.apimachinery.managedfields.manager import Entries, ManagedFieldsState
+from kube.apimachinery.managedfields.scale import API_VERSION, REPLICAS, to_parent_entries, to_scale_entries
+from kube.apimachinery.managedfields.updater import Manager, OwnedFields
 
 PATHS = {"apps/v1": REPLICAS}
 OTHER = ("f:spec", "f:paused")
 
 
 def entries(version: str, **appliers: tuple) -> Entries:
-    state = State()
+    state = ManagedFieldsState()
     for name, fields in appliers.items():
-        state.owners[Manager(name, "Apply")] = Owned(frozenset(fields), version, True)
-    return state.entries()
+        state.owners[Manager(name, "Apply")] = OwnedFields(frozenset(fields), version, True)
+    return state.to_entries()
 
 
 def test_a_scale_shows_the_managers_of_the_replicas():
     held = entries("apps/v1", a=(REPLICAS, OTHER), b=(OTHER,))
-    assert to_scale(held, PATHS) == entries(API_VERSION, a=(REPLICAS,))
+    assert to_scale_entries(held, PATHS) == entries(API_VERSION, a=(REPLICAS,))
 
 
 @pytest.mark.parametrize(
@@ -33,4 +33,6 @@ def test_a_scale_shows_the_managers_of_the_replicas():
 )
 def test_the_object_follows_its_scale(scale, after):
     held = entries("apps/v1", a=(REPLICAS, OTHER), b=(REPLICAS,))
-    assert to_object(held, entries(API_VERSION, **scale), "apps/v1", PATHS) == entries("apps/v1", **after)
+    assert to_parent_entries(held, entries(API_VERSION, **scale), "apps/v1", PATHS) == entries(
+        "apps/v1", **after
+    )

@@ -16,14 +16,14 @@ from kube.api.types.admissionregistration_v1 import (
     WebhookClientConfig,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.admission.dynamic import Parts, dynamic_plugins
+from kube.apiserver.admission.dynamic import AdmissionDependencies, dynamic_plugins
 from kube.apiserver.admission.plugins.chain import default_chain
 from kube.apiserver.admission.plugins.lookup import Lookup
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.apiserver.webhook.servers import HTTPSServer, Received, answer, serve
 
@@ -89,7 +89,7 @@ class Webhooks:
 @pytest.fixture
 async def webhooks(api: Any) -> AsyncIterator[Webhooks]:
     services, slices = (("", "services"), ("discovery.k8s.io", "endpointslices"))
-    resolver = ServiceResolver(Lookup(api.stores[services]), Lookup(api.stores[slices]), Chance(5))
+    resolver = ServiceResolver(Lookup(api.stores[services]), Lookup(api.stores[slices]), SeededRandom(5))
     client = WebhookClient(resolver)
 
     async def handle(request: Received) -> bytes:
@@ -97,19 +97,19 @@ async def webhooks(api: Any) -> AsyncIterator[Webhooks]:
 
     async with serve(handle) as server:
         found = Webhooks(api, server)
-        parts = Parts(
+        parts = AdmissionDependencies(
             registry=api.registry,
             stores=api.stores,
             authorizer=ALLOW_ALL,
             client=lambda: client,
             metrics=found.metrics,
             clock=api.clock,
-            chance=Chance(6),
+            chance=SeededRandom(6),
         )
         chain = default_chain(
-            api.stores, ALLOW_ALL, clock=api.clock, chance=Chance(4), dynamic=dynamic_plugins(parts)
+            api.stores, ALLOW_ALL, clock=api.clock, chance=SeededRandom(4), dynamic=dynamic_plugins(parts)
         )
-        api.verbs = Verbs(api.registry, ALLOW_ALL, chain, clock=api.clock, chance=Chance(3))
+        api.verbs = VerbDispatcher(api.registry, ALLOW_ALL, chain, clock=api.clock, chance=SeededRandom(3))
         yield found
         await client.aclose()
         await api.verbs.aclose()

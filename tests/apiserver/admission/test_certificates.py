@@ -28,7 +28,7 @@ from kube.apiserver.admission.plugins.certificates import (
     ClusterTrustBundleAttest,
 )
 from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, Verdict
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 CLIENT = "kubernetes.io/kube-apiserver-client"
 
@@ -65,7 +65,7 @@ def context(table: Any, plural: str, subresource: str, new: Any, old: Any) -> Ad
         object=new,
         old_object=old,
         now=0.0,
-        chance=Chance(1),
+        chance=SeededRandom(1),
     )
 
 

@@ -13,9 +13,9 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError, forbidden
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.storage.interface import Presence
-from kube.base.chance import Chance
-from kube.base.metrics import MOST_RECENT, Metrics
+from kube.apiserver.storage.interface import EmptinessTracker
+from kube.base.chance import SeededRandom
+from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Metrics
 
 ROW = builtin_table().get("", "v1", "configmaps")
 
@@ -47,7 +47,9 @@ def log():
 
 @pytest.fixture
 def ctx():
-    return AdmissionContext(resource=ROW, object=ConfigMap(), user=UserInfo(), now=0.0, chance=Chance(1))
+    return AdmissionContext(
+        resource=ROW, object=ConfigMap(), user=UserInfo(), now=0.0, chance=SeededRandom(1)
+    )
 
 
 async def test_each_mutator_sees_what_the_one_before_made(log, ctx):
@@ -116,7 +118,7 @@ async def test_the_time_of_each_plug_in_is_measured(log, ctx):
 async def test_few_times_are_kept_until_they_are_counted(log, ctx, refuses):
     metrics = Metrics()
     chain = Chain((), [Plugin("a", log), Plugin("b", log, refuses=refuses)], metrics=metrics)
-    for _ in range(MOST_RECENT + 1):
+    for _ in range(MAX_BUFFERED_OBSERVATIONS + 1):
         with suppress(ApiError):
             await chain.validate(ctx)
     family = metrics.histogram(
@@ -125,9 +127,9 @@ async def test_few_times_are_kept_until_they_are_counted(log, ctx, refuses):
         ("name", "type", "operation", "rejected"),
     )
     passed = family.child("a", "validate", "CREATE", "false")
-    assert sum(passed.counts) >= MOST_RECENT
+    assert sum(passed.counts) >= MAX_BUFFERED_OBSERVATIONS
     metrics.settle()
-    assert passed.count == MOST_RECENT + 1
+    assert passed.count == MAX_BUFFERED_OBSERVATIONS + 1
 
 
 async def test_a_second_round_counts_twice_for_each_plug_in_and_once_for_the_step(log, ctx):
@@ -147,7 +149,7 @@ async def test_a_second_round_counts_twice_for_each_plug_in_and_once_for_the_ste
 
 async def test_a_plug_in_is_only_counted_while_no_object_configures_it(log, ctx):
     metrics, plugin = Metrics(), Plugin("a", log)
-    plugin.configured_by = Presence()
+    plugin.configured_by = EmptinessTracker()
     chain = Chain([plugin], metrics=metrics)
     for is_empty in (False, True, True, False):
         plugin.configured_by.set(is_empty=is_empty)

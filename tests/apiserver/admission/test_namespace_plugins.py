@@ -49,9 +49,9 @@ from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.apiserver.admission.plugins.chain import default_chain
-from kube.apiserver.admission.plugins.limit_ranger import pod_faults
+from kube.apiserver.admission.plugins.limit_ranger import pod_violations
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 
 def quantities(**values):
@@ -179,7 +179,7 @@ async def test_containers_get_what_they_leave_out(api):
 def test_containers_out_of_bounds(bounds, requests, most, message):
     """These ranges have no defaults, which would give the containers values within the bounds."""
     stored = LimitRange(spec=LimitRangeSpec(limits=(LimitRangeItem(type="Container", **bounds),)))
-    assert list(pod_faults(pod(requests=requests, limits=most), stored)) == [message]
+    assert list(pod_violations(pod(requests=requests, limits=most), stored)) == [message]
 
 
 async def test_a_container_out_of_bounds_is_refused(api):
@@ -439,7 +439,7 @@ async def test_ingresses_get_the_default_class(api):
 
 
 async def test_the_order_is_upstream_s(api):
-    chain = default_chain(api.stores, ALLOW_ALL, clock=api.clock, chance=Chance(1))
+    chain = default_chain(api.stores, ALLOW_ALL, clock=api.clock, chance=SeededRandom(1))
     assert [each.name for each in chain.mutators] == [
         "NamespaceLifecycle",
         "LimitRanger",

@@ -12,7 +12,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.owner_references import OwnerReferencesPermissionEnforcement
 from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, Verdict
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 OWNER = OwnerReference(api_version="apps/v1", kind="ReplicaSet", name="web", uid="1")
 BLOCKED = replace(OWNER, block_owner_deletion=True)
@@ -47,7 +47,7 @@ async def write(
         object=Pod(metadata=ObjectMeta(owner_references=tuple(new))),
         old_object=None if old is None else Pod(metadata=ObjectMeta(owner_references=tuple(old))),
         now=0.0,
-        chance=Chance(1),
+        chance=SeededRandom(1),
     )
     await OwnerReferencesPermissionEnforcement(table, Rights(*rights)).validate(ctx)
 

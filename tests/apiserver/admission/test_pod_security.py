@@ -31,10 +31,10 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.apiserver.admission.plugins.chain import default_chain
-from kube.apiserver.admission.plugins.pod_security_standards import Standard, describe
+from kube.apiserver.admission.plugins.pod_security_standards import Standard, describe_violations
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
-from kube.base.chance import Chance
+from kube.apiserver.backend.verbs import VerbDispatcher
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 
 LABEL = "pod-security.kubernetes.io/"
@@ -173,7 +173,7 @@ def test_standards(level, pod, expected):
 
 
 def violations(level, annotations, pod, version="latest"):
-    return describe(Standard(level, version).violations(annotations, pod))
+    return describe_violations(Standard(level, version).violations(annotations, pod))
 
 
 def test_profiles_by_annotation():
@@ -352,8 +352,8 @@ async def test_labels_that_say_nothing(api):
 
 async def test_evaluations_are_counted(api):
     metrics = Metrics()
-    chain = default_chain(api.stores, ALLOW_ALL, clock=api.clock, chance=Chance(1), metrics=metrics)
-    api.verbs = Verbs(api.registry, ALLOW_ALL, chain, clock=api.clock, chance=Chance(2))
+    chain = default_chain(api.stores, ALLOW_ALL, clock=api.clock, chance=SeededRandom(1), metrics=metrics)
+    api.verbs = VerbDispatcher(api.registry, ALLOW_ALL, chain, clock=api.clock, chance=SeededRandom(2))
     await api.create(pod(PRIVILEGED, name="a"))
     await labelled(api, enforce="baseline", enforce_version="v1.30", audit="restricted")
     with pytest.raises(ApiError):

@@ -18,11 +18,11 @@ from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import Endpoint, EndpointConditions, EndpointPort, EndpointSlice
 from kube.api.validation import validate
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.aggregator.api_services import local_services
-from kube.apiserver.aggregator.availability import check
-from kube.apiserver.registry.api_services import LOCAL, with_outcome
-from kube.apiserver.webhook.errors import OutgoingError
-from kube.apiserver.webhook.target import Answer
+from kube.apiserver.aggregator.api_services import local_api_services
+from kube.apiserver.aggregator.availability import check_availability
+from kube.apiserver.registry.api_services import LOCAL, with_available_condition
+from kube.apiserver.webhook.errors import OutgoingRequestError
+from kube.apiserver.webhook.target import WebhookResponse
 
 SERVICE = APIService(
     metadata=ObjectMeta(name="v1.a.b"),
@@ -67,9 +67,9 @@ class Objects:
         ([service(80)], [], None, "ServicePortError", 'service/s in "ns" is not listening on port 443'),
         ([service()], [], None, "EndpointsNotFound", 'cannot find endpointslices for service/s in "ns"'),
         ([service()], [endpoints(False)], None, "MissingEndpoints", 'endpointslices for service/s in "ns" have no addresses with port name "https"'),
-        ([service()], [endpoints()], OutgoingError("Get: EOF"), "FailedDiscoveryCheck", f"{FAILING}: Get: EOF"),
-        ([service()], [endpoints()], Answer(404, {}, b""), "FailedDiscoveryCheck", f"{FAILING}: bad status from {URL}: 404"),
-        ([service()], [endpoints()], Answer(200, {}, RESOURCES), "Passed", "all checks passed"),
+        ([service()], [endpoints()], OutgoingRequestError("Get: EOF"), "FailedDiscoveryCheck", f"{FAILING}: Get: EOF"),
+        ([service()], [endpoints()], WebhookResponse(404, {}, b""), "FailedDiscoveryCheck", f"{FAILING}: bad status from {URL}: 404"),
+        ([service()], [endpoints()], WebhookResponse(200, {}, RESOURCES), "Passed", "all checks passed"),
     ],
     ids=lambda value: value if isinstance(value, str) and " " not in value else "",
 )  # fmt: skip
@@ -79,29 +79,32 @@ async def test_what_keeps_a_server_from_being_used(services, slices, answer, rea
             raise answer
         return answer
 
-    outcome, found = await check(SERVICE, Objects(*services), Objects(*slices), discover)
+    outcome, found = await check_availability(SERVICE, Objects(*services), Objects(*slices), discover)
     assert outcome == ("True" if reason == "Passed" else "False", reason, message)
     assert (found is not None) == (reason == "Passed")
-    assert is_available(with_outcome(SERVICE, outcome, 0.0)) == (reason == "Passed")
+    assert is_available(with_available_condition(SERVICE, outcome, 0.0)) == (reason == "Passed")
 
 
 def test_a_condition_that_says_the_same_stays():
-    first = with_outcome(SERVICE, LOCAL, 1.0)
-    assert with_outcome(first, LOCAL, 2.0) is first
+    first = with_available_condition(SERVICE, LOCAL, 1.0)
+    assert with_available_condition(first, LOCAL, 2.0) is first
     since = first.status.conditions[0].last_transition_time
     assert (
-        with_outcome(first, ("True", "Passed", "m"), 3.0).status.conditions[0].last_transition_time == since
+        with_available_condition(first, ("True", "Passed", "m"), 3.0)
+        .status.conditions[0]
+        .last_transition_time
+        == since
     )
 
 
 def test_other_conditions_stay():
     status = APIServiceStatus(conditions=(APIServiceCondition(type="Good", status="True"),))
-    found = with_outcome(replace(SERVICE, status=status), LOCAL, 1.0)
+    found = with_available_condition(replace(SERVICE, status=status), LOCAL, 1.0)
     assert [condition.type for condition in found.status.conditions] == ["Good", "Available"]
 
 
 def test_each_group_version_of_this_server_has_an_api_service():
-    found = {each.metadata.name: each for each in local_services(builtin_table(), {("batch", "v1")})}
+    found = {each.metadata.name: each for each in local_api_services(builtin_table(), {("batch", "v1")})}
     assert "v1." in found
     assert "v2.autoscaling" in found
     assert "v1.batch" not in found

@@ -13,14 +13,14 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.aggregator.extension_server import ExtensionServer
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.pki import FRONT_PROXY, CertificateAuthority
-from kube.apiserver.registry.api_services import with_outcome
+from kube.apiserver.registry.api_services import with_available_condition
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.apiserver.aggregator.test_availability import Objects
 from tests.apiserver.webhook.servers import HTTPSServer, answer, serve
 
-AUTHORITY = CertificateAuthority.create(time.time(), Chance(2), FRONT_PROXY)
+AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(2), FRONT_PROXY)
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ async def test_the_client_cannot_name_its_user(server):
     service = Service(
         metadata=ObjectMeta(name="metrics"), spec=ServiceSpec(type="ExternalName", external_name="localhost")
     )
-    client = WebhookClient(ServiceResolver(Objects(service), Objects(), Chance(1)))
+    client = WebhookClient(ServiceResolver(Objects(service), Objects(), SeededRandom(1)))
     reference = ServiceReference(namespace="ns", name="metrics", port=server.port)
     spec = APIServiceSpec(group="m", version="v1", service=reference, ca_bundle=server.ca)
     api_service = APIService(metadata=ObjectMeta(name="v1.m"), spec=spec)
@@ -50,10 +50,12 @@ async def test_the_client_cannot_name_its_user(server):
     )
     request = HttpRequest("GET", "/apis/m/v1/nodes?limit=1", forged)
     request.complete = True
-    extension = ExtensionServer(api_service, client, AUTHORITY.client("front-proxy-client", (), time.time()))
+    extension = ExtensionServer(
+        api_service, client, AUTHORITY.issue_client_cert("front-proxy-client", (), time.time())
+    )
     refused = await extension.forward(request, UserInfo(username="jane"))
     assert refused.status == 503, "it has not been found available"
-    extension.service = with_outcome(api_service, ("True", "Passed", ""), 0.0)
+    extension.service = with_available_condition(api_service, ("True", "Passed", ""), 0.0)
     user = UserInfo(username="jane", extra={"example.com/a b": ("1",)})
     reply = await extension.forward(request, user)
     await client.aclose()

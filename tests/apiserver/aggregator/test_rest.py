@@ -17,21 +17,21 @@ from kube.apiserver.admission.chain import Chain
 from kube.apiserver.aggregator.extension_server import ExtensionServer
 from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.pki import FRONT_PROXY, CertificateAuthority
-from kube.apiserver.registry.api_services import with_outcome
-from kube.apiserver.registry.rest import Registry, Resources
+from kube.apiserver.registry.api_services import with_available_condition
+from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.client.interface import Options, Request
 from kube.client.typed import TypedClient
 from tests.apiserver.aggregator.test_availability import Objects
 from tests.apiserver.webhook.servers import answer, serve
 
-AUTHORITY = CertificateAuthority.create(time.time(), Chance(2), FRONT_PROXY)
+AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(2), FRONT_PROXY)
 METRICS = b"""{"kind": "PodMetricsList", "apiVersion": "metrics.k8s.io/v1beta1", "metadata": {}, "items": [
     {"metadata": {"name": "web"}, "containers": [{"name": "main", "usage": {"cpu": "250m"}}]}]}"""
 LIST = Request(
@@ -47,9 +47,9 @@ class Extension:
         self.server: ExtensionServer | None = None
         registry = Registry(builtin_table())
         rest = ExtensionRest(lambda _group, _version: self.server)
-        registry.install(Resources(resource=POD_METRICS, rest=rest))
-        registry.install(Resources(resource=RESOURCE_LIST, rest=DiscoveryRest(registry.table)))
-        verbs = Verbs(registry, ALLOW_ALL, Chain(), clock=SystemClock(), chance=Chance(1))
+        registry.install(ResourceHandlers(resource=POD_METRICS, rest=rest))
+        registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRest(registry.table)))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=SystemClock(), chance=SeededRandom(1))
         self.transport = LocalTransport(verbs, UserInfo(username="scaler"))
 
 
@@ -65,15 +65,15 @@ async def extension() -> AsyncIterator[Extension]:
             metadata=ObjectMeta(name="metrics"),
             spec=ServiceSpec(type="ExternalName", external_name="localhost"),
         )
-        client = WebhookClient(ServiceResolver(Objects(service), Objects(), Chance(1)))
+        client = WebhookClient(ServiceResolver(Objects(service), Objects(), SeededRandom(1)))
         reference = ServiceReference(namespace="ns", name="metrics", port=server.port)
         spec = APIServiceSpec(
             group="metrics.k8s.io", version="v1beta1", service=reference, ca_bundle=server.ca
         )
         api_service = APIService(metadata=ObjectMeta(name="v1beta1.metrics.k8s.io"), spec=spec)
-        identity = AUTHORITY.client("front-proxy-client", (), time.time())
+        identity = AUTHORITY.issue_client_cert("front-proxy-client", (), time.time())
         found.server = ExtensionServer(
-            with_outcome(api_service, ("True", "Passed", ""), 0.0), client, identity
+            with_available_condition(api_service, ("True", "Passed", ""), 0.0), client, identity
         )
         yield found
         await client.aclose()
@@ -114,7 +114,9 @@ async def test_errors_of_the_server_are_passed_on(extension):
 
 
 async def test_the_server_may_be_ill_or_gone(extension):
-    extension.server.service = with_outcome(extension.server.service, ("False", "FailedDiscovery", ""), 0.0)
+    extension.server.service = with_available_condition(
+        extension.server.service, ("False", "FailedDiscovery", ""), 0.0
+    )
     with pytest.raises(ApiError, match="unable to handle the request"):
         await extension.transport.call(LIST)
     extension.server = None

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from kube.api.apiextensions.custom_object import CustomObject, tree_of
+from kube.api.apiextensions.custom_object import CustomObject, to_json_tree
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.serializer import decode
-from kube.apiserver.apiextensions.controller import DefinitionController
+from kube.apiserver.apiextensions.controller import CrdController
 from kube.apiserver.apiextensions.conversion_webhook import WebhookConverter
-from kube.apiserver.apiextensions.serving import Serving
-from kube.base.chance import Chance
+from kube.apiserver.apiextensions.serving import CrdInstaller
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Options, Patch, Request
@@ -27,15 +27,15 @@ class CustomApi:
         self.api = api
         self.tasks = TaskOwner("conversions")
         self.typed = TypedClient(api.client, resources=api.table)
-        serving = Serving(
-            api.registry, api.factory, lambda of: WebhookConverter(of, outgoing, Chance(6)), self.tasks
+        serving = CrdInstaller(
+            api.registry, api.factory, lambda of: WebhookConverter(of, outgoing, SeededRandom(6)), self.tasks
         )
-        self.controller = DefinitionController(
+        self.controller = CrdController(
             api.stores[DEFINITIONS].storage,
             lambda: serving,
             self.typed,
             clock=SystemClock(),
-            chance=Chance(5),
+            chance=SeededRandom(5),
         )
 
     async def define(self, schema: Any = None, **version: Any) -> CustomResourceDefinition:
@@ -74,8 +74,8 @@ class CustomApi:
         )
         found = await self.api.client.call(request)
         if hasattr(found, "items"):
-            return [tree_of(item) for item in found.items]
-        return tree_of(found) if isinstance(found, CustomObject) else found
+            return [to_json_tree(item) for item in found.items]
+        return to_json_tree(found) if isinstance(found, CustomObject) else found
 
     async def create(self, name: str, body: dict[str, Any], **more: Any) -> Any:
         return await self.call("create", "", {"metadata": {"name": name}, **body}, **more)

@@ -103,7 +103,7 @@ async def test_a_deleted_definition_waits_for_its_objects(custom):
     with pytest.raises(ApiError) as refused:
         await custom.create("late", {})
     assert is_forbidden(refused.value)
-    assert "create" not in custom.api.table.get("example.com", "v1", "widgets").announced_verbs
+    assert "create" not in custom.api.table.get("example.com", "v1", "widgets").discovery_verbs
 
     await custom.merge("held", {"metadata": {"finalizers": None}})
     with pytest.raises(ApiError) as gone:

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 from kube.apiserver.apiextensions.conversion import _ConvertingSink
 from kube.apiserver.storage.interface import Entry, StoredEvent
-from kube.base.byte_limit import FEW, MAX_BYTES
+from kube.base.byte_limit import MAX_BYTES, UNMEASURED_QUEUE_LENGTH
 from kube.base.tasks import TaskOwner
 
 
@@ -20,4 +20,4 @@ async def test_large_events_end_the_watch_long_before_their_number_does():
         await asyncio.sleep(0)  # its conversion begins
         sink.watch = SimpleNamespace()
         taken = [sink.deliver([event]) for _ in range(100)]
-    assert taken.index(False) == FEW + 1 + 32
+    assert taken.index(False) == UNMEASURED_QUEUE_LENGTH + 1 + 32

@@ -7,7 +7,7 @@ from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, decode, encode
-from kube.apiserver.admission.versions import _decoded
+from kube.apiserver.admission.versions import _decode_with_defaults
 from tests.apiserver.apiextensions.conftest import DEFINITIONS, definition
 
 NAME = "widgets.example.com"
@@ -85,7 +85,7 @@ async def test_an_object_that_was_stored_without_its_status_is_read_with_the_def
 async def test_a_null_from_mutating_admission_is_left_for_validation(custom):
     await custom.define(schema_with(a=TEXT, b={**TEXT, "default": "x"}))
     objects = custom.api.table.get("example.com", "v1", "widgets").objects
-    mutated = _decoded(
+    mutated = _decode_with_defaults(
         objects, b'{"apiVersion":"example.com/v1","kind":"Widget","a":null,"b":null}', "Ignore"
     )
     assert (mutated.a, mutated.b) == (None, "x")

@@ -6,7 +6,7 @@ import pytest
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apiserver.audit.policy import read
+from kube.apiserver.audit.policy import load_policy
 from kube.apiserver.authorization.interface import Attributes
 
 JANE = UserInfo(username="jane", groups=("dev",))
@@ -14,7 +14,7 @@ JANE = UserInfo(username="jane", groups=("dev",))
 
 def policy(*rules, **more):
     document = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": list(rules), **more}
-    return read(json.dumps(document).encode())
+    return load_policy(json.dumps(document).encode())
 
 
 POD = Attributes(user=JANE, verb="create", resource="pods", subresource="exec", namespace="ns", name="web")
@@ -42,7 +42,7 @@ PATH = Attributes(user=JANE, verb="get", path="/healthz/ping", resource_request=
     ],
 )
 def test_rules(rule, attributes, is_logged):
-    found = policy({"level": "Metadata", **rule}, {"level": "None"}).rule_for(attributes)
+    found = policy({"level": "Metadata", **rule}, {"level": "None"}).find_rule(attributes)
     assert (found is not None) is is_logged
 
 
@@ -50,7 +50,7 @@ def test_a_rule_inherits_the_settings_of_the_policy():
     found = policy(
         {"level": "Request", "omitStages": ["Panic"]}, omitStages=["RequestReceived"], omitManagedFields=True
     )
-    rule = found.rule_for(POD)
+    rule = found.find_rule(POD)
     assert (set(rule.omit_stages), rule.omit_managed_fields) == ({"Panic", "RequestReceived"}, True)
 
 

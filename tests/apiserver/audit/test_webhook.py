@@ -4,10 +4,10 @@ import asyncio
 import json
 
 from kube.apiserver.audit.options import WebhookOptions
-from kube.apiserver.audit.webhook import MAX_BATCH, EventWebhook
+from kube.apiserver.audit.webhook import MAX_BATCH, WebhookBackend
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.target import Target
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.clock import SystemClock
 from tests.apiserver.webhook.servers import answer, serve
 
@@ -18,8 +18,8 @@ async def test_full_batches_go_at_once_and_the_rest_at_the_end():
 
     async with serve(accept) as server:
         client = WebhookClient(None)
-        target = Target(url=server.url, trust=Trust(ca=server.ca))
-        webhook = EventWebhook(WebhookOptions(target=target), client, SystemClock())
+        target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
+        webhook = WebhookBackend(WebhookOptions(target=target), client, SystemClock())
         for number in range(MAX_BATCH + 2):
             webhook.write(b'{"auditID":"%d"}\n' % number)
         await webhook.aclose()
@@ -41,8 +41,8 @@ async def test_large_events_go_at_once_and_those_beyond_the_limit_are_lost(monke
     line = b'{"auditID":"%s"}\n' % (b"x" * 1_000_000)
     async with serve(accept) as server:
         client = WebhookClient(None)
-        target = Target(url=server.url, trust=Trust(ca=server.ca))
-        webhook = EventWebhook(WebhookOptions(target=target, max_wait=3600), client, SystemClock())
+        target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
+        webhook = WebhookBackend(WebhookOptions(target=target, max_wait=3600), client, SystemClock())
         for count in (7, 5):
             arrived.clear()
             for _ in range(count):

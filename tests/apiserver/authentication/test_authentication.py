@@ -15,13 +15,13 @@ from kube.apiserver.authentication.interface import (
     CREDENTIAL_ID,
     Credentials,
     InvalidCredentialsError,
-    service_account,
+    service_account_user,
 )
-from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokens
+from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
 
@@ -35,7 +35,7 @@ def clock():
 
 @pytest.fixture
 def authority(clock):
-    return CertificateAuthority.create(clock.now(), Chance(1))
+    return CertificateAuthority.create(clock.now(), SeededRandom(1))
 
 
 def der(pair):
@@ -47,7 +47,7 @@ def der(pair):
 def authenticator(clock):
     return RequestAuthenticator(
         CertificateAuthenticator(clock, Metrics()),
-        BearerAuthenticator(StaticTokens({"s3cret": ADMIN, "other": UserInfo(username="o")})),
+        BearerAuthenticator(StaticTokenAuthenticator({"s3cret": ADMIN, "other": UserInfo(username="o")})),
     )
 
 
@@ -129,7 +129,7 @@ async def test_the_next_authenticator_may_accept_what_one_refuses(authenticator)
 
 def test_an_empty_static_token_is_a_mistake():
     with pytest.raises(ValueError, match="empty"):
-        StaticTokens({"": ADMIN})
+        StaticTokenAuthenticator({"": ADMIN})
 
 
 class Known:
@@ -140,10 +140,12 @@ class Known:
 
 async def test_complaints_of_all_authenticators_of_tokens_are_kept():
     with pytest.raises(InvalidCredentialsError, match="token has expired"):
-        await BearerAuthenticator(StaticTokens({"a": ADMIN}), Known()).authenticate_token("expired", ())
+        await BearerAuthenticator(StaticTokenAuthenticator({"a": ADMIN}), Known()).authenticate_token(
+            "expired", ()
+        )
 
 
 def test_a_service_account_is_a_user_of_three_groups():
-    user = service_account("ns", "robot", "u-1")
+    user = service_account_user("ns", "robot", "u-1")
     assert (user.username, user.uid) == ("system:serviceaccount:ns:robot", "u-1")
     assert user.groups == ("system:serviceaccounts", "system:serviceaccounts:ns", "system:authenticated")

@@ -6,7 +6,7 @@ from kube.api.helpers.bootstrap_tokens import TYPE
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import from_seconds
-from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokens
+from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokenAuthenticator
 from tests.clock import FakeClock
 
 DATA = {
@@ -25,7 +25,7 @@ async def user_of(changes, **fields):
         meta = ObjectMeta(name=name, deletion_timestamp=fields.get("deletion_timestamp"))
         return Secret(metadata=meta, type=fields.get("type", TYPE), data=data)
 
-    found = await BootstrapTokens(find, clock).authenticate_token("abcdef.0123456789abcdef", ())
+    found = await BootstrapTokenAuthenticator(find, clock).authenticate_token("abcdef.0123456789abcdef", ())
     return found and found.user
 
 

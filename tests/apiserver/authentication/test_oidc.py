@@ -8,16 +8,16 @@ from msgspec.structs import replace
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication import jwt
-from kube.apiserver.authentication.configuration_file import read
+from kube.apiserver.authentication.configuration_file import load_configuration
 from kube.apiserver.authentication.interface import InvalidCredentialsError
-from kube.apiserver.authentication.oidc import WELL_KNOWN, OpenIDTokens
-from kube.apiserver.pki import token_key
+from kube.apiserver.authentication.oidc import WELL_KNOWN, OidcAuthenticator
+from kube.apiserver.pki import generate_token_key
 from kube.apiserver.webhook.client import WebhookClient
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.apiserver.webhook.servers import answer, serve
 from tests.clock import FakeClock
 
-KEY = jwt.SigningKey(token_key(Chance(1)))
+KEY = jwt.SigningKey(generate_token_key(SeededRandom(1)))
 CLAIMS = {"sub": "jane", "aud": "kube", "role": ["dev", "ops"], "email": "jane@x.org", "email_verified": True}
 
 
@@ -32,7 +32,7 @@ async def provider():
     async with serve(reply) as server:
         server.pages = {
             WELL_KNOWN: {"issuer": server.url, "jwks_uri": f"{server.url}/keys"},
-            "/keys": {"keys": [KEY.public.document()]},
+            "/keys": {"keys": [KEY.public.to_jwk()]},
         }
         yield server
 
@@ -52,12 +52,12 @@ def configuration(provider, mappings, **more):
         "kind": "AuthenticationConfiguration",
         "jwt": jwts,
     }
-    return read(json.dumps(document).encode()).jwt[0]
+    return load_configuration(json.dumps(document).encode()).jwt[0]
 
 
 async def user_of(provider, client, mappings, claims=None, key=KEY, **more):
     clock = FakeClock()
-    tokens = OpenIDTokens(configuration(provider, mappings, **more), ("ES256",), lambda: client, clock)
+    tokens = OidcAuthenticator(configuration(provider, mappings, **more), ("ES256",), lambda: client, clock)
     token = key.sign({"iss": provider.url, "exp": clock.now() + 60, **CLAIMS, **(claims or {})})
     return (await tokens.authenticate_token(token, ())).user
 
@@ -116,8 +116,8 @@ async def test_refusals(provider, client, claims, more, message):
 
 async def test_another_key_is_refused_and_asked_for_once(provider, client):
     config = configuration(provider, BY_CLAIM)
-    tokens = OpenIDTokens(config, ("ES256",), lambda: client, FakeClock())
-    other = jwt.SigningKey(token_key(Chance(2)))
+    tokens = OidcAuthenticator(config, ("ES256",), lambda: client, FakeClock())
+    other = jwt.SigningKey(generate_token_key(SeededRandom(2)))
     for number in range(3):
         forged = other.sign({"iss": provider.url, "exp": time.time() + 60, "n": number, **CLAIMS})
         with pytest.raises(InvalidCredentialsError, match="failed to verify signature"):
@@ -145,11 +145,11 @@ def test_mistakes_in_the_file(jwts, message):
         "jwt": jwts,
     }
     with pytest.raises(ConfigurationError) as caught:
-        read(json.dumps(document).encode())
+        load_configuration(json.dumps(document).encode())
     assert message in str(caught.value)
 
 
-JWK = KEY.public.document()
+JWK = KEY.public.to_jwk()
 
 
 @pytest.mark.parametrize(
@@ -173,17 +173,17 @@ async def test_googles_tokens_may_name_their_issuer_without_a_scheme(provider, c
         config.issuer, url="https://accounts.google.com", discovery_url=provider.url + WELL_KNOWN
     )
     provider.pages[WELL_KNOWN]["issuer"] = issuer.url
-    tokens = OpenIDTokens(replace(config, issuer=issuer), ("ES256",), lambda: client, FakeClock())
+    tokens = OidcAuthenticator(replace(config, issuer=issuer), ("ES256",), lambda: client, FakeClock())
     assert await tokens.authenticate_token(KEY.sign({"iss": "accounts.google.com", "exp": 4e9, **CLAIMS}), ())
 
 
 async def test_new_keys_are_found_at_once_but_not_without_limit(provider, client):
     clock = FakeClock()
-    tokens = OpenIDTokens(configuration(provider, BY_CLAIM), ("ES256",), lambda: client, clock)
+    tokens = OidcAuthenticator(configuration(provider, BY_CLAIM), ("ES256",), lambda: client, clock)
 
     async def rotate(number):
-        key = jwt.SigningKey(token_key(Chance(number)))
-        provider.pages["/keys"] = {"keys": [key.public.document()]}
+        key = jwt.SigningKey(generate_token_key(SeededRandom(number)))
+        provider.pages["/keys"] = {"keys": [key.public.to_jwk()]}
         return await tokens.authenticate_token(key.sign({"iss": provider.url, "exp": 4e9, **CLAIMS}), ())
 
     for number in range(5):
@@ -202,6 +202,8 @@ async def test_groups_that_another_server_has(provider, client):
     provider.pages["/groups"] = answer(KEY.sign(content).encode())
     assert (await user_of(provider, client, mappings, claims)).groups == ("ops",)
     assert provider.received[-1].headers["authorization"] == "Bearer secret"
-    provider.pages["/groups"] = answer(jwt.SigningKey(token_key(Chance(2))).sign(content).encode())
+    provider.pages["/groups"] = answer(
+        jwt.SigningKey(generate_token_key(SeededRandom(2))).sign(content).encode()
+    )
     with pytest.raises(InvalidCredentialsError, match="failed to verify signature"):
         await user_of(provider, client, mappings, claims)

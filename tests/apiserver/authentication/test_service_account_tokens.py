@@ -14,13 +14,13 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.authentication import jwt
 from kube.apiserver.authentication.interface import InvalidCredentialsError
-from kube.apiserver.authentication.legacy_tokens import LegacyTokens, legacy_token
-from kube.apiserver.authentication.public_keys import public_keys
-from kube.apiserver.authentication.service_account_claims import Binding, Reference, TokenIssuer
+from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator, sign_legacy_token
+from kube.apiserver.authentication.public_keys import load_public_keys
+from kube.apiserver.authentication.service_account_claims import Reference, TokenBinding, TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
-from kube.apiserver.authentication.service_account_tokens import ServiceAccountTokens
-from kube.apiserver.pki import token_key
-from kube.base.chance import Chance
+from kube.apiserver.authentication.service_account_tokens import ServiceAccountAuthenticator
+from kube.apiserver.pki import generate_token_key
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
 
@@ -31,7 +31,7 @@ OBJECTS = {
     "secrets": Secret(metadata=ObjectMeta(name="web", namespace="ns", uid="s")),
     "nodes": Node(metadata=ObjectMeta(name="n1", uid="n")),
 }
-ACCOUNT = Binding(namespace="ns", serviceaccount=Reference("robot", "a"))
+ACCOUNT = TokenBinding(namespace="ns", serviceaccount=Reference("robot", "a"))
 
 
 class Server:
@@ -39,8 +39,10 @@ class Server:
         self.clock = FakeClock()
         self.metrics = Metrics()
         self.objects = dict(OBJECTS)
-        self.issuer = TokenIssuer(jwt.SigningKey(key or token_key(Chance(1))), "issuer", API)
-        self.tokens = ServiceAccountTokens(self.issuer, self._find, self.clock, TokenMetrics(self.metrics))
+        self.issuer = TokenIssuer(jwt.SigningKey(key or generate_token_key(SeededRandom(1))), "issuer", API)
+        self.tokens = ServiceAccountAuthenticator(
+            self.issuer, self._find, self.clock, TokenMetrics(self.metrics)
+        )
 
     async def _find(self, plural, namespace, name):
         found = self.objects.get(plural)
@@ -48,7 +50,7 @@ class Server:
         return found
 
     def issue(self, audiences=API, **bound):
-        binding = Binding(namespace="ns", serviceaccount=Reference("robot", "a"), **bound)
+        binding = TokenBinding(namespace="ns", serviceaccount=Reference("robot", "a"), **bound)
         return self.issuer.issue(binding, audiences, self.clock.now(), 600, "id")
 
     async def refusal(self, token, audiences=API):
@@ -73,7 +75,7 @@ def pem(key):
 async def test_any_key_signs_tokens_that_only_it_can_have_signed(make, algorithm):
     server, other = Server(pem(make())), Server(pem(make()))
     token = server.issue()
-    assert jwt.parse(token).header.alg == server.issuer.key.public.document()["alg"] == algorithm
+    assert jwt.parse(token).header.alg == server.issuer.key.public.to_jwk()["alg"] == algorithm
     assert (await server.tokens.authenticate_token(token, API)).audiences == API
     assert "no keys found" in await other.refusal(token)
     head, claims, _ = token.split(".")
@@ -83,9 +85,13 @@ async def test_any_key_signs_tokens_that_only_it_can_have_signed(make, algorithm
 
 
 async def test_tokens_outlive_the_replacement_of_the_signing_key():
-    before, after = Server(), Server(token_key(Chance(2)))
-    after.issuer = TokenIssuer(after.issuer.key, "issuer", API, other_keys=public_keys(token_key(Chance(1))))
-    after.tokens = ServiceAccountTokens(after.issuer, after._find, after.clock, TokenMetrics(after.metrics))
+    before, after = Server(), Server(generate_token_key(SeededRandom(2)))
+    after.issuer = TokenIssuer(
+        after.issuer.key, "issuer", API, other_keys=load_public_keys(generate_token_key(SeededRandom(1)))
+    )
+    after.tokens = ServiceAccountAuthenticator(
+        after.issuer, after._find, after.clock, TokenMetrics(after.metrics)
+    )
     for token in (before.issue(), after.issue()):
         assert (await after.tokens.authenticate_token(token, API)).audiences == API
 
@@ -204,13 +210,13 @@ async def test_uses_of_tokens_from_secrets_are_counted(references, labels, expec
 
     server = Server()
     account = server.objects["serviceaccounts"] = replace(OBJECTS["serviceaccounts"], secrets=references)
-    token = legacy_token(server.issuer.key, account, "web")
+    token = sign_legacy_token(server.issuer.key, account, "web")
     secret = OBJECTS["secrets"]
     server.objects["secrets"] = replace(
         secret, data={"token": token.encode()}, metadata=replace(secret.metadata, labels=labels)
     )
     metrics = TokenMetrics(server.metrics)
-    tokens = LegacyTokens(server.issuer.keys, server._find, server.clock, note_use, metrics)
+    tokens = LegacyTokenAuthenticator(server.issuer.keys, server._find, server.clock, note_use, metrics)
     with suppress(InvalidCredentialsError):
         found = await tokens.authenticate_token(token, API)
         assert bool(found.warning) is ("legacy_auto_token_uses" in expected)

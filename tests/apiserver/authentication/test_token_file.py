@@ -4,7 +4,7 @@ import pytest
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigFileError
-from kube.apiserver.authentication.token_file import read
+from kube.apiserver.authentication.token_file import parse_token_file
 
 TEXT = 's3cret,zoë,7,"dev,ops"\nother,joe,8\n'
 USERS = {
@@ -25,7 +25,7 @@ USERS = {
     ],
 )
 def test_the_form_does_not_matter(data: bytes) -> None:
-    assert read(data, "t.csv") == (USERS, ())
+    assert parse_token_file(data, "t.csv") == (USERS, ())
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_the_form_does_not_matter(data: bytes) -> None:
     ],
 )
 def test_what_is_left_out_or_guessed_is_reported(data: bytes, warning: str) -> None:
-    assert read(data, "t.csv") == (USERS, (f"t.csv:{warning}",))
+    assert parse_token_file(data, "t.csv") == (USERS, (f"t.csv:{warning}",))
 
 
 @pytest.mark.parametrize(
@@ -58,6 +58,6 @@ def test_what_is_left_out_or_guessed_is_reported(data: bytes, warning: str) -> N
 )
 def test_a_mistake_is_located(text: str, message: str) -> None:
     with pytest.raises(ConfigFileError) as error:
-        read(text.encode(), "t.csv")
+        parse_token_file(text.encode(), "t.csv")
     assert str(error.value).startswith(message)
     assert "s3cret" not in str(error.value)

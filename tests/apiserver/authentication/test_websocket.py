@@ -4,7 +4,7 @@ import pytest
 from multidict import CIMultiDict
 
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.authentication.websocket import PREFIX, take_authorization
+from kube.apiserver.authentication.websocket import PREFIX, pop_subprotocol_token
 
 HEADER = "Sec-WebSocket-Protocol"
 
@@ -18,13 +18,13 @@ def offer(*values):
 )
 def test_the_token_is_taken_out(values):
     headers = offer(*values)
-    assert take_authorization(headers) == "Bearer a+\x7f"
+    assert pop_subprotocol_token(headers) == "Bearer a+\x7f"
     assert headers.getall(HEADER) == ["v4.channel.k8s.io"]
 
 
 def test_other_protocols_stay():
     headers = offer("v5.channel.k8s.io,v4.channel.k8s.io")
-    assert take_authorization(headers) == ""
+    assert pop_subprotocol_token(headers) == ""
     assert headers == offer("v5.channel.k8s.io,v4.channel.k8s.io")
 
 
@@ -33,5 +33,5 @@ def test_other_protocols_stay():
 )
 def test_tokens_that_cannot_be_read_are_refused(value):
     with pytest.raises(ApiError) as caught:
-        take_authorization(offer(value))
+        pop_subprotocol_token(offer(value))
     assert caught.value.code == 401

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apiserver.authorization.configuration_file import read
+from kube.apiserver.authorization.configuration_file import load_configuration
 
 RBAC = {"type": "RBAC", "name": "rbac"}
 
@@ -35,13 +35,13 @@ def webhook(kubeconfig, **changes):
 
 def complaint(*authorizers):
     with pytest.raises(ConfigurationError) as caught:
-        read(file(*authorizers), "file.json")
+        load_configuration(file(*authorizers), "file.json")
     assert "file.json:1: " in str(caught.value)
     return str(caught.value).replace("file.json:1: ", "")
 
 
 def test_a_sound_file(kubeconfig):
-    found = read(file(RBAC, webhook(kubeconfig, authorizedTTL="1m")))
+    found = load_configuration(file(RBAC, webhook(kubeconfig, authorizedTTL="1m")))
     assert [each.type for each in found.authorizers] == ["RBAC", "Webhook"]
     assert found.authorizers[1].webhook.authorized_ttl == "1m"
     assert found.authorizers[1].webhook.unauthorized_ttl == "30s"

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.rbac_v1 import ClusterRole, PolicyRule, RoleRef, Subject
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.authentication.interface import ANONYMOUS_USER, service_account
-from kube.apiserver.authorization.default_roles import aggregate, default_objects, reconcile
+from kube.apiserver.authentication.interface import ANONYMOUS_USER, service_account_user
+from kube.apiserver.authorization.default_roles import aggregate_rules, default_rbac_objects, reconcile
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.rbac import Policy
 
-OBJECTS = default_objects()
+OBJECTS = default_rbac_objects()
 BY_NAME = {(obj.kind, obj.metadata.namespace, obj.metadata.name): obj for obj in OBJECTS}
 POLICY = Policy(OBJECTS)
 
@@ -61,9 +61,9 @@ def may(user, verb, resource, group="", *, subresource="", namespace="", name=""
         (True, MANAGER, "watch", "anything", {"group": "any.io"}),
         (True, MANAGER, "create", "serviceaccounts", {"subresource": "token", "namespace": "x"}),
         (False, MANAGER, "delete", "pods", {"namespace": "x"}),
-        (True, service_account("kube-system", "replicaset-controller"), "create", "pods", {"namespace": "x"}),
-        (False, service_account("x", "replicaset-controller"), "create", "pods", {"namespace": "x"}),
-        (True, service_account("kube-system", "generic-garbage-collector"), "delete", "x", {"group": "any.io"}),
+        (True, service_account_user("kube-system", "replicaset-controller"), "create", "pods", {"namespace": "x"}),
+        (False, service_account_user("x", "replicaset-controller"), "create", "pods", {"namespace": "x"}),
+        (True, service_account_user("kube-system", "generic-garbage-collector"), "delete", "x", {"group": "any.io"}),
         (True, UserInfo(username="root", groups=("system:masters",)), "delete", "x", {"group": "any.io"}),
         (True, JANE, "create", "selfsubjectaccessreviews", {"group": "authorization.k8s.io"}),
         (False, JANE, "get", "pods", {"namespace": "default"}),
@@ -103,8 +103,8 @@ def test_aggregated_roles_hold_the_rules_of_those_below():
         rules=(PolicyRule(verbs=("get",), api_groups=("stable.example.com",), resources=("crontabs",)),),
     )
     roles = [obj for obj in OBJECTS if isinstance(obj, ClusterRole)]
-    assert aggregate(view, [*roles, custom]) == (*custom.rules, *view.rules)
-    assert aggregate(custom, roles) == custom.rules
+    assert aggregate_rules(view, [*roles, custom]) == (*custom.rules, *view.rules)
+    assert aggregate_rules(custom, roles) == custom.rules
 
 
 ROLE = BY_NAME["ClusterRole", "", "system:kube-dns"]

@@ -8,8 +8,8 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, PolicyRule, RoleRef, Subject
 from kube.apimachinery.errors import expired, service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.authentication.interface import loopback
-from kube.apiserver.authorization.follower import RESOURCES, PolicyFollower
+from kube.apiserver.authentication.interface import loopback_user
+from kube.apiserver.authorization.follower import RESOURCES, PolicyWatcher
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.rbac import Policy
 from kube.apiserver.local import LocalTransport
@@ -44,8 +44,8 @@ async def follow(server):
 
     async def start(*seed):
         policy = Policy(seed)
-        follower = PolicyFollower(
-            policy, LocalTransport(server.verbs, loopback()), server.table, SystemClock()
+        follower = PolicyWatcher(
+            policy, LocalTransport(server.verbs, loopback_user()), server.table, SystemClock()
         )
         followers.append(follower)
         await follower.start()

@@ -18,7 +18,12 @@ from kube.api.types.core_v1 import (
     Volume,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.authorization.interface import Attributes, Decision, UndecidedError, settled
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    AuthorizationPendingError,
+    Decision,
+    run_with_authz_webhooks,
+)
 from kube.apiserver.authorization.node import NodeAuthorizer
 from kube.apiserver.storage.interface import Entry
 
@@ -56,10 +61,10 @@ class Cache:
 
     def __init__(self, objects):
         self.objects = objects
-        self.holds_state = False
+        self.is_populated = False
 
     async def start(self):
-        self.holds_state = True
+        self.is_populated = True
 
     def peek_indexed(self, field, value, namespace):
         assert field == "spec.nodeName"
@@ -93,7 +98,7 @@ async def decide(authorizer, request, user="system:node:n1", groups=("system:nod
         verb=verb, resource=resource, subresource=subresource, api_group=group, namespace=namespace,
         name=name.strip("-"), field_selector=selector,
     )  # fmt: skip
-    return await settled(lambda: authorizer.authorize(asked))
+    return await run_with_authz_webhooks(lambda: authorizer.authorize(asked))
 
 
 @pytest.mark.parametrize("request_", [
@@ -135,5 +140,5 @@ async def test_other_users_are_left_to_other_authorizers(authorizer):
 
 async def test_an_empty_cache_is_filled_first(authorizer):
     user = UserInfo(username="system:node:n1", groups=("system:nodes",))
-    with pytest.raises(UndecidedError):
+    with pytest.raises(AuthorizationPendingError):
         authorizer.authorize(Attributes(user=user, verb="get", resource="secrets", namespace="ns", name="s"))

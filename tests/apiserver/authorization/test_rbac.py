@@ -24,8 +24,8 @@ from kube.apiserver.authorization.interface import (
     PrivilegedGroups,
     UnionAuthorizer,
     Verdict,
+    authorize_or_raise,
     forbidden_message,
-    permit,
 )
 from kube.apiserver.authorization.rbac import Policy, rule_allows
 
@@ -289,6 +289,6 @@ def test_what_a_user_cannot_do_in_upstreams_words(asked, message):
 )  # fmt: skip
 async def test_refusals(asked, verdict, message):
     with pytest.raises(ApiError) as refused:
-        await permit(Says(verdict), asked)
+        await authorize_or_raise(Says(verdict), asked)
     status = refused.value.to_status()
     assert (status.code, status.reason, status.message) == (403, "Forbidden", message)

@@ -7,21 +7,21 @@ import pytest
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.interface import InvalidCredentialsError
-from kube.apiserver.authentication.webhook_tokens import WebhookTokens
+from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator
 from kube.apiserver.authorization.interface import (
     NO_OPINION,
     Attributes,
     AuthorizerError,
     Decision,
     UnionAuthorizer,
-    permit,
+    authorize_or_raise,
 )
 from kube.apiserver.authorization.options import WebhookAuthorization
 from kube.apiserver.authorization.webhook import WebhookAuthorizer
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.review import Reviewer, ReviewWebhook
 from kube.apiserver.webhook.target import Target
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 from tests.apiserver.webhook.servers import answer, serve
 from tests.clock import FakeClock
 
@@ -46,7 +46,7 @@ async def webhook():
         server.answers = answers
         server.clock = FakeClock()
         client = WebhookClient(None)
-        target = Target(url=server.url, trust=Trust(ca=server.ca))
+        target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
         server.webhook = ReviewWebhook(target=target)
         server.reviewer = Reviewer(server.webhook, "group", "Review", lambda: client, server.clock)
         yield server
@@ -59,8 +59,8 @@ async def test_rights(webhook):
     )
     webhook.answers["jane"] = {"allowed": True}
     asked = Attributes(user=JANE, verb="get", resource="pods", namespace="ns")
-    await permit(authorizer, asked)
-    await permit(authorizer, asked)
+    await authorize_or_raise(authorizer, asked)
+    await authorize_or_raise(authorizer, asked)
     sent = json.loads(webhook.received[0].body)
     assert (sent["apiVersion"], sent["kind"]) == ("group/v1beta1", "Review")
     assert sent["spec"]["resourceAttributes"]["resource"] == "pods"
@@ -68,11 +68,11 @@ async def test_rights(webhook):
     webhook.answers["jane"] = {"allowed": False, "denied": True, "reason": "no more"}
     webhook.clock.advance(301)
     with pytest.raises(ApiError, match="no more"):
-        await permit(authorizer, asked)
+        await authorize_or_raise(authorizer, asked)
     del webhook.answers["jane"]
     webhook.clock.advance(31)
     with pytest.raises(AuthorizerError, match="the server answered 403"):
-        await permit(authorizer, asked)
+        await authorize_or_raise(authorizer, asked)
 
 
 async def test_a_webhook_is_asked_about_requests_that_match_its_conditions(webhook):
@@ -80,7 +80,7 @@ async def test_a_webhook_is_asked_about_requests_that_match_its_conditions(webho
     options = WebhookAuthorization(webhook=webhook.webhook, match_conditions=conditions)
     authorizer = WebhookAuthorizer(webhook.reviewer, options, webhook.clock)
     webhook.answers["jane"] = {"allowed": True}
-    await permit(
+    await authorize_or_raise(
         authorizer, Attributes(user=JANE, verb="list", resource="pods", namespace="ns", label_selector="a=b")
     )
     assert json.loads(webhook.received[0].body)["spec"]["resourceAttributes"] == {
@@ -107,7 +107,7 @@ async def test_the_failure_policy_decides_if_a_condition_fails(webhook, denies):
 
 
 async def test_tokens(webhook):
-    tokens = WebhookTokens(webhook.reviewer, 120.0, webhook.clock)
+    tokens = WebhookTokenAuthenticator(webhook.reviewer, 120.0, webhook.clock)
     webhook.answers |= {
         "good": {
             "authenticated": True,
@@ -129,7 +129,7 @@ async def test_tokens(webhook):
 
 
 async def test_a_token_is_valid_again_when_its_webhook_has_recovered(webhook):
-    tokens = WebhookTokens(webhook.reviewer, 120.0, webhook.clock)
+    tokens = WebhookTokenAuthenticator(webhook.reviewer, 120.0, webhook.clock)
     with pytest.raises(InvalidCredentialsError, match="the server answered 403"):
         await tokens.authenticate_token("good", ("api",))
     webhook.answers["good"] = {"authenticated": True, "user": {"username": "jane"}}
@@ -138,18 +138,20 @@ async def test_a_token_is_valid_again_when_its_webhook_has_recovered(webhook):
 
 async def test_a_token_of_stray_bytes_is_unknown(webhook):
     webhook.answers["\ufffd"] = {}
-    tokens = WebhookTokens(webhook.reviewer, 120.0, webhook.clock)
+    tokens = WebhookTokenAuthenticator(webhook.reviewer, 120.0, webhook.clock)
     assert await tokens.authenticate_token("\udcff", ("api",)) is None
 
 
 async def test_neither_tokens_nor_long_requests_stay_in_the_caches(webhook):
-    tokens = WebhookTokens(webhook.reviewer, 120.0, webhook.clock)
+    tokens = WebhookTokenAuthenticator(webhook.reviewer, 120.0, webhook.clock)
     authorizer = WebhookAuthorizer(
         webhook.reviewer, WebhookAuthorization(webhook=webhook.webhook), webhook.clock
     )
     webhook.answers |= {"t" * 5000: {}, "jane": {"allowed": True}}
     await tokens.authenticate_token("t" * 5000, ("api",))
-    await permit(authorizer, Attributes(user=JANE, verb="get", path="/" * 5000, resource_request=False))
+    await authorize_or_raise(
+        authorizer, Attributes(user=JANE, verb="get", path="/" * 5000, resource_request=False)
+    )
     for cache in (tokens._known, authorizer._known):
         [key] = cache
         assert len(key) == 32

@@ -11,7 +11,7 @@ from kube.api.resources import builtin_table
 from kube.api.types.core_v1 import Event
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import MAX_DEPTH, check_content
-from kube.apimachinery.managedfields.fieldsets import from_fields, show
+from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, format_path
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.backend.managed_fields import ManagedFields
@@ -51,7 +51,9 @@ def call(server):
 
 def owners(obj):
     return {
-        f"{entry.manager} {entry.operation}": " ".join(sorted(map(show, from_fields(bytes(entry.fields_v1)))))
+        f"{entry.manager} {entry.operation}": " ".join(
+            sorted(map(format_path, decode_fields_v1(bytes(entry.fields_v1))))
+        )
         for entry in obj.metadata.managed_fields
     }
 
@@ -147,14 +149,14 @@ async def test_a_yaml_body(call):
 
 
 async def test_objects_that_do_not_fit_with_their_managers_are_stored_without(call, monkeypatch):
-    put = Etcd3Storage.swap
+    put = Etcd3Storage.compare_and_swap
 
     async def small(self, key, obj, *more):
         if obj.metadata.managed_fields:
             raise RequestTooLargeError(size=2, limit=1)
         return await put(self, key, obj, *more)
 
-    monkeypatch.setattr(Etcd3Storage, "swap", small)
+    monkeypatch.setattr(Etcd3Storage, "compare_and_swap", small)
     assert owners(await call("create", {"data": {"k": "v"}}, "a")) == {}
     merge = Patch("application/merge-patch+json", b'{"metadata":{"managedFields":null},"data":{"k":"n"}}')
     assert (await call("patch", merge)).data == {"k": "n"}
@@ -259,5 +261,5 @@ def test_events_lose_the_entries_of_their_other_group():
         for version in ("events.k8s.io/v1", "v1")
     )
     old = Event(metadata=ObjectMeta(name="a", managed_fields=entries), reason="Why", message="one")
-    new = fields.write(old, replace(old, message="two"), "me", 0.0)
+    new = fields.record_write(old, replace(old, message="two"), "me", 0.0)
     assert owners(new) == {"me Update": ".message", "v1 Update": ".reason"}

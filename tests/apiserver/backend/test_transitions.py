@@ -11,10 +11,10 @@ from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.rbac_v1 import ClusterRole, PolicyRule
 from kube.apimachinery.json.text import parse
 from kube.apimachinery.managedfields.compare import compare
-from kube.apimachinery.managedfields.fieldsets import from_fields
+from kube.apimachinery.managedfields.fieldsets import decode_fields_v1
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.serializer import encode
-from kube.apiserver.backend.conversions import Conversions
+from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.backend.managed_fields import ManagedFields
 from kube.apiserver.registry.rest import Registry
 
@@ -25,7 +25,7 @@ def fields(api_version: str = "v1", kind: str = "Pod", subresource: str = "statu
     table = builtin_table()
     row = table.by_api_version(api_version, kind)
     assert row is not None
-    return ManagedFields(table, row, row, subresource, Conversions(Registry(table), kind))
+    return ManagedFields(table, row, row, subresource, WebhookConversions(Registry(table), kind))
 
 
 def status(chance: random.Random, number: int, now: int) -> v.PodStatus:
@@ -63,15 +63,15 @@ def test_cached_changes(seed):
     for number in range(24):
         chance = random.Random(seed * 3 + number % 3)
         pod = v.Pod(metadata=ObjectMeta(name=f"p{number}", labels={"a": "b"}))
-        pod = shared.create(pod, "kube-controller-manager", 0)
+        pod = shared.record_create(pod, "kube-controller-manager", 0)
         pod = replace(pod, metadata=replace(pod.metadata, uid="u"))
         for now in (0, 1, 1, 2, 3):
             new, manager = (
                 replace(pod, status=status(chance, number, now)),
                 chance.choice(("kubelet", "other")),
             )
-            found = shared.update(pod, new, manager, now)
-            assert found == fields().update(pod, new, manager, now)
+            found = shared.record_update(pod, new, manager, now)
+            assert found == fields().record_update(pod, new, manager, now)
             pod = found
 
 
@@ -88,8 +88,10 @@ def test_cached_changes(seed):
 def test_created_roles(rules, labels, expected):
     """The rules of a role have one owner together, so that their content makes no difference."""
     shared = fields("rbac.authorization.k8s.io/v1", "ClusterRole", "")
-    shared.create(ClusterRole(rules=(PolicyRule(verbs=("list",)),)), "m", 0)
-    role = shared.create(ClusterRole(metadata=ObjectMeta(name="r", labels=labels), rules=rules), "m", 0)
+    shared.record_create(ClusterRole(rules=(PolicyRule(verbs=("list",)),)), "m", 0)
+    role = shared.record_create(
+        ClusterRole(metadata=ObjectMeta(name="r", labels=labels), rules=rules), "m", 0
+    )
     assert "".join(bytes(entry.fields_v1).decode() for entry in role.metadata.managed_fields) == expected
 
 
@@ -134,7 +136,7 @@ def test_created_objects_of_one_shape(make):
     shared = fields("v1", type(make(chance)).__name__, "")
     for _ in range(300):
         obj = make(chance)
-        assert shared.create(obj, "m", 0) == fields("v1", obj.kind, "").create(obj, "m", 0)
+        assert shared.record_create(obj, "m", 0) == fields("v1", obj.kind, "").record_create(obj, "m", 0)
 
 
 def test_elements_of_sets():
@@ -142,9 +144,9 @@ def test_elements_of_sets():
     shared = fields("v1", "Node", "")
     for number in range(3):
         ranges = f"10.0.{number}.0/24", f"10.0.{2 - number}.0/24"
-        node = shared.create(v.Node(spec=v.NodeSpec(pod_cidrs=ranges[:1])), "m", 0)
+        node = shared.record_create(v.Node(spec=v.NodeSpec(pod_cidrs=ranges[:1])), "m", 0)
         spec = v.NodeSpec(pod_cidrs=ranges, provider_id=f"test://{ranges[0]}")
-        node = shared.update(node, replace(node, spec=spec), "other", 1)
+        node = shared.record_update(node, replace(node, spec=spec), "other", 1)
         owned = b"".join(bytes(entry.fields_v1) for entry in node.metadata.managed_fields).decode()
         assert owned.count('"v:') == len(set(ranges))
         assert all(f'"v:\\"{each}\\""' in owned for each in ranges)
@@ -158,15 +160,15 @@ def test_renewals_of_owned_objects(uid):
     lease = Lease(
         metadata=ObjectMeta(owner_references=(owner,)), spec=LeaseSpec(renew_time="2026-01-01T00:00:00Z")
     )
-    lease = leases.create(lease, "kubelet", 0)
+    lease = leases.record_create(lease, "kubelet", 0)
     (created,) = lease.metadata.managed_fields
-    renewed = leases.update(
+    renewed = leases.record_update(
         lease, replace(lease, spec=LeaseSpec(renew_time="2026-01-01T00:00:10Z")), "kubelet", 10
     )
     assert renewed.metadata.managed_fields == (replace(created, time="1970-01-01T00:00:10Z"),)
 
     renamed = replace(lease.metadata, owner_references=(replace(owner, name="m"),))
-    first, second = leases.update(
+    first, second = leases.record_update(
         lease, replace(lease, metadata=renamed), "other", 20
     ).metadata.managed_fields
     reference = f'"k:{{\\"uid\\":\\"{uid}\\"}}":{{'
@@ -182,7 +184,7 @@ def test_first_statuses():
         pod = v.Pod(
             metadata=ObjectMeta(labels={"a": "b"}), status=v.PodStatus(phase="Pending", qos_class="Burstable")
         )
-        pod = fields(subresource="").create(pod, "creator", 0)
+        pod = fields(subresource="").record_create(pod, "creator", 0)
         first = replace(
             status(chance, number, now),
             **some(chance, qos_class=("Burstable", "BestEffort"), message=("m",), reason=("",)),
@@ -191,8 +193,10 @@ def test_first_statuses():
             start_time=f"2026-01-01T00:01:{number:02}Z",
         )
         change = compare(schema, *(parse(encode(v.Pod(status=each))) for each in (pod.status, first)))
-        entries = shared.update(pod, replace(pod, status=first), "kubelet", now).metadata.managed_fields
-        owned = {entry.manager: from_fields(bytes(entry.fields_v1)) for entry in entries}
+        entries = shared.record_update(
+            pod, replace(pod, status=first), "kubelet", now
+        ).metadata.managed_fields
+        owned = {entry.manager: decode_fields_v1(bytes(entry.fields_v1)) for entry in entries}
         assert owned["kubelet"] == change.added | change.modified
         assert entries[:1] == pod.metadata.managed_fields
         assert entries[1].time == f"1970-01-01T00:00:0{now}Z"

@@ -11,11 +11,11 @@ from kube.apimachinery.errors import ApiError, forbidden
 from kube.apimachinery.meta.v1 import DeleteOptions, LabelSelector, ObjectMeta, OwnerReference
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.authorization.interface import Attributes, Decision, Verdict
-from kube.apiserver.backend.verbs import Verbs
-from kube.apiserver.registry.rest import ObjectResult, Resources, StatusResult
+from kube.apiserver.backend.verbs import VerbDispatcher
+from kube.apiserver.registry.rest import ObjectResult, ResourceHandlers, StatusResult
 from kube.apiserver.registry.strategy import Strategy
 from kube.apiserver.storage.interface import ListResult
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.interface import Options, Request
 from kube.store.errors import NoLeaderError, RequestTimeoutError, TooManyRequestsError
 
@@ -80,7 +80,7 @@ def judge():
 @pytest.fixture
 async def verbs(server, judge, admission, clock):
     server.install("configmaps")
-    verbs = Verbs(server.registry, judge, admission, clock=clock, chance=Chance(2))
+    verbs = VerbDispatcher(server.registry, judge, admission, clock=clock, chance=SeededRandom(2))
     yield verbs
     await verbs.aclose()
 
@@ -370,7 +370,7 @@ class TestConnect:
     async def test_a_stream_is_authorized_and_admitted(self, server, verbs, judge, plugin):
         pods = server.install("pods")
         server.registry.install(
-            Resources(
+            ResourceHandlers(
                 resource=pods.resource,
                 rest=pods,
                 subresources={"exec": self.Streams(), "log": self.Streams()},
@@ -421,7 +421,7 @@ class TestVersions:
     async def hpa(self, server, judge, clock):
 
         server.install("horizontalpodautoscalers", "autoscaling", make=Lenient, version="v2")
-        verbs = Verbs(server.registry, judge, Chain(), clock=clock, chance=Chance(2))
+        verbs = VerbDispatcher(server.registry, judge, Chain(), clock=clock, chance=SeededRandom(2))
         yield verbs
         await verbs.aclose()
 

@@ -3,21 +3,21 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.resources import builtin_table
 from kube.api.types.core_v1 import Endpoints, Namespace
 from kube.api.types.rbac_v1 import ClusterRoleBinding, RoleRef
 from kube.api.validation import validate
 from kube.apimachinery.errors import ApiError, bad_request, conflict, not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.aggregator.api_services import local_services
-from kube.apiserver.authentication.interface import loopback
+from kube.apiserver.aggregator.api_services import local_api_services
+from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.authentication.request_header import RequestHeader
-from kube.apiserver.authorization.default_roles import default_objects
+from kube.apiserver.authorization.default_roles import default_rbac_objects
 from kube.apiserver.bootstrap.kubernetes_service import Address
 from kube.apiserver.bootstrap.objects import NAMESPACES, Bootstrap
 from kube.apiserver.flowcontrol import default_objects as flow_control
-from kube.apiserver.http.address import NOWHERE, advertised
+from kube.apiserver.http.address import PLACEHOLDER_IP, advertised_address
 from kube.apiserver.local import LocalTransport, field_manager
 from kube.client.interface import Request
 from kube.client.typed import TypedClient
@@ -33,23 +33,27 @@ def bootstrap(server):
     server.install("priorityclasses", "scheduling.k8s.io")
     for plural in ("clusterroles", "clusterrolebindings", "roles", "rolebindings"):
         server.install(plural, RBAC)
-    return Bootstrap(TypedClient(LocalTransport(server.verbs, loopback()), resources=server.table))
+    return Bootstrap(TypedClient(LocalTransport(server.verbs, loopback_user()), resources=server.table))
 
 
 def test_default_objects_are_valid_and_complete():
     """The server stores them without looking."""
-    objects = (*default_objects(), *flow_control.default_objects(), *local_services(builtin_table(), ()))
-    assert [obj for obj in objects if default(obj) != obj] == []
+    objects = (
+        *default_rbac_objects(),
+        *flow_control.default_objects(),
+        *local_api_services(builtin_table(), ()),
+    )
+    assert [obj for obj in objects if apply_defaults(obj) != obj] == []
     assert [fault for obj in objects for fault in validate(obj)] == []
 
 
 async def test_default_objects_are_stored_as_if_a_client_had_created_them(server, bootstrap):
     await bootstrap.namespaces()
-    client = TypedClient(LocalTransport(server.verbs, loopback()), resources=server.table)
-    for obj in {type(obj): obj for obj in default_objects()}.values():
+    client = TypedClient(LocalTransport(server.verbs, loopback_user()), resources=server.table)
+    for obj in {type(obj): obj for obj in default_rbac_objects()}.values():
         created = await client.create(obj)
         twin = replace(obj, metadata=replace(obj.metadata, name="twin"))
-        await server.verbs.add(twin, loopback(), field_manager(loopback()))
+        await server.verbs.add(twin, loopback_user(), field_manager(loopback_user()))
         added = await client.get(type(obj), "twin", namespace=obj.metadata.namespace)
         own = {name: getattr(created.metadata, name) for name in ("name", "uid", "resource_version")}
         assert replace(added, metadata=replace(added.metadata, **own)) == created
@@ -87,16 +91,16 @@ async def versions(server):
 async def everything(bootstrap, ip="192.0.2.7", port=6443, others=()):
     await bootstrap.namespaces()
     await bootstrap.roles()
-    await bootstrap.priority_classes()
+    await bootstrap.ensure_priority_classes()
     await bootstrap.authentication("users", RequestHeader(client_ca=b"proxies"))
-    await bootstrap.kubernetes_service("10.96.0.1", port)
-    await bootstrap.kubernetes_endpoints((Address(port, ip), *others))
+    await bootstrap.ensure_kubernetes_service("10.96.0.1", port)
+    await bootstrap.ensure_kubernetes_endpoints((Address(port, ip), *others))
 
 
 async def test_a_second_start_changes_nothing(server, bootstrap):
     await everything(bootstrap)
     before = await versions(server)
-    assert len(before) == 4 + len(default_objects()) + 2 + 1 + 3
+    assert len(before) == 4 + len(default_rbac_objects()) + 2 + 1 + 3
     await everything(bootstrap)
     assert await versions(server) == before
 
@@ -150,7 +154,7 @@ async def test_the_service_leads_to_every_api_server_whatever_port_it_has(server
         "kubernetes-2": ("IPv6", ("2001:db8::1",), 6443),
         "kubernetes-3": ("IPv4", ("192.0.2.7",), 7443),
     }
-    await bootstrap.kubernetes_endpoints([third])
+    await bootstrap.ensure_kubernetes_endpoints([third])
     endpoints = await get(server, "endpoints", "kubernetes", namespace="default")
     assert led_to(endpoints) == [(("2001:db8::1",), 6443)]
     assert await slices(server) == {"kubernetes": ("IPv6", ("2001:db8::1",), 6443)}
@@ -248,10 +252,10 @@ async def test_what_exists_before_keeps_its_owner(server, bootstrap):
 
 @pytest.mark.parametrize(("host", "expected"), [("192.0.2.9", "192.0.2.9"), ("2001:db8::1", "2001:db8::1")])
 def test_a_reachable_address_is_advertised_as_it_is(host, expected):
-    assert advertised(host) == expected
+    assert advertised_address(host) == expected
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1", "0.0.0.0", "localhost"])
 def test_a_loopback_address_is_never_advertised(host):
-    found = advertised(host)
-    assert found == NOWHERE or not found.startswith(("127.", "0.", "::"))
+    found = advertised_address(host)
+    assert found == PLACEHOLDER_IP or not found.startswith(("127.", "0.", "::"))

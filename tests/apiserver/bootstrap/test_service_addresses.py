@@ -160,5 +160,5 @@ async def test_a_service_that_cannot_be_read_does_not_hinder_the_start(instance,
     await store.put(b"/registry/services/specs/default/bad", b"?")
     later = make(store, clock, tasks)
     await later.start()
-    await later.wait_written()
+    await later.wait_for_bootstrap()
     await later.stop()

@@ -16,8 +16,8 @@ from kube.apiserver.coordination.session import Session
 from kube.apiserver.instance import Instance
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.cause import Causes
-from kube.base.chance import Chance
+from kube.base.cause import CauseFactory
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from kube.client.interface import Request
 from kube.client.typed import TypedClient
@@ -27,19 +27,19 @@ ADMIN = UserInfo(username="admin", groups=(MASTERS,))
 
 @pytest.fixture
 async def instance(store, clock, tasks):
-    chance = Chance(1)
+    chance = SeededRandom(1)
     instance = Instance(
         store,
         ServerOptions(listen=False),
         CertificateAuthority.create(clock.now(), chance),
         clock=clock,
         chance=chance,
-        causes=Causes(),
+        causes=CauseFactory(),
         metrics=Metrics(),
         tasks=tasks,
     )
     await instance.start()
-    await instance.wait_written()
+    await instance.wait_for_bootstrap()
     yield instance
     await instance.stop()
 
@@ -86,13 +86,13 @@ async def test_other_api_servers_are_known_by_their_keys(store, clock):
         await session.start()
     one, other = Address(6443, "192.0.2.1"), Address(6443, "2001:db8::1")
     leases = [MasterLeases(store, session, own) for session, own in zip(sessions, (one, other), strict=True)]
-    assert await leases[0].alive() == (one,)
-    assert await leases[1].alive() == (one, other)
-    assert await MasterLeases(store, sessions[0], None).alive() == (one, other)
+    assert await leases[0].register_and_list() == (one,)
+    assert await leases[1].register_and_list() == (one, other)
+    assert await MasterLeases(store, sessions[0], None).register_and_list() == (one, other)
     await store.put(PREFIX + b"192.0.2.7", b"k8s\0protobuf of another program")
     await store.delete_range(PREFIX + b"192.0.2.1:6443")
-    assert await leases[0].alive() == (one, other)
-    await leases[0].leave()
-    assert await leases[1].alive() == (other,)
+    assert await leases[0].register_and_list() == (one, other)
+    await leases[0].release()
+    assert await leases[1].register_and_list() == (other,)
     for session in sessions:
         await session.aclose()

@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.coordination.fenced_store import FencedStore
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.leaderelection.elector import LeaderElector, LeaderTransport
 from kube.client.typed import TypedClient
 
@@ -27,7 +27,7 @@ async def leader(server, clock):
     server.install("configmaps")
     server.install("leases", "coordination.k8s.io")
     elector = LeaderElector(
-        TypedClient(server.client), clock, Chance(1), name="kube-x", identity="me", namespace="default"
+        TypedClient(server.client), clock, SeededRandom(1), name="kube-x", identity="me", namespace="default"
     )
     leads = asyncio.Event()
 

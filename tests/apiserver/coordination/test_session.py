@@ -26,9 +26,9 @@ async def held(store: Store, key: bytes) -> bool:
 async def test_a_key_goes_with_its_session(store, clock):
     session = Session(store, clock)
     await session.start()
-    await session.hold(b"one", b"")
-    await session.hold(b"two", b"")
-    await session.drop(b"one")
+    await session.put_key(b"one", b"")
+    await session.put_key(b"two", b"")
+    await session.delete_key(b"one")
     assert not await held(store, b"one")
     await session.aclose()
     assert not await held(store, b"two")

@@ -7,8 +7,13 @@ import pytest
 from cryptography import x509
 
 from kube.apiserver import pki
-from kube.apiserver.coordination.stored_authority import KEY, TOKEN_KEY, stored_authority, stored_token_key
-from kube.base.chance import Chance
+from kube.apiserver.coordination.stored_authority import (
+    KEY,
+    TOKEN_KEY,
+    load_or_create_stored_ca,
+    load_or_create_token_key,
+)
+from kube.base.chance import SeededRandom
 from kube.store.errors import CorruptError
 from kube.store.local import LocalStore
 
@@ -16,16 +21,18 @@ NOW = 1_700_000_000.0
 
 
 async def test_it_is_made_once(store: LocalStore) -> None:
-    first = await stored_authority(store, NOW, Chance(1))
-    again = await stored_authority(store, NOW + 86_400, Chance(2))
+    first = await load_or_create_stored_ca(store, NOW, SeededRandom(1))
+    again = await load_or_create_stored_ca(store, NOW + 86_400, SeededRandom(2))
     assert again.pair == first.pair
     assert (
-        again.admin(NOW).certificate != first.admin(NOW).certificate
+        again.issue_admin_cert(NOW).certificate != first.issue_admin_cert(NOW).certificate
     )  # because its serial number is different
 
 
 async def test_processes_that_start_at_once_agree(store: LocalStore) -> None:
-    made = await asyncio.gather(*(stored_authority(store, NOW, Chance(seed)) for seed in range(5)))
+    made = await asyncio.gather(
+        *(load_or_create_stored_ca(store, NOW, SeededRandom(seed)) for seed in range(5))
+    )
     assert len({authority.certificate for authority in made}) == 1
 
 
@@ -37,15 +44,15 @@ async def test_processes_that_start_at_once_agree(store: LocalStore) -> None:
 async def test_what_is_none_is_refused_with_its_key(store: LocalStore, value: bytes) -> None:
     await store.put(KEY, value)
     with pytest.raises(CorruptError, match="/kube-actors/pki/ca holds no valid certificate authority"):
-        await stored_authority(store, NOW, Chance(1))
+        await load_or_create_stored_ca(store, NOW, SeededRandom(1))
 
 
 async def test_all_processes_sign_tokens_with_one_key(store: LocalStore) -> None:
-    made = await asyncio.gather(*(stored_token_key(store, Chance(seed)) for seed in range(5)))
-    assert {await stored_token_key(store, Chance(9))} == set(made)
+    made = await asyncio.gather(*(load_or_create_token_key(store, SeededRandom(seed)) for seed in range(5)))
+    assert {await load_or_create_token_key(store, SeededRandom(9))} == set(made)
     await store.put(TOKEN_KEY, b"junk")
     with pytest.raises(CorruptError, match="/kube-actors/pki/sa holds no valid private key"):
-        await stored_token_key(store, Chance(1))
+        await load_or_create_token_key(store, SeededRandom(1))
 
 
 @pytest.mark.parametrize(("years", "is_renewed"), [(1, False), (9, True), (11, True), (-1, True)])
@@ -55,12 +62,12 @@ async def test_a_ten_year_authority_is_renewed_with_its_key(
     year = 365 * 86_400
     with monkeypatch.context() as earlier:
         period = tuple(datetime.fromtimestamp(each, UTC) for each in (NOW, NOW + 10 * year))
-        earlier.setattr(pki, "_ALWAYS", period)
-        old = await stored_authority(store, NOW, Chance(1))
+        earlier.setattr(pki, "_UNLIMITED_VALIDITY", period)
+        old = await load_or_create_stored_ca(store, NOW, SeededRandom(1))
     now = NOW + years * year
-    new = await stored_authority(store, now, Chance(2))
+    new = await load_or_create_stored_ca(store, now, SeededRandom(2))
     assert (new.certificate != old.certificate) is is_renewed
-    assert not pki.is_due(new.certificate, now)
-    assert (await stored_authority(store, now, Chance(3))).pair == new.pair
-    client = x509.load_pem_x509_certificate(old.admin(NOW).certificate)
+    assert not pki.needs_renewal(new.certificate, now)
+    assert (await load_or_create_stored_ca(store, now, SeededRandom(3))).pair == new.pair
+    client = x509.load_pem_x509_certificate(old.issue_admin_cert(NOW).certificate)
     client.verify_directly_issued_by(x509.load_pem_x509_certificate(new.certificate))

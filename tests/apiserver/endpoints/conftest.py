@@ -10,13 +10,13 @@ import pytest
 from kube.api.discovery import Discovery
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokens
+from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
-from kube.apiserver.authorization.default_roles import default_objects
+from kube.apiserver.authorization.default_roles import default_rbac_objects
 from kube.apiserver.authorization.interface import PrivilegedGroups, UnionAuthorizer
 from kube.apiserver.authorization.rbac import Policy
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.endpoints.access_metrics import AccessMetrics
 from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
@@ -31,9 +31,9 @@ from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 from kube.apiserver.endpoints.resources import ResourceHandler
 from kube.apiserver.flowcontrol.controller import FlowController
 from kube.apiserver.server import Server as HttpServer
-from kube.apiserver.webhook.tls import Trust
-from kube.base.cause import Causes
-from kube.base.chance import Chance
+from kube.apiserver.webhook.tls import TlsConfig
+from kube.base.cause import CauseFactory
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
@@ -94,25 +94,25 @@ class Api:
 
 @pytest.fixture
 async def api(server, admission) -> AsyncIterator[Api]:
-    clock, chance = SystemClock(), Chance(1)
+    clock, chance = SystemClock(), SeededRandom(1)
     server.install("configmaps")
     pods = Lookup(server.install("pods"))
     server.install("namespaces")
     server.install("deployments", "apps")
-    policy = Policy(default_objects())
+    policy = Policy(default_rbac_objects())
     authorizer = UnionAuthorizer(PrivilegedGroups("system:masters"), policy)
-    backend = Verbs(server.registry, authorizer, admission, clock=clock, chance=chance)
+    backend = VerbDispatcher(server.registry, authorizer, admission, clock=clock, chance=chance)
     metrics, health = Metrics(), HealthChecks()
 
     async def render_metrics() -> bytes:
         return metrics.render()
 
     def remote() -> RemoteKubelets:
-        return RemoteKubelets(pods, Trust)
+        return RemoteKubelets(pods, TlsConfig)
 
     front = FilterChain(
         authenticator=RequestAuthenticator(
-            CertificateAuthenticator(clock, Metrics()), BearerAuthenticator(StaticTokens(TOKENS))
+            CertificateAuthenticator(clock, Metrics()), BearerAuthenticator(StaticTokenAuthenticator(TOKENS))
         ),
         authorizer=authorizer,
         table=server.table,
@@ -141,7 +141,7 @@ async def api(server, admission) -> AsyncIterator[Api]:
         ),
         clock=clock,
         chance=chance,
-        causes=Causes("h"),
+        causes=CauseFactory("h"),
     )
     http = HttpServer(front.handle, tls=None)
     await http.start()

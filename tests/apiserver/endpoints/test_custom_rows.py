@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 from msgspec import field
 
-from kube.api.resources import Objects, Resource
+from kube.api.resources import ObjectHandler, Resource
 from kube.apimachinery.meta.struct import ApiStruct
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.registry.table import serve
+from kube.apiserver.registry.table import install_resource
 from tests.apiserver.strategies import strategy_of
 
 WIDGETS = "/apis/example.com/v1/namespaces/default/widgets"
@@ -24,7 +24,7 @@ class Anything(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "api
     spec: dict[str, Any] = field(default_factory=dict)
 
 
-class WidgetObjects(Objects):
+class WidgetObjects(ObjectHandler):
     """Widgets have a size, by default 1."""
 
     zero = Anything(kind="Widget", api_version="example.com/v1")
@@ -46,7 +46,7 @@ class CustomResource(Resource, frozen=True, kw_only=True):
     own: Any
 
     @property
-    def objects(self) -> Objects:
+    def objects(self) -> ObjectHandler:
         return self.own
 
 
@@ -69,7 +69,7 @@ def widgets(api) -> None:
         own=WidgetObjects(),
     )
     api.core.table.add(row)
-    serve(api.core.registry, row, api.core.factory.storage, strategy_of(row))
+    install_resource(api.core.registry, row, api.core.factory.storage, strategy_of(row))
 
 
 @pytest.mark.usefixtures("widgets")

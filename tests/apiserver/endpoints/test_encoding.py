@@ -21,7 +21,7 @@ from kube.apimachinery.serializer import decode, encode
 from kube.apimachinery.yaml import writer as yaml_writer
 from kube.apiserver.endpoints.encoding import PIECE, encode_result, encode_status, to_yaml
 from kube.apiserver.endpoints.negotiation import PLAIN, Representation
-from kube.apiserver.endpoints.tables import TableMaker, in_order_of_rows, include_object
+from kube.apiserver.endpoints.tables import TableBuilder, parse_include_object, sort_for_table
 from kube.apiserver.http.messages import parse_query
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
 from kube.apiserver.storage.interface import Entry, ListResult
@@ -48,7 +48,7 @@ def entry(name, revision=7, **annotations):
     """An entry as the store returns it. The stored bytes have no resourceVersion."""
     obj = pod(name, **annotations)
     stored = Entry(name.encode(), 0, obj, encode(obj))
-    stored.seal(revision)
+    stored.set_revision(revision)
     return stored
 
 
@@ -179,7 +179,7 @@ async def test_flow_schemas_are_shown_in_the_order_in_which_they_match():
         for name, precedence in (("a", 900), ("b", 1), ("c", 900))
     ]
     result = ListResult(entries=entries, resource_version="1")
-    ordered = await in_order_of_rows(resource.printer, result)
+    ordered = await sort_for_table(resource.printer, result)
     table = json.loads(
         whole(encode_result(ordered, resource, Representation(transform="Table"), "None", NOW))
     )
@@ -210,10 +210,10 @@ def test_what_rows_carry(include, kind):
 
 
 def test_include_object_is_a_parameter():
-    assert include_object({}) == "Metadata"
-    assert include_object(parse_query("includeObject=Object")) == "Object"
+    assert parse_include_object({}) == "Metadata"
+    assert parse_include_object(parse_query("includeObject=Object")) == "Object"
     with pytest.raises(ApiError) as caught:
-        include_object(parse_query("includeObject=Some"))
+        parse_include_object(parse_query("includeObject=Some"))
     assert caught.value.code == 400
 
 
@@ -254,7 +254,9 @@ def test_every_kind_prints_even_when_it_is_empty():
     """The bookmark of a watch of tables has such an object."""
     for resource in TABLE_OF_RESOURCES:
         if "watch" in resource.verbs:
-            found = TableMaker(resource.printer, "Metadata", "v1").of_object(resource.type(), None, NOW)
+            found = TableBuilder(resource.printer, "Metadata", "v1").build_for_object(
+                resource.type(), None, NOW
+            )
             assert len(found.rows[0].cells) == len(found.column_definitions), resource.kind
 
 

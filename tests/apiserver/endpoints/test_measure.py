@@ -13,11 +13,11 @@ from kube.apiserver.authorization.interface import (
     ALLOW_ALL,
     DENY_ALL,
     Attributes,
+    AuthorizationPendingError,
     Decision,
     DecisionTimer,
-    UndecidedError,
     Verdict,
-    permit,
+    authorize_or_raise,
 )
 from kube.apiserver.endpoints.access_metrics import AccessMetrics
 from kube.apiserver.endpoints.measure import RequestMetrics
@@ -52,7 +52,7 @@ class Asks:
     def authorize(self, attributes):
         if self.has_asked:
             return self.authorizer.authorize(attributes)
-        raise UndecidedError(self.ask)
+        raise AuthorizationPendingError(self.ask)
 
     async def ask(self):
         self.clock.advance(3)
@@ -146,8 +146,8 @@ async def test_the_authorizers_time_is_measured_by_their_last_decision(authorize
     timer = DecisionTimer(access.stopwatch)
 
     with suppress(ApiError):
-        await permit(Asks(authorizer, clock), Attributes(user=UserInfo(), verb="get"), timer)
-    access.decided(timer)
+        await authorize_or_raise(Asks(authorizer, clock), Attributes(user=UserInfo(), verb="get"), timer)
+    access.record_authz_decision(timer)
     sums = dict(
         re.findall(r'authorization_duration_seconds_sum\{result="(.*)"\} (.*)', metrics.render().decode())
     )
@@ -156,7 +156,7 @@ async def test_the_authorizers_time_is_measured_by_their_last_decision(authorize
 
 def test_requests_that_get_no_seat_count_as_terminated():
     metrics = Metrics()
-    RequestMetrics(metrics).terminated(request_info("GET", CONFIG_MAPS), 429)
+    RequestMetrics(metrics).record_termination(request_info("GET", CONFIG_MAPS), 429)
     text = metrics.render().decode()
     for name in ("request_terminations_total", "request_total"):
         assert re.search(rf'apiserver_{name}\{{code="429".*resource="configmaps".*\}} 1\.0', text)

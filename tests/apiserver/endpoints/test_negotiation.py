@@ -8,10 +8,10 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.negotiation import (
     PLAIN,
     Representation,
-    body_media,
     negotiate,
-    negotiate_error,
-    patch_type,
+    negotiate_error_format,
+    parse_patch_type,
+    request_body_format,
     wants_pretty,
 )
 from kube.apiserver.http.messages import parse_query
@@ -68,7 +68,7 @@ def test_what_cannot_be_had_is_406(accept):
     assert (
         status.message == f"{opening}application/json, application/yaml, application/vnd.kubernetes.protobuf"
     )
-    assert negotiate_error(accept) == PLAIN
+    assert negotiate_error_format(accept) == PLAIN
 
 
 def test_a_watch_is_never_yaml():
@@ -82,7 +82,7 @@ def test_a_watch_is_never_yaml():
 
 
 def test_a_status_is_no_table():
-    assert negotiate_error(KUBECTL) == PLAIN
+    assert negotiate_error_format(KUBECTL) == PLAIN
     assert negotiate(KUBECTL, transforms=False) == PLAIN
 
 
@@ -109,7 +109,7 @@ def test_people_get_indented_json(query, agent, expected):
     [("", "json"), ("application/json", "json"), ("Application/JSON; charset=utf-8", "json"), ("application/yaml", "yaml"), ("application/vnd.kubernetes.protobuf", "protobuf")],
 )  # fmt: skip
 def test_bodies(content_type, media):
-    assert body_media(content_type) == media
+    assert request_body_format(content_type) == media
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def test_bodies(content_type, media):
 )
 def test_other_bodies_are_415(content_type):
     with pytest.raises(ApiError) as caught:
-        body_media(content_type)
+        request_body_format(content_type)
     assert caught.value.code == 415
     assert caught.value.message == (
         "the body of the request was in an unknown format - accepted media types include: application/json, application/yaml, application/vnd.kubernetes.protobuf"
@@ -125,12 +125,12 @@ def test_other_bodies_are_415(content_type):
 
 
 def test_patches():
-    assert patch_type("application/merge-patch+json; charset=utf-8") == "application/merge-patch+json"
+    assert parse_patch_type("application/merge-patch+json; charset=utf-8") == "application/merge-patch+json"
     with pytest.raises(ApiError) as caught:
-        patch_type("application/json")
+        parse_patch_type("application/json")
     assert caught.value.message == "415: Unsupported Media Type"
 
 
 @given(st.text(alphabet='application/jsonyaml;,=*q.01 "asTableg', max_size=60))
 def test_any_header_is_understood_or_refused(accept):
-    assert negotiate_error(accept).content_type in ("application/json", "application/yaml")
+    assert negotiate_error_format(accept).content_type in ("application/json", "application/yaml")

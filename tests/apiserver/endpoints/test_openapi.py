@@ -55,7 +55,7 @@ def test_the_index_of_v3_leads_to_documents(handler):
 
 def test_documents_of_v3_are_made_in_a_thread(monkeypatch):
     makers = []
-    make = documents.dialects.document
+    make = documents.dialects.build_document
     monkeypatch.setattr(
         documents.dialects,
         "document",

@@ -8,15 +8,15 @@ from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.endpoints.openid_metadata import CONFIGURATION, OpenIDMetadataHandler
 from kube.apiserver.http.messages import HttpRequest
-from kube.apiserver.pki import token_key
-from kube.base.chance import Chance
+from kube.apiserver.pki import generate_token_key
+from kube.base.chance import SeededRandom
 
 
 @pytest.mark.parametrize(
     ("headers", "address"), [({"Host": "10.96.0.1"}, "10.96.0.1"), ({}, "127.0.0.1:6443")]
 )
 def test_the_keys_are_where_the_client_reaches_the_server(headers, address):
-    issuer = TokenIssuer(SigningKey(token_key(Chance(1))))
+    issuer = TokenIssuer(SigningKey(generate_token_key(SeededRandom(1))))
     handler = OpenIDMetadataHandler(issuer, lambda: "127.0.0.1:6443")
     answer = handler.serve(HttpRequest("GET", CONFIGURATION, CIMultiDict(headers)))
     assert msgspec.json.decode(answer.body)["jwks_uri"] == f"https://{address}/openid/v1/jwks"

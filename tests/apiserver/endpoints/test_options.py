@@ -4,7 +4,7 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions
-from kube.apiserver.endpoints.options import parse_options, user_agent_manager
+from kube.apiserver.endpoints.options import field_manager_from_user_agent, parse_options
 from kube.apiserver.http.messages import parse_query
 from kube.client.interface import NO_OPTIONS, Options
 
@@ -134,7 +134,7 @@ def test_refusals(verb, query, code, message):
     ],
 )
 def test_a_user_agent_names_the_manager(agent, manager):
-    assert user_agent_manager(agent) == manager
+    assert field_manager_from_user_agent(agent) == manager
 
 
 @pytest.mark.parametrize(("parameters", "is_read"), [(10_000, True), (10_001, False)])

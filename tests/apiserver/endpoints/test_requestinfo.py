@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from kube.api.resources import builtin_table
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.endpoints.requestinfo import find_route, is_true, request_info
+from kube.apiserver.endpoints.requestinfo import find_route, parse_query_bool, request_info
 from kube.apiserver.http.messages import split_target
 
 TABLE = builtin_table()
@@ -144,7 +144,7 @@ def test_every_row_of_the_table_is_found_under_its_own_paths():
     ("text", "value"), [("true", True), ("1", True), ("", True), ("no", True), ("0", False), ("FALSE", False)]
 )
 def test_booleans_of_queries(text, value):
-    assert is_true(text) is value
+    assert parse_query_bool(text) is value
 
 
 @given(

@@ -46,14 +46,14 @@ async def test_a_watch_that_is_not_read_ends(stalled, monkeypatch):
         big = ConfigMap(metadata=ObjectMeta(name="big"), data={"text": "x" * 500_000})
         await cluster.client.create(big)
         storage = cluster.loopback.instance.factory.storage(cluster.client.resource(ConfigMap), {})
-        others = storage.watches
+        others = storage.watch_count
         async with stalled(cluster):
             async with asyncio.timeout(10):
-                while storage.watches == others:  # noqa: ASYNC110  # there is no event for it
+                while storage.watch_count == others:  # noqa: ASYNC110  # there is no event for it
                     await asyncio.sleep(0)
             for number in range(150):
                 await cluster.client.patch(ConfigMap, "big", {"data": {"number": str(number)}})
                 await asyncio.sleep(0)
-                if storage.watches == others:
+                if storage.watch_count == others:
                     break
-            assert storage.watches == others
+            assert storage.watch_count == others

@@ -14,7 +14,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints import watch as watch_module
 from kube.apiserver.endpoints.negotiation import PLAIN, Representation
-from kube.apiserver.endpoints.watch import Flusher, Frames, WatchStream
+from kube.apiserver.endpoints.watch import FrameEncoder, WatchFlusher, WatchStream
 from kube.apiserver.storage.interface import Entry, StoredEvent
 from kube.base.metrics import Counter
 from kube.client.interface import Options, Request
@@ -87,7 +87,7 @@ async def test_a_watch_begins_with_the_present_and_goes_on(api, watch):
 
 async def test_the_event_of_a_new_namespace_waits_for_no_round(api, watch, monkeypatch):
     stream = await watch("/api/v1/namespaces?watch=1&fieldSelector=metadata.name=shop")
-    monkeypatch.setattr(Flusher, "_turn", lambda _: None)
+    monkeypatch.setattr(WatchFlusher, "_flush_for_time_slice", lambda _: None)
     await api.call("POST", "/api/v1/namespaces", {"metadata": {"name": "shop"}})
     assert seen(await stream.take(1)) == [("ADDED", "shop")]
 
@@ -229,13 +229,13 @@ async def test_tables_have_columns_in_the_first_event_only(api, watch):
 @pytest.fixture
 def left(monkeypatch):
     """Set when a stream has lost its client."""
-    event, lost = asyncio.Event(), WatchStream.lost
+    event, lost = asyncio.Event(), WatchStream.on_lost
 
     def telling(stream):
         lost(stream)
         event.set()
 
-    monkeypatch.setattr(WatchStream, "lost", telling)
+    monkeypatch.setattr(WatchStream, "on_lost", telling)
     return event
 
 
@@ -345,7 +345,7 @@ def event(name, type_="ADDED"):
 
 def new_stream(form=PLAIN):
     return WatchStream(
-        Frames(form, CONFIG_MAP_ROW, "Metadata", lambda: 0.0, chunked=True), Flusher(), Counter()
+        FrameEncoder(form, CONFIG_MAP_ROW, "Metadata", lambda: 0.0, chunked=True), WatchFlusher(), Counter()
     )
 
 
@@ -396,17 +396,17 @@ async def test_large_events_are_written_in_several_turns():
 
 async def test_others_have_turns_while_many_streams_write(monkeypatch):
     """Events that arrive during the first writes cost these streams one more write, and the last none."""
-    monkeypatch.setattr(watch_module, "_TURN_SECONDS", 0.0)
-    monkeypatch.setattr(watch_module, "_TURN_SECONDS_PER_EVENT", 0.0)
-    flusher = Flusher()
-    frames = [Frames(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True) for _ in range(8)]
+    monkeypatch.setattr(watch_module, "_TIME_SLICE_SECONDS", 0.0)
+    monkeypatch.setattr(watch_module, "_TIME_SLICE_PER_EVENT", 0.0)
+    flusher = WatchFlusher()
+    frames = [FrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True) for _ in range(8)]
     streams, writers = (
         [WatchStream(each, flusher, Counter()) for each in frames],
         [Writer() for _ in range(8)],
     )
     for stream, writer in zip(streams, writers, strict=True):
-        stream.opened(writer, writer.finish)
-        stream.started(Handle())
+        stream.on_opened(writer, writer.finish)
+        stream.on_watch_started(Handle())
     await until(lambda: not flusher._scheduled)
     for stream in streams:
         stream.deliver([event("a")])
@@ -422,7 +422,7 @@ async def test_others_have_turns_while_many_streams_write(monkeypatch):
 async def test_an_event_after_a_long_round_waits_for_no_pause(monkeypatch):
     seconds = iter(range(100))
     monkeypatch.setattr(watch_module, "perf_counter", lambda: next(seconds))
-    monkeypatch.setattr(watch_module, "_MAX_REST_SECONDS", 1000.0)
+    monkeypatch.setattr(watch_module, "_MAX_PAUSE_SECONDS", 1000.0)
     stream, writer = new_stream(), Writer()
     stream.opened(writer, writer.finish)
     stream.started(Handle())
@@ -433,12 +433,14 @@ async def test_an_event_after_a_long_round_waits_for_no_pause(monkeypatch):
 
 
 async def test_a_stream_that_cannot_be_written_stops_no_other():
-    flusher, broken, sound = Flusher(), Writer(), Writer()
+    flusher, broken, sound = WatchFlusher(), Writer(), Writer()
     broken.write = broken.abort = None
     for writer in (broken, sound):
-        stream = WatchStream(Frames(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True), flusher, Counter())
-        stream.opened(writer, writer.finish)
-        stream.started(Handle())
+        stream = WatchStream(
+            FrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True), flusher, Counter()
+        )
+        stream.on_opened(writer, writer.finish)
+        stream.on_watch_started(Handle())
         stream.deliver([event("a")])
     await turn()
     assert seen(sound.events) == [("ADDED", "a")]

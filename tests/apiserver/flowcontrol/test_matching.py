@@ -4,10 +4,14 @@ import pytest
 
 from kube.api.types.flowcontrol_v1 import FlowSchema, PriorityLevelConfiguration
 from kube.api.validation import validate
-from kube.apiserver.flowcontrol.default_objects import default_objects, merged
-from kube.apiserver.flowcontrol.matching import Digest, matches
-from kube.apiserver.flowcontrol.schemas import in_order, level_of, with_conditions
-from kube.apiserver.flowcontrol.seats import limits
+from kube.apiserver.flowcontrol.default_objects import default_objects, merge_default_spec
+from kube.apiserver.flowcontrol.matching import RequestDigest, matches
+from kube.apiserver.flowcontrol.schemas import (
+    priority_level_name,
+    sort_by_precedence,
+    update_dangling_conditions,
+)
+from kube.apiserver.flowcontrol.seats import compute_seat_limits
 
 OBJECTS = tuple(default_objects())
 LEVELS = [obj for obj in OBJECTS if isinstance(obj, PriorityLevelConfiguration)]
@@ -20,22 +24,22 @@ ACCOUNTS = ("system:serviceaccounts", *USERS)
 @pytest.mark.parametrize(
     ("request_", "schema"),
     [
-        (Digest("admin", ("system:masters", *USERS), "get", "", "pods", "a"), "exempt"),
-        (Digest("system:anonymous", ("system:unauthenticated",), "get", path="/readyz"), "probes"),
-        (Digest("system:anonymous", ("system:unauthenticated",), "get", path="/readyz/ping"), "probes"),
-        (Digest("jane", USERS, "get", path="/readyzz"), "global-default"),
-        (Digest("jane", USERS, "list", "", "pods"), "global-default"),
-        (Digest("system:kube-scheduler", USERS, "update", "coordination.k8s.io", "leases", "kube-system"), "system-leader-election"),
-        (Digest("system:kube-scheduler", USERS, "create", "", "pods/binding", "a"), "kube-scheduler"),
-        (Digest("system:node:n", ("system:nodes", *USERS), "patch", "", "nodes/status"), "system-node-high"),
-        (Digest("system:node:n", ("system:nodes", *USERS), "get", "", "secrets", "a"), "system-nodes"),
-        (Digest("system:serviceaccount:kube-system:dns", ACCOUNTS, "list", "", "services"), "kube-system-service-accounts"),
-        (Digest("system:serviceaccount:kube-systems:dns", ACCOUNTS, "list", "", "services"), "service-accounts"),
+        (RequestDigest("admin", ("system:masters", *USERS), "get", "", "pods", "a"), "exempt"),
+        (RequestDigest("system:anonymous", ("system:unauthenticated",), "get", path="/readyz"), "probes"),
+        (RequestDigest("system:anonymous", ("system:unauthenticated",), "get", path="/readyz/ping"), "probes"),
+        (RequestDigest("jane", USERS, "get", path="/readyzz"), "global-default"),
+        (RequestDigest("jane", USERS, "list", "", "pods"), "global-default"),
+        (RequestDigest("system:kube-scheduler", USERS, "update", "coordination.k8s.io", "leases", "kube-system"), "system-leader-election"),
+        (RequestDigest("system:kube-scheduler", USERS, "create", "", "pods/binding", "a"), "kube-scheduler"),
+        (RequestDigest("system:node:n", ("system:nodes", *USERS), "patch", "", "nodes/status"), "system-node-high"),
+        (RequestDigest("system:node:n", ("system:nodes", *USERS), "get", "", "secrets", "a"), "system-nodes"),
+        (RequestDigest("system:serviceaccount:kube-system:dns", ACCOUNTS, "list", "", "services"), "kube-system-service-accounts"),
+        (RequestDigest("system:serviceaccount:kube-systems:dns", ACCOUNTS, "list", "", "services"), "service-accounts"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )  # fmt: skip
 def test_the_first_schema_that_matches(request_, schema):
-    order = in_order(SCHEMAS, NAMES)
+    order = sort_by_precedence(SCHEMAS, NAMES)
     assert next(found.metadata.name for found in order if matches(found, request_)) == schema
 
 
@@ -45,7 +49,7 @@ def test_the_default_objects_are_valid():
 
 
 def test_the_shares_of_the_servers_seats():
-    found = limits(LEVELS)
+    found = compute_seat_limits(LEVELS)
     assert {name: (limit.nominal, limit.lower) for name, limit in found.items()} == {
         "exempt": (0, 0),
         "system": (74, 50),
@@ -60,19 +64,24 @@ def test_the_shares_of_the_servers_seats():
 
 def test_a_schema_without_a_level_says_so_and_is_skipped():
     now = "2026-01-02T03:04:05Z"
-    changed = {schema.metadata.name: schema for schema in with_conditions(SCHEMAS, NAMES - {"system"}, now)}
+    changed = {
+        schema.metadata.name: schema
+        for schema in update_dangling_conditions(SCHEMAS, NAMES - {"system"}, now)
+    }
     assert len(changed) == len(SCHEMAS)
     [condition] = changed["system-nodes"].status.conditions
     assert (condition.status, condition.reason) == ("True", "NotFound")
     assert condition.message.endswith('named "system" but there is no such object')
-    assert not list(with_conditions(changed.values(), NAMES - {"system"}, now))
-    assert "system" not in {level_of(schema) for schema in in_order(SCHEMAS, NAMES - {"system"})}
+    assert not list(update_dangling_conditions(changed.values(), NAMES - {"system"}, now))
+    assert "system" not in {
+        priority_level_name(schema) for schema in sort_by_precedence(SCHEMAS, NAMES - {"system"})
+    }
 
 
 def test_only_objects_that_nobody_has_taken_over_follow_the_defaults():
     level = next(level for level in LEVELS if level.metadata.name == "system")
     other = next(level for level in LEVELS if level.metadata.name == "node-high")
-    assert merged(level, level) is None
-    assert merged(level, other).spec == other.spec
+    assert merge_default_spec(level, level) is None
+    assert merge_default_spec(level, other).spec == other.spec
     taken = type(level)(metadata=type(level.metadata)(name="system"), spec=level.spec)
-    assert merged(taken, other) is None
+    assert merge_default_spec(taken, other) is None

@@ -3,15 +3,15 @@
 import re
 
 from kube.apiserver.flowcontrol.metrics import FlowMetrics
-from kube.apiserver.flowcontrol.seats import Level, Limits
+from kube.apiserver.flowcontrol.seats import PriorityLevel, SeatLimits
 from kube.base.metrics import Metrics
 
 
 def test_running_requests_and_limits():
-    metrics, level = Metrics(), Level("low")
-    level.limits = Limits(10, 5, 600)
+    metrics, level = Metrics(), PriorityLevel("low")
+    level.limits = SeatLimits(10, 5, 600)
     flows = FlowMetrics(metrics, lambda: {"low": level})
-    numbers = flows.of("low", "users")
+    numbers = flows.for_schema("low", "users")
     numbers.dispatched.inc(3)
     numbers.seconds.observe(0.1)
     found = dict(

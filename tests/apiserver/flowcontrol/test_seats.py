@@ -4,8 +4,8 @@ import pytest
 
 from kube.api.types import flowcontrol_v1 as v1
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.flowcontrol.fair_queue import FairQueue, deal
-from kube.apiserver.flowcontrol.seats import SERVER_SEATS, Seats
+from kube.apiserver.flowcontrol.fair_queue import FairQueue, shuffle_shard
+from kube.apiserver.flowcontrol.seats import SERVER_SEATS, SeatAllocator
 
 
 def level(name, shares, lendable=0, borrowing=None, queues=8):
@@ -30,7 +30,7 @@ def take_all(seats, level):
 
 
 def test_unused_seats_are_lent_but_not_those_below_the_lower_limit():
-    seats = Seats()
+    seats = SeatAllocator()
     levels = seats.configure([level("a", 1, lendable=50), level("b", 1)])
     assert take_all(seats, levels["b"]) == SERVER_SEATS * 3 // 4
     assert take_all(seats, levels["a"]) == SERVER_SEATS // 4
@@ -39,27 +39,27 @@ def test_unused_seats_are_lent_but_not_those_below_the_lower_limit():
 
 
 def test_a_limit_on_borrowing():
-    seats = Seats()
+    seats = SeatAllocator()
     levels = seats.configure([level("a", 1, lendable=100), level("b", 1, borrowing=10)])
     assert take_all(seats, levels["b"]) == SERVER_SEATS // 2 * 11 // 10
 
 
 async def test_a_released_seat_goes_to_a_request_that_waits():
-    seats = Seats()
+    seats = SeatAllocator()
     found = seats.configure([level("a", 1)])["a"]
     take_all(seats, found)
-    waiter = seats.wait(found, "flow")
+    waiter = seats.enqueue(found, "flow")
     assert not waiter.future.done()
     seats.release(found)
     assert waiter.future.done()
-    assert not seats.take(found)
+    assert not seats.try_acquire(found)
 
 
 async def test_a_deleted_level_serves_the_requests_that_it_has():
-    seats = Seats()
+    seats = SeatAllocator()
     old = seats.configure([level("a", 1)])["a"]
     take_all(seats, old)
-    waiter = seats.wait(old, "flow")
+    waiter = seats.enqueue(old, "flow")
     assert set(seats.configure([level("b", 1)])) == {"b"}
     seats.release(old)
     assert waiter.future.done()
@@ -67,10 +67,10 @@ async def test_a_deleted_level_serves_the_requests_that_it_has():
 
 async def test_a_flow_with_many_requests_gets_no_more_time_than_another():
     queue = FairQueue(queues=64, hand=1, length=50)
-    assert set(deal("many", 64, 1)).isdisjoint(deal("few", 64, 1))
+    assert set(shuffle_shard("many", 64, 1)).isdisjoint(shuffle_shard("few", 64, 1))
     many = [queue.add("many") for _ in range(40)]
     few = [queue.add("few") for _ in range(5)]
-    first = [queue.next() for _ in range(10)]
+    first = [queue.pop_next() for _ in range(10)]
     assert sum(waiter in few for waiter in first) == 5
     assert queue.waiting == len(many) - 5
 
@@ -80,13 +80,13 @@ async def test_slow_requests_count_more():
     for _ in range(10):
         queue.add("slow")
         queue.add("quick")
-    slow = deal("slow", 64, 1)[0]
+    slow = shuffle_shard("slow", 64, 1)[0]
     served = {True: 0, False: 0}
     for _ in range(12):
-        waiter = queue.next()
+        waiter = queue.pop_next()
         is_slow = waiter.queue is queue._queues.get(slow)
         served[is_slow] += 1
-        waiter.took(0.03 if is_slow else 0.01)
+        waiter.record_duration(0.03 if is_slow else 0.01)
     assert served[False] >= 2 * served[True]
 
 
@@ -97,6 +97,6 @@ async def test_a_full_queue_takes_no_request():
 
 @pytest.mark.parametrize(("queues", "hand"), [(1, 1), (64, 6), (8, 8)])
 def test_a_hand_has_different_queues(queues, hand):
-    found = deal("flow", queues, hand)
+    found = shuffle_shard("flow", queues, hand)
     assert len(set(found)) == hand
     assert set(found) <= set(range(queues))

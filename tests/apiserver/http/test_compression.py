@@ -5,14 +5,14 @@ import zlib
 
 import pytest
 
-from kube.apiserver.http.compression import compressor, gzip_member, pieces_of
+from kube.apiserver.http.compression import gzip_member, new_gzip_compressor, split_into_chunks
 
 
 @pytest.mark.parametrize("size", [0, 1, 300_000, 2_000_000])
 def test_gzip_in_pieces(size):
     body = bytes(range(256)) * (size // 256) + b"x" * (size % 256)
-    packer = compressor()
-    packed = b"".join(map(packer.compress, pieces_of(body))) + packer.flush()
+    packer = new_gzip_compressor()
+    packed = b"".join(map(packer.compress, split_into_chunks(body))) + packer.flush()
     assert zlib.decompress(packed, 31) == body
 
 

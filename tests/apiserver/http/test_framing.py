@@ -2,13 +2,15 @@
 
 import pytest
 
-from kube.apiserver.http.framing import response_head
+from kube.apiserver.http.framing import encode_response_head
 
 NOW = 1_700_000_000.5
 
 
 def test_the_head_of_an_answer():
-    written = response_head(201, "application/json", [("Audit-Id", "7")], length=3, close=False, now=NOW)
+    written = encode_response_head(
+        201, "application/json", [("Audit-Id", "7")], length=3, close=False, now=NOW
+    )
     first, *fields = written.decode().split("\r\n")
     assert first == "HTTP/1.1 201 Created"
     assert sorted(fields) == [
@@ -25,7 +27,7 @@ def test_the_head_of_an_answer():
 
 
 def test_an_answer_may_be_cacheable_chunked_and_the_last():
-    written = response_head(200, "", [("Cache-Control", "public")], length=None, close=True, now=NOW)
+    written = encode_response_head(200, "", [("Cache-Control", "public")], length=None, close=True, now=NOW)
     assert written.count(b"Cache-Control") == 1
     assert b"Transfer-Encoding: chunked\r\n" in written
     assert b"Connection: close\r\n" in written
@@ -34,9 +36,9 @@ def test_an_answer_may_be_cacheable_chunked_and_the_last():
 
 @pytest.mark.parametrize("status", [204, 304])
 def test_what_has_no_body_has_no_length(status):
-    assert b"Content-Length" not in response_head(status, "", (), length=0, close=False, now=NOW)
+    assert b"Content-Length" not in encode_response_head(status, "", (), length=0, close=False, now=NOW)
 
 
 def test_a_field_cannot_end_its_line():
     with pytest.raises(ValueError, match="Audit-Id"):
-        response_head(200, "", [("Audit-Id", "a\r\nSet-Cookie: b")], length=0, close=False, now=NOW)
+        encode_response_head(200, "", [("Audit-Id", "a\r\nSet-Cookie: b")], length=0, close=False, now=NOW)

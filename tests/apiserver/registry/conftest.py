@@ -11,16 +11,16 @@ from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.changes import Change
-from kube.apiserver.backend.writes import Writes
+from kube.apiserver.backend.writes import WriteHandler
 from kube.apiserver.registry.context import Context
 from kube.apiserver.storage.interface import Entry, ListOptions
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 
 class _Transform(Change, frozen=True):
     transform: Any
 
-    async def applied_to(self, stored: Entry | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: Entry | None, ctx: Context) -> Any:
         return await self.transform(None if stored is None else stored.object)
 
 
@@ -33,8 +33,8 @@ class _Validator:
         self.validate = lambda ctx: validate(ctx.object, ctx.old_object)
 
 
-def _writes(validate: Any = None) -> Writes:
-    return Writes(ALLOW_ALL, Chain((), [_Validator(validate)] if validate else []))
+def _writes(validate: Any = None) -> WriteHandler:
+    return WriteHandler(ALLOW_ALL, Chain((), [_Validator(validate)] if validate else []))
 
 
 class Calls:
@@ -67,7 +67,7 @@ class Calls:
     async def delete(self, ctx: Context, name: str, options: DeleteOptions, validate: Any = None) -> Any:
         """The answer, and whether the object is gone."""
         ctx = replace(ctx, name=name)
-        return await _writes(validate)._delete(self.rest, ctx, options, admitted_as=ctx)
+        return await _writes(validate)._delete_object(self.rest, ctx, options, admitted_as=ctx)
 
     async def delete_collection(self, ctx: Context, options: DeleteOptions, listed: ListOptions) -> Any:
         self._listed = listed
@@ -91,7 +91,7 @@ def calls():
 
 @pytest.fixture
 def context(server, clock):
-    chance = Chance(5)
+    chance = SeededRandom(5)
 
     def make(plural: str = "configmaps", group: str = "", **changes: Any) -> Context:
         row = server.row(plural, group)

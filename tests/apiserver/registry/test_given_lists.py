@@ -5,7 +5,11 @@ import json
 import pytest
 
 from kube.api.resources import builtin_table
-from kube.apiserver.registry.given_lists import ALWAYS_PRESENT, as_given, taken_out
+from kube.apiserver.registry.given_lists import (
+    ALWAYS_PRESENT,
+    mark_explicit_empty_lists,
+    pop_explicit_empty_lists,
+)
 from kube.client.interface import Patch
 
 ROLE = "rbac.authorization.k8s.io/v1", "Role"
@@ -15,7 +19,9 @@ def body(api_version, kind, path, value, **metadata):
     for name in reversed(path):
         value = {name: value}
     data = json.dumps({"metadata": metadata, **value}).encode()
-    return as_given(builtin_table().by_api_version(api_version, kind).objects.decode(data), data)
+    return mark_explicit_empty_lists(
+        builtin_table().by_api_version(api_version, kind).objects.decode(data), data
+    )
 
 
 @pytest.mark.parametrize(
@@ -23,8 +29,8 @@ def body(api_version, kind, path, value, **metadata):
 )
 def test_each_list_is_found(kind, path):
     given, absent = body(*kind, path, []), body(*kind, path[:-1], {})
-    assert taken_out(given, ALWAYS_PRESENT[kind]) == (absent, [path])
-    assert taken_out(absent, ALWAYS_PRESENT[kind]) == (absent, [])
+    assert pop_explicit_empty_lists(given, ALWAYS_PRESENT[kind]) == (absent, [path])
+    assert pop_explicit_empty_lists(absent, ALWAYS_PRESENT[kind]) == (absent, [])
 
 
 async def test_the_last_client_that_gave_it_is_its_owner(api):

@@ -4,7 +4,7 @@ import pytest
 from msgspec import convert
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types.core_v1 import ConfigMap, Pod, PodStatus, PodTemplate
 from kube.apimachinery.errors import ApiError
 
@@ -19,7 +19,7 @@ def pod(**spec):
 async def stored(api, plural, obj):
     """Writes the object without admission or validation."""
     store, metadata = api.stores["", plural], obj.metadata
-    obj = default(replace(obj, metadata=replace(metadata, uid="u")))
+    obj = apply_defaults(replace(obj, metadata=replace(metadata, uid="u")))
     return (await store.storage.create(store.key(metadata.namespace, metadata.name), obj)).object
 
 

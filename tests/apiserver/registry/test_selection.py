@@ -7,7 +7,7 @@ from kube.api.types.core_v1 import Event, EventSource, ObjectReference, Pod, Pod
 from kube.api.types.resource_v1 import ResourcePool, ResourceSlice, ResourceSliceSpec
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.registry.selection import Selectors, field_getter
+from kube.apiserver.registry.selection import SelectorCompiler, field_getter
 from kube.apiserver.storage.interface import EVERYTHING
 
 TABLE = builtin_table()
@@ -25,7 +25,7 @@ POD = Pod(
 
 @pytest.fixture
 def pods():
-    return Selectors(PODS, PODS)
+    return SelectorCompiler(PODS, PODS)
 
 
 def compiled(selectors, namespace="", name="", labels="", fields=""):
@@ -93,7 +93,7 @@ def test_a_difference_uses_no_index(pods):
 
 
 def test_a_cluster_scoped_name_is_a_key():
-    selection = compiled(Selectors(NODES, NODES), fields="metadata.name=n")
+    selection = compiled(SelectorCompiler(NODES, NODES), fields="metadata.name=n")
     assert (selection.name, selection.matches) == ("n", None)
 
 
@@ -124,7 +124,7 @@ def test_what_cannot_be_read_is_a_bad_request(pods, labels, fields, message):
 def test_kinds_without_own_fields_say_so():
     row = TABLE.get("", "v1", "configmaps")
     with pytest.raises(ApiError) as caught:
-        compiled(Selectors(row, row), fields="data=x")
+        compiled(SelectorCompiler(row, row), fields="data=x")
     assert caught.value.message == (
         '"data" is not a known field selector: only "metadata.name", "metadata.namespace"'
     )
@@ -136,7 +136,7 @@ def test_labels_of_another_version_read_the_stored_form():
         involved_object=ObjectReference(kind="Pod", name="p"),
         source=EventSource(component="kubelet"),
     )
-    old, new = Selectors(EVENTS, EVENTS), Selectors(NEW_EVENTS, EVENTS)
+    old, new = SelectorCompiler(EVENTS, EVENTS), SelectorCompiler(NEW_EVENTS, EVENTS)
     assert compiled(old, fields="involvedObject.kind=Pod,source=kubelet").matches(event)
     assert compiled(new, fields="regarding.kind=Pod").matches(event)
 

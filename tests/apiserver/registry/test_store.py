@@ -423,7 +423,7 @@ async def test_objects_with_a_ttl_get_a_lease_with_each_write(server, store, ctx
 
 async def test_an_update_may_decline_to_delete(server, ctx, config_map):
     class Keeps(Strategy):
-        def keeps(self, obj):
+        def blocks_removal(self, obj):
             return True
 
     store = server.install("configmaps", make=Keeps)

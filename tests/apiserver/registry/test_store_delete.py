@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.api.types.storage_v1 import CSINode
 from kube.apimachinery import errors
@@ -216,7 +216,7 @@ class TestGracefulDelete:
     @pytest.fixture
     async def pod(self, resource, ctx):
         spec = PodSpec(containers=(Container(name="c", image="i"),))
-        obj = default(Pod(metadata=_meta("p"), spec=spec))
+        obj = apply_defaults(Pod(metadata=_meta("p"), spec=spec))
         return (await resource.create(ctx, obj)).object
 
     async def test_the_first_delete_starts_the_clock(self, resource, ctx, pod):

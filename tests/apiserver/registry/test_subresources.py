@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.defaults import default
+from kube.api.defaults import apply_defaults
 from kube.api.types.apps_v1 import Deployment, DeploymentSpec, DeploymentStatus
 from kube.api.types.autoscaling_v1 import Scale, ScaleSpec, ScaleStatus
 from kube.api.types.core_v1 import Container, PodSpec, PodTemplateSpec, ReplicationController
@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
-from kube.apiserver.registry.subresources import ScaleRest, scale_of
+from kube.apiserver.registry.subresources import ScaleRest, build_scale
 
 LABELS = {"app": "web", "tier": "front"}
 TEMPLATE = PodTemplateSpec(
@@ -42,7 +42,7 @@ def ctx(context):
 @pytest.fixture
 async def made(deployments, ctx):
     spec = DeploymentSpec(replicas=2, selector=LabelSelector(match_labels=LABELS), template=TEMPLATE)
-    obj = default(Deployment(metadata=ObjectMeta(name="d"), spec=spec))
+    obj = apply_defaults(Deployment(metadata=ObjectMeta(name="d"), spec=spec))
     return (await deployments.create(ctx, obj)).object
 
 
@@ -126,4 +126,4 @@ class TestScale:
     def test_a_map_is_a_selector_too(self):
         obj = ReplicationController()
         obj = replace(obj, spec=replace(obj.spec, selector={"b": "2", "a": "1"}))
-        assert scale_of(obj).status.selector == "a=1,b=2"
+        assert build_scale(obj).status.selector == "a=1,b=2"

@@ -4,7 +4,7 @@ import pytest
 
 from kube.api.resources import BUILTIN, builtin_table
 from kube.apiserver.registry.rest import METHODS, Registry
-from kube.apiserver.registry.table import install
+from kube.apiserver.registry.table import install_all_resources
 
 
 class Reviews:
@@ -22,7 +22,7 @@ REVIEWS = {
 @pytest.fixture
 def registry(factory):
     registry = Registry(builtin_table({"api/all": True}))
-    install(registry, factory.storage, reviews=REVIEWS)
+    install_all_resources(registry, factory.storage, reviews=REVIEWS)
     return registry
 
 
@@ -54,10 +54,10 @@ def test_versions_of_one_storage_share_a_store(registry):
         ("events.k8s.io", "v1", "events"),
     ):
         row = table.get(group, version, plural)
-        assert registry.find(row) is registry.find(table.storage_of(row))
+        assert registry.find(row) is registry.find(table.storage_resource_for(row))
 
 
 def test_a_review_that_nobody_answers_is_an_error(factory):
     reviews = {name: rest for name, rest in REVIEWS.items() if name[1] != "tokenreviews"}
     with pytest.raises(LookupError, match=r"tokenreviews\.authentication\.k8s\.io v1 is not served"):
-        install(Registry(builtin_table()), factory.storage, reviews=reviews)
+        install_all_resources(Registry(builtin_table()), factory.storage, reviews=reviews)

@@ -5,8 +5,8 @@ import pytest
 
 from kube.apimachinery.serializer import decode
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.table import install
-from kube.apiserver.registry.unattended import UNATTENDED
+from kube.apiserver.registry.table import install_all_resources
+from kube.apiserver.registry.unattended import REQUIRED_CONTROLLERS
 
 CASES = {
     "an autoscaler": (
@@ -65,7 +65,7 @@ CASES = {
 def stores(table, factory, controllers):
     registry = Registry(table)
     reviews = {(row.group, row.plural): object() for row in table if not row.stored}
-    return install(registry, factory.storage, reviews=reviews, controllers=controllers)
+    return install_all_resources(registry, factory.storage, reviews=reviews, controllers=controllers)
 
 
 @pytest.mark.parametrize(("group", "plural", "fields", "expected"), CASES.values(), ids=CASES)
@@ -78,5 +78,5 @@ async def test_who_creates_one_is_told(table, factory, group, plural, fields, ex
     found = warnings(frozenset())
     assert bool(found) == bool(expected)
     assert not found or expected in found[0]
-    assert warnings({each.controller for needed in UNATTENDED.values() for each in needed}) == []
+    assert warnings({each.controller for needed in REQUIRED_CONTROLLERS.values() for each in needed}) == []
     assert warnings(None) == []

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import ConfigMap, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage.cacher import Cacher
@@ -38,7 +38,7 @@ def config_map():
 
 @pytest.fixture
 def etcd3(store: LocalStore, clock: FakeClock) -> Etcd3Storage:
-    return Etcd3Storage(store, PREFIX, Codec(Objects(ConfigMap)), LeaseManager(store, clock))
+    return Etcd3Storage(store, PREFIX, Codec(ObjectHandler(ConfigMap)), LeaseManager(store, clock))
 
 
 @pytest.fixture
@@ -46,8 +46,8 @@ def make_cacher(store: LocalStore, clock: FakeClock):
     def make(
         tasks: TaskOwner, fields: dict, kind: type = ConfigMap, prefix: bytes = PREFIX, **more
     ) -> Cacher:
-        storage = partial(Etcd3Storage, store, prefix, Codec(Objects(kind)), LeaseManager(store, clock))
-        return Cacher(prefix, storage, Objects(kind), fields, clock=clock, tasks=tasks, **more)
+        storage = partial(Etcd3Storage, store, prefix, Codec(ObjectHandler(kind)), LeaseManager(store, clock))
+        return Cacher(prefix, storage, ObjectHandler(kind), fields, clock=clock, tasks=tasks, **more)
 
     return make
 

@@ -6,7 +6,7 @@ from base64 import b64encode
 
 import pytest
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.serializer import DecodeError
@@ -16,11 +16,11 @@ from kube.apiserver.storage.encryption import Key, Transformer
 from kube.apiserver.storage.errors import CorruptObjectError
 from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.lease_manager import LeaseManager
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.apiserver.updates import updated
 
 KEY = b"/registry/secrets/default/a"
-RANDOM = Chance(1).token
+RANDOM = SeededRandom(1).token
 OLD, NEW = Key("aescbc", "old", b"o" * 32), Key("aesgcm", "new", b"n" * 32)
 
 
@@ -87,7 +87,11 @@ async def test_objects_are_encrypted_again_by_the_next_write(store, clock, key, 
     def storage(*keys: Key) -> Etcd3Storage:
         leases = LeaseManager(store, clock)
         return Etcd3Storage(
-            store, b"/registry/configmaps/", Codec(Objects(ConfigMap)), leases, Transformer(keys, RANDOM)
+            store,
+            b"/registry/configmaps/",
+            Codec(ObjectHandler(ConfigMap)),
+            leases,
+            Transformer(keys, RANDOM),
         )
 
     async def same(entry):

@@ -28,7 +28,7 @@ class TestEntry:
     )
     def test_the_encoded_form_is_the_object_with_its_resource_version(self, obj):
         entry = Entry(KEY, 0, obj, encode(obj))
-        entry.seal(42)
+        entry.set_revision(42)
         assert decode(type(obj), entry.encoded) == entry.object
         assert entry.object.metadata.resource_version == "42"
 
@@ -44,8 +44,8 @@ class TestEntry:
 
     def test_the_first_seal_counts(self):
         entry = Entry(KEY, 0, config_map(), b"{}")
-        entry.seal(3)
-        entry.seal(4)
+        entry.set_revision(3)
+        entry.set_revision(4)
         assert (entry.revision, entry.object.metadata.resource_version) == (3, "3")
 
     def test_a_view_is_made_once_for_each_key(self):

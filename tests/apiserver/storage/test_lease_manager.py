@@ -46,7 +46,7 @@ async def test_objects_of_one_minute_share_a_lease_that_outlives_them(leases, cl
     manager = LeaseManager(leases, clock)
     ids = []
     for _ in range(3):
-        ids.append(await manager.lease(3600))
+        ids.append(await manager.get_lease(3600))
         clock.advance(25)
     assert ids == [1, 1, 1]
     assert leases.granted == [3660]
@@ -55,27 +55,27 @@ async def test_objects_of_one_minute_share_a_lease_that_outlives_them(leases, cl
 @pytest.mark.parametrize(("seconds", "same"), [(59, True), (61, False)])
 async def test_a_lease_that_ends_too_soon_is_not_used_again(leases, clock, seconds, same):
     manager = LeaseManager(leases, clock)
-    first = await manager.lease(3600)
+    first = await manager.get_lease(3600)
     clock.advance(seconds)
-    assert (await manager.lease(3600) == first) is same
+    assert (await manager.get_lease(3600) == first) is same
 
 
 async def test_a_lease_that_ends_too_late_is_not_used_for_shorter_lives(leases, clock):
     manager = LeaseManager(leases, clock)
-    await manager.lease(3600)
-    await manager.lease(60)
+    await manager.get_lease(3600)
+    await manager.get_lease(60)
     assert leases.granted == [3660, 63]
 
 
 async def test_a_lease_takes_a_thousand_objects(leases, clock):
     manager = LeaseManager(leases, clock)
-    ids = [await manager.lease(3600) for _ in range(MAX_OBJECTS + 1)]
+    ids = [await manager.get_lease(3600) for _ in range(MAX_OBJECTS + 1)]
     assert ids[-2:] == [1, 2]
 
 
 async def test_those_who_ask_at_once_share_a_lease(leases, clock):
     manager = LeaseManager(leases, clock)
-    assert await asyncio.gather(*(manager.lease(3600) for _ in range(50))) == [1] * 50
+    assert await asyncio.gather(*(manager.get_lease(3600) for _ in range(50))) == [1] * 50
 
 
 class TestRoom:

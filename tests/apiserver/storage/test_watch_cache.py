@@ -15,7 +15,7 @@ from kube.apiserver.storage.watch_cache import (
     MAX_HISTORY_BYTES,
     MIN_HISTORY,
     CacheEvent,
-    Views,
+    ChangeEvents,
     WatchCache,
 )
 
@@ -127,9 +127,9 @@ class TestHistory:
     def test_what_happened_after_a_revision(self):
         cache = make_cache()
         events = [cache.put(entry("a", f"p{revision}", revision), 0.0) for revision in range(1, 6)]
-        assert cache.since(3) == events[3:]
-        assert cache.since(5) == []
-        assert cache.since(0) == events
+        assert cache.changes_since(3) == events[3:]
+        assert cache.changes_since(5) == []
+        assert cache.changes_since(0) == events
 
     def test_old_events_go_once_there_are_enough(self):
         cache = make_cache()
@@ -163,9 +163,9 @@ class TestHistory:
         for revision, size in enumerate((1_000_000, 1_000_000, 10), 1):
             made = entry("a", "p", revision)
             cache.put(Entry(made.key, revision, made.object, bytes(size)), 0.0)
-        cache.forget(FRESH_SECONDS)
+        cache.trim_history(FRESH_SECONDS)
         assert len(cache.history) == 3
-        cache.forget(FRESH_SECONDS + 1)
+        cache.trim_history(FRESH_SECONDS + 1)
         assert ([event.revision for event in cache.history], cache.floor) == ([3], 2)
 
     def test_what_is_loaded_is_no_event(self):
@@ -191,20 +191,20 @@ class TestViews:
         ids=["enters", "stays", "leaves", "never there"],
     )
     def test_what_a_selector_sees_of_a_change(self, was, now, type_):
-        views = Views(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
-        seen = views.filtered(
+        views = ChangeEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
+        seen = views.get_filtered_event(
             lambda obj: was if obj.metadata.labels["app"] == "old" else now, was=True, now=True
         )
         assert (seen and seen.type) == type_
 
     def test_who_sees_the_same_shares_one_event(self):
-        views = Views(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
-        assert views.seen(True, True) is views.seen(True, True)
-        assert views.seen(True, False) is views.seen(True, False)
+        views = ChangeEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
+        assert views.get_event(True, True) is views.get_event(True, True)
+        assert views.get_event(True, False) is views.get_event(True, False)
 
     @pytest.mark.parametrize("held", [NEW, None], ids=["left the selection", "is gone"])
     def test_a_deletion_shows_the_last_state_under_its_own_revision(self, held):
-        seen = Views(CacheEvent(OLD.key, b"a", 9, entry=held, prev=OLD)).seen(True, False)
+        seen = ChangeEvents(CacheEvent(OLD.key, b"a", 9, entry=held, prev=OLD)).get_event(True, False)
         assert seen is not None
         assert seen.type == "DELETED"
         assert seen.entry.object.metadata.labels == {"app": "old"}

@@ -2,7 +2,7 @@ from datetime import timedelta
 
 import pytest
 
-from kube.apiserver.testbench.spans import seconds_of
+from kube.apiserver.testbench.spans import parse_positive_duration
 
 
 @pytest.mark.parametrize(
@@ -10,7 +10,7 @@ from kube.apiserver.testbench.spans import seconds_of
     [5400, 5400.0, "5400", "90m", "1.5h", "+1h30m", " 1 hour 30 min ", "0.0625d", timedelta(minutes=90)],
 )
 def test_a_duration_can_be_written_in_many_ways(given: object) -> None:
-    assert seconds_of(given, "it") == 5400
+    assert parse_positive_duration(given, "it") == 5400
 
 
 @pytest.mark.parametrize(
@@ -20,10 +20,10 @@ def test_a_duration_can_be_written_in_many_ways(given: object) -> None:
 )
 def test_anything_else_is_refused_with_examples(given: object) -> None:
     with pytest.raises(ValueError, match="it must be a positive number of seconds or a string such as 500ms"):
-        seconds_of(given, "it")
+        parse_positive_duration(given, "it")
 
 
 @pytest.mark.parametrize("given", [-1, "-2h", timedelta(days=-1)])
 def test_time_does_not_go_back(given: object) -> None:
     with pytest.raises(ValueError, match="time does not go back"):
-        seconds_of(given, "it", is_jump=True)
+        parse_positive_duration(given, "it", is_jump=True)

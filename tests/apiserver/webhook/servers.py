@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 
 @dataclass
@@ -48,8 +48,8 @@ async def serve(
 ) -> AsyncIterator[HTTPSServer]:
     """Serve until the block ends. An empty answer closes the connection. `clients` signs clients' certificates."""
     now = time.time()
-    authority = CertificateAuthority.create(now, Chance(1))
-    tls = server_context(authority.server(now, names), clients or authority.certificate)
+    authority = CertificateAuthority.create(now, SeededRandom(1))
+    tls = create_server_context(authority.issue_server_cert(now, names), clients or authority.certificate)
     found = HTTPSServer(0, authority.certificate)
     tasks: set[asyncio.Task[None] | None] = set()
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.apiserver.webhook.addresses import is_local, means_loopback
+from kube.apiserver.webhook.addresses import is_local, is_localhost_name
 
 
 @pytest.mark.parametrize(
@@ -29,4 +29,4 @@ def test_addresses_of_this_host_and_its_link_are_local(address: str, local: bool
     [("localhost", True), ("LocalHost.", True), ("a.localhost", True), ("notlocalhost", False)],
 )
 def test_only_names_for_the_loopback_address_may_lead_there(name: str, loopback: bool) -> None:
-    assert means_loopback(name) is loopback
+    assert is_localhost_name(name) is loopback

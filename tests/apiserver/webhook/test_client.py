@@ -12,10 +12,10 @@ from kube.apimachinery.errors import service_unavailable
 from kube.apiserver.http.forward import forward
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.webhook.client import WebhookClient
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.services import Address
 from kube.apiserver.webhook.target import ServiceReference, Target
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.metrics import Metrics
 from tests.apiserver.webhook.servers import Received, answer, serve
 
@@ -50,7 +50,7 @@ async def echo(request: Received) -> bytes:
 
 async def test_a_loopback_address_in_the_url_is_the_target(client: WebhookClient) -> None:
     async with serve(echo) as server:
-        target = Target(url=f"{server.url}/validate", trust=Trust(ca=server.ca))
+        target = Target(url=f"{server.url}/validate", trust=TlsConfig(ca=server.ca))
         for _ in range(2):
             reply = await client.request(target, "POST", path="?timeout=5s", body=b"hello", seconds=5)
             assert (reply.status, reply.body) == (200, b"hello")
@@ -63,7 +63,7 @@ async def test_credentials_of_the_caller_are_dropped_and_the_targets_own_are_sen
 ) -> None:
     async with serve(echo) as server:
         own = (("Authorization", "Bearer of-the-server"),)
-        target = Target(url=server.url, trust=Trust(ca=server.ca), headers=own)
+        target = Target(url=server.url, trust=TlsConfig(ca=server.ca), headers=own)
         asked = [
             ("Authorization", "Bearer of-the-caller"),
             ("Cookie", "a=b"),
@@ -79,7 +79,7 @@ async def test_credentials_of_the_caller_are_dropped_and_the_targets_own_are_sen
 async def test_a_proxy_of_the_environment_is_not_used(client: WebhookClient, monkeypatch: Any) -> None:
     async with serve(echo) as proxy, serve(echo) as server:
         monkeypatch.setenv("HTTPS_PROXY", proxy.url)
-        await client.request(Target(url=server.url, trust=Trust(ca=server.ca)), "GET", seconds=5)
+        await client.request(Target(url=server.url, trust=TlsConfig(ca=server.ca)), "GET", seconds=5)
         assert (proxy.connections, server.connections) == (0, 1)
 
 
@@ -88,7 +88,7 @@ async def test_requests_are_counted_by_their_answer_and_host(services: Any) -> N
     client = WebhookClient(services, metrics)
     async with serve(echo) as server:
         url = server.url.replace("//", "//jane:secret@")
-        await client.request(Target(url=url, trust=Trust(ca=server.ca)), "POST", seconds=5)
+        await client.request(Target(url=url, trust=TlsConfig(ca=server.ca)), "POST", seconds=5)
         assert server.received[0].headers["host"] == server.url[8:]
     await client.aclose()
     text = metrics.render().decode()
@@ -102,7 +102,7 @@ async def test_a_redirect_is_an_answer(client: WebhookClient) -> None:
 
     async with serve(echo) as other, serve(redirect) as server:
         reply = await client.request(
-            Target(url=server.url, trust=Trust(ca=server.ca)), "POST", body=b"x", seconds=5
+            Target(url=server.url, trust=TlsConfig(ca=server.ca)), "POST", body=b"x", seconds=5
         )
         assert (reply.status, other.connections) == (307, 0)
 
@@ -113,7 +113,7 @@ async def test_a_service_is_reached_at_its_endpoint_under_its_own_name(
     async with serve(echo, names=["hook.operators.svc"]) as server:
         services.address = Address("127.0.0.1", server.port)
         service = ServiceReference("operators", "hook", 8443)
-        target = Target(service=service, path="/mutate", trust=Trust(ca=server.ca))
+        target = Target(service=service, path="/mutate", trust=TlsConfig(ca=server.ca))
         await client.request(target, "POST", body=b"{}", seconds=5)
         got = server.received[0]
         assert (got.target, got.headers["host"]) == ("/mutate", "hook.operators.svc:8443")
@@ -122,9 +122,9 @@ async def test_a_service_is_reached_at_its_endpoint_under_its_own_name(
 async def test_a_certificate_for_another_name_is_refused(client: WebhookClient, services: Services) -> None:
     async with serve(echo, names=["hook.operators.svc"]) as server:
         services.address = Address("127.0.0.1", server.port)
-        target = Target(service=ServiceReference("operators", "other"), trust=Trust(ca=server.ca))
+        target = Target(service=ServiceReference("operators", "other"), trust=TlsConfig(ca=server.ca))
         with pytest.raises(
-            OutgoingError, match=r"failed to verify certificate: x509: .*other\.operators\.svc"
+            OutgoingRequestError, match=r"failed to verify certificate: x509: .*other\.operators\.svc"
         ):
             await client.request(target, "POST", seconds=5)
         assert server.received == []
@@ -135,9 +135,9 @@ async def test_an_unknown_authority_is_refused_unless_certificates_do_not_matter
 ) -> None:
     async with serve(echo) as server:
         why = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
-        with pytest.raises(OutgoingError, match=f'^Get "{server.url}": {why}$'):
+        with pytest.raises(OutgoingRequestError, match=f'^Get "{server.url}": {why}$'):
             await client.request(Target(url=server.url), "GET", seconds=5)
-        target = Target(url=server.url, trust=Trust(insecure=True))
+        target = Target(url=server.url, trust=TlsConfig(insecure=True))
         assert (await client.request(target, "GET", seconds=5)).status == 200
 
 
@@ -149,11 +149,11 @@ async def test_a_name_that_stands_for_this_host_is_refused(client: WebhookClient
 
     async with serve(echo) as server:
         monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", getaddrinfo, raising=False)
-        target = Target(url=f"https://hook.example:{server.port}", trust=Trust(insecure=True))
-        with pytest.raises(OutgoingError, match=r"hook\.example resolves to 127\.0\.0\.1"):
+        target = Target(url=f"https://hook.example:{server.port}", trust=TlsConfig(insecure=True))
+        with pytest.raises(OutgoingRequestError, match=r"hook\.example resolves to 127\.0\.0\.1"):
             await client.request(target, "GET", seconds=5)
         assert server.connections == 0
-        local = Target(url=f"https://localhost:{server.port}", trust=Trust(insecure=True))
+        local = Target(url=f"https://localhost:{server.port}", trust=TlsConfig(insecure=True))
         assert (await client.request(local, "GET", seconds=5)).status == 200
 
 
@@ -186,8 +186,8 @@ async def _flood(_: Received) -> bytes:
 )
 async def test_a_server_that(handler: Any, text: str, client: WebhookClient) -> None:
     async with serve(handler) as server:
-        target = Target(url=server.url, trust=Trust(ca=server.ca))
-        with pytest.raises(OutgoingError, match=text) as caught:
+        target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
+        with pytest.raises(OutgoingRequestError, match=text) as caught:
             await client.request(target, "POST", seconds=0.3 if handler is _hang else 5, limit=1000)
         assert caught.value.timed_out == (handler is _hang)
 
@@ -200,20 +200,20 @@ async def test_a_request_in_flight_is_unanswered_only_once_it_is_overdue(
     async def look(_: Received) -> bytes:
         for seconds in (1000, 0):
             monkeypatch.setattr("kube.apiserver.webhook.client.OVERDUE_SECONDS", seconds)
-            seen.append(client.unanswered)
+            seen.append(client.overdue_requests)
         return answer(b"")
 
     async with serve(look) as server:
-        await client.request(Target(url=server.url, trust=Trust(ca=server.ca)), "POST", seconds=60)
+        await client.request(Target(url=server.url, trust=TlsConfig(ca=server.ca)), "POST", seconds=60)
     assert seen == [[], [f'Post "{server.url}"']]
-    assert client.unanswered == []
+    assert client.overdue_requests == []
 
 
 async def test_a_refused_connection_names_its_address(client: WebhookClient) -> None:
     async with serve(echo) as server:
         pass
-    with pytest.raises(OutgoingError) as caught:
-        await client.request(Target(url=server.url, trust=Trust(ca=server.ca)), "GET", seconds=5)
+    with pytest.raises(OutgoingRequestError) as caught:
+        await client.request(Target(url=server.url, trust=TlsConfig(ca=server.ca)), "GET", seconds=5)
     assert str(caught.value) == (
         f'Get "{server.url}": dial tcp 127.0.0.1:{server.port}: connect: connection refused'
     )
@@ -224,14 +224,14 @@ async def test_a_refused_connection_names_its_address(client: WebhookClient) -> 
     [("https://127.0.0.1:99999", "dial tcp: address 99999: invalid port"), ("https://a..b/", "")],
 )
 async def test_a_host_that_cannot_be_is_told(client: WebhookClient, url: str, why: str) -> None:
-    with pytest.raises(OutgoingError) as caught:
+    with pytest.raises(OutgoingRequestError) as caught:
         await client.request(Target(url=url), "GET", seconds=5)
     assert str(caught.value).startswith(f'Get "{url}": {why}')
 
 
 async def test_a_service_without_endpoints_says_so(client: WebhookClient) -> None:
     target = Target(service=ServiceReference("operators", "hook"), path="/mutate")
-    with pytest.raises(OutgoingError) as caught:
+    with pytest.raises(OutgoingRequestError) as caught:
         await client.request(target, "POST", seconds=5)
     assert str(caught.value) == (
         'Post "https://hook.operators.svc:443/mutate": no endpoints available for service "hook"'
@@ -240,7 +240,7 @@ async def test_a_service_without_endpoints_says_so(client: WebhookClient) -> Non
 
 async def test_a_stream_is_read_by_its_caller(client: WebhookClient) -> None:
     async with serve(echo) as server:
-        target = Target(url=server.url, trust=Trust(ca=server.ca))
+        target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
         async with await client.open(target, "POST", body=b"a\nb") as response:
             assert [line async for line in response.content] == [b"a\n", b"b"]
 
@@ -248,11 +248,11 @@ async def test_a_stream_is_read_by_its_caller(client: WebhookClient) -> None:
 async def test_a_request_can_be_forwarded(client: WebhookClient) -> None:
     """As to extension servers: the client's request arrives with other headers and without its credentials."""
     async with serve(echo) as server:
-        target = Target(url=server.url, trust=Trust(ca=server.ca))
+        target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
         headers = CIMultiDict({"Authorization": "Bearer x", "Accept": "text/plain", "X-Remote-User": "liar"})
         request = HttpRequest("POST", "/apis/x/v1?a=b", headers)
-        request.add(b"hello")
-        request.end()
+        request.append_body(b"hello")
+        request.finish_body()
         reply = await forward(
             request, lambda: client.connect(target), request.target, [("X-Remote-User", "jane")]
         )
@@ -261,7 +261,7 @@ async def test_a_request_can_be_forwarded(client: WebhookClient) -> None:
         seen = server.received[0]
         assert seen.target == "/apis/x/v1?a=b"
         assert (seen.headers["x-remote-user"], "authorization" in seen.headers) == ("jane", False)
-        with pytest.raises(OutgoingError, match="certificate signed by unknown authority"):
+        with pytest.raises(OutgoingRequestError, match="certificate signed by unknown authority"):
             await client.connect(Target(url=server.url))
 
 
@@ -281,9 +281,9 @@ async def test_the_administrators_name_may_stand_for_this_host_and_a_users_still
     resolve_all_names_to_loopback(monkeypatch)
     monkeypatch.setenv("NO_PROXY", "*")
     async with serve(echo, ("dex.test",)) as server:
-        guarded = Target(url=f"https://dex.test:{server.port}", trust=Trust(ca=server.ca))
+        guarded = Target(url=f"https://dex.test:{server.port}", trust=TlsConfig(ca=server.ca))
         assert (await client.request(replace(guarded, is_guarded=False), "GET", seconds=5)).status == 200
-        with pytest.raises(OutgoingError, match=r"resolves to 127\.0\.0\.1"):
+        with pytest.raises(OutgoingRequestError, match=r"resolves to 127\.0\.0\.1"):
             await client.request(guarded, "GET", seconds=5)
 
 
@@ -294,13 +294,13 @@ async def test_redirects_are_followed_and_credentials_stay_with_their_server(cli
 
     async with serve(moved) as server, serve(echo) as other:
         own = (("Authorization", "Bearer x"),)
-        target = Target(url=server.url, trust=Trust(insecure=True), headers=own, is_guarded=False)
+        target = Target(url=server.url, trust=TlsConfig(insecure=True), headers=own, is_guarded=False)
         assert (await client.request(target, "POST", path="/a", body=b"hi", seconds=5)).status == 200
         assert [
             (each.method, each.target, each.body, "authorization" in each.headers)
             for each in (*server.received, *other.received)
         ] == [("POST", "/a", b"hi", True), ("POST", "/b", b"hi", True), ("GET", "/c", b"", False)]
-        with pytest.raises(OutgoingError, match="stopped after 10 redirects"):
+        with pytest.raises(OutgoingRequestError, match="stopped after 10 redirects"):
             await client.request(target, "GET", path="/loop", seconds=5)
 
 
@@ -328,7 +328,7 @@ async def test_the_environments_proxy_is_used_for_the_administrators_server(
             f"{scheme.upper()}_PROXY", f"{proxy}://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         )
         monkeypatch.setenv("NO_PROXY", "other.test")
-        target = Target(url=f"{scheme}://dex.test/", trust=Trust(insecure=True), is_guarded=False)
-        with pytest.raises(OutgoingError):
+        target = Target(url=f"{scheme}://dex.test/", trust=TlsConfig(insecure=True), is_guarded=False)
+        with pytest.raises(OutgoingRequestError):
             await client.request(target, "GET", seconds=5)
     assert received[0].startswith(first)

@@ -8,9 +8,9 @@ from kube.api.types.core_v1 import ObjectReference, Service, ServicePort, Servic
 from kube.api.types.discovery_v1 import Endpoint, EndpointConditions, EndpointPort, EndpointSlice
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.webhook.errors import OutgoingError
+from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.services import Address, ServiceResolver
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 
 class Objects:
@@ -66,7 +66,7 @@ WEB = service(ports=(ServicePort(name="web", port=443),), ip_families=("IPv4",))
 )
 async def test_a_service_leads_to(held: Service, slices: list[Any], expected: Address) -> None:
     assert (
-        await ServiceResolver(Objects(held), Objects(*slices), Chance(1)).resolve("a", "hook", 443)
+        await ServiceResolver(Objects(held), Objects(*slices), SeededRandom(1)).resolve("a", "hook", 443)
         == expected
     )
 
@@ -81,17 +81,17 @@ async def test_a_service_leads_to(held: Service, slices: list[Any], expected: Ad
 )
 async def test_a_service_that_leads_nowhere_says_why(held: list[Any], port: int, text: str) -> None:
     with pytest.raises(ApiError, match=text):
-        await ServiceResolver(Objects(*held), Objects(), Chance(1)).resolve("a", "hook", port)
+        await ServiceResolver(Objects(*held), Objects(), SeededRandom(1)).resolve("a", "hook", port)
 
 
 async def test_ports_of_simulated_pods_are_looked_up() -> None:
     class Forwarded:
-        async def address(self, namespace: str, pod: str, port: int) -> Address | None:
+        async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
             assert (namespace, pod, port) == ("a", "hook-1", 9443)
             return Address("127.0.0.1", 40000)
 
-    parts = Objects(WEB), Objects(endpoints("10.0.0.1", pod="hook-1")), Chance(1)
-    with pytest.raises(OutgoingError, match="pod a/hook-1 is simulated"):
+    parts = Objects(WEB), Objects(endpoints("10.0.0.1", pod="hook-1")), SeededRandom(1)
+    with pytest.raises(OutgoingRequestError, match="pod a/hook-1 is simulated"):
         await ServiceResolver(*parts).resolve("a", "hook", 443)
     resolver = ServiceResolver(*parts, Forwarded())
     assert await resolver.resolve("a", "hook", 443) == Address("127.0.0.1", 40000)

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.admissionregistration_v1 import WebhookClientConfig
-from kube.apiserver.webhook.target import target_of
+from kube.apiserver.webhook.target import target_from_config
 
 
 @pytest.mark.parametrize(
@@ -18,4 +18,7 @@ from kube.apiserver.webhook.target import target_of
     ],
 )
 def test_the_path(written: str, sent: str) -> None:
-    assert target_of(WebhookClientConfig(url=f"https://hook:8443{written}")).url == f"https://hook:8443{sent}"
+    assert (
+        target_from_config(WebhookClientConfig(url=f"https://hook:8443{written}")).url
+        == f"https://hook:8443{sent}"
+    )

@@ -6,12 +6,12 @@ import time
 import pytest
 
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.wire import pem
 
-AUTHORITY = CertificateAuthority.create(time.time(), Chance(1))
-PAIR = AUTHORITY.client("jane", [], time.time())
-OTHER = AUTHORITY.client("joe", [], time.time())
+AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
+PAIR = AUTHORITY.issue_client_cert("jane", [], time.time())
+OTHER = AUTHORITY.issue_client_cert("joe", [], time.time())
 CERTIFICATE = PAIR.certificate
 TEXT = CERTIFICATE.decode()
 
@@ -31,12 +31,12 @@ TEXT = CERTIFICATE.decode()
     ids=["as it is", "crlf", "one line", "mark", "utf-16", "comments", "behind its key", "der"],
 )
 def test_a_certificate_is_found_however_it_was_saved(data):
-    assert pem.certificates(data) == CERTIFICATE
+    assert pem.normalize_certificates(data) == CERTIFICATE
 
 
 def test_all_certificates_are_taken_in_order():
     both = CERTIFICATE + AUTHORITY.certificate
-    assert pem.certificates(both) == both
+    assert pem.normalize_certificates(both) == both
 
 
 def test_a_chain_is_loaded_from_memory():

@@ -4,19 +4,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.base.wire.protowire import WireError, fields, signed, varint, varint_at
+from kube.base.wire.protowire import WireError, decode_varint, encode_varint, iter_fields, to_signed
 
 
 @given(st.integers(-(2**63), 2**63 - 1))
 def test_numbers(number):
-    data = varint(number)
-    unsigned, end = varint_at(data, 0)
-    assert (signed(unsigned), end) == (number, len(data))
+    data = encode_varint(number)
+    unsigned, end = decode_varint(data, 0)
+    assert (to_signed(unsigned), end) == (number, len(data))
 
 
 def test_fields_in_their_order():
     data = b"\x08\x96\x01" + b"\x12\x02ab" + b"\x1d\x01\x00\x00\x00" + b"\x08\x01"
-    assert list(fields(data)) == [(1, 150), (2, b"ab"), (3, b"\x01\x00\x00\x00"), (1, 1)]
+    assert list(iter_fields(data)) == [(1, 150), (2, b"ab"), (3, b"\x01\x00\x00\x00"), (1, 1)]
 
 
 @pytest.mark.parametrize(
@@ -31,4 +31,4 @@ def test_fields_in_their_order():
 )
 def test_what_is_no_message(data, message):
     with pytest.raises(WireError, match=f"^{message}$"):
-        list(fields(data))
+        list(iter_fields(data))

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.base.wire.spdy import DICTIONARY, Data, GoAway, Opened, Parser, Ping, Reset, SpdyError, Writer
+from kube.base.wire.spdy import DICTIONARY, Data, GoAway, Parser, Ping, Reset, SpdyError, StreamOpened, Writer
 
 
 def control(type_: int, body: bytes, flags: int = 0) -> bytes:
@@ -28,12 +28,12 @@ STREAM = b"".join(
     (
         syn_stream(1, {"streamtype": "error"}, DEFLATE),
         syn_stream(3, {"streamtype": "stdin", "port": "80"}, DEFLATE),
-        Writer.data(3, b"hello"),
-        Writer.data(3, b"", last=True),
+        Writer.data_frame(3, b"hello"),
+        Writer.data_frame(3, b"", last=True),
         control(4, bytes(4)),  # SETTINGS, which has no meaning here
-        Writer.pong(7),
-        Writer.reset(1),
-        Writer.go_away(3),
+        Writer.ping_frame(7),
+        Writer.rst_stream_frame(1),
+        Writer.goaway_frame(3),
     )
 )
 
@@ -47,8 +47,8 @@ def test_any_split_gives_the_same_events(cuts):
     ends = [event.stream for event in events if isinstance(event, Data) and event.last]
     assert (data, ends) == (b"hello", [3])
     assert [event for event in events if not isinstance(event, Data)] == [
-        Opened(1, {"streamtype": "error"}),
-        Opened(3, {"streamtype": "stdin", "port": "80"}),
+        StreamOpened(1, {"streamtype": "error"}),
+        StreamOpened(3, {"streamtype": "stdin", "port": "80"}),
         Ping(7),
         Reset(1),
         GoAway(),

@@ -7,7 +7,7 @@ from kube.api.resources import OPTIONAL_VERSIONS
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.cli.components.election import served_resources
 from kube.client.http.transport import HTTPTransport
-from kube.client.kinds import resource_of
+from kube.client.kinds import resolve_resource
 
 
 @pytest.mark.parametrize("is_served", [True, False])
@@ -20,7 +20,7 @@ async def test_versions_that_are_off_by_default_are_used_if_the_server_has_them(
         finally:
             await transport.aclose()
         if is_served:
-            assert resource_of(table, PodGroup).plural == "podgroups"
+            assert resolve_resource(table, PodGroup).plural == "podgroups"
         else:
             with pytest.raises(LookupError):
-                resource_of(table, PodGroup)
+                resolve_resource(table, PodGroup)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.cli.components.real_node import range_around
+from kube.cli.components.real_node import guess_cluster_cidr
 
 
 @pytest.mark.parametrize(
@@ -16,4 +16,4 @@ from kube.cli.components.real_node import range_around
     ],
 )
 def test_the_range_of_all_pods(own: str, others: list[str], around: str):
-    assert range_around(own, others) == around
+    assert guess_cluster_cidr(own, others) == around

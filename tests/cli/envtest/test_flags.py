@@ -17,7 +17,7 @@ from kube.apiserver.admission.plugins.names import OPTIONAL_PLUGINS, PLUGINS
 from kube.apiserver.tuning import Tuning
 from kube.cli.envtest import other_flags
 from kube.cli.envtest.apiserver import apiserver
-from kube.cli.envtest.settings import of_flags
+from kube.cli.envtest.settings import settings_from_flags
 from kube.cli.main import kube
 from tests.e2e.harness import missing
 
@@ -35,7 +35,7 @@ def read(*flags: str) -> dict[str, Any]:
         TemporaryDirectory() as folder,
         apiserver.make_context("", [f"--cert-dir={folder}", *flags]) as context,
     ):
-        return of_flags(context.params) | {"serving_certificate": None, "v": context.params["v"]}
+        return settings_from_flags(context.params) | {"serving_certificate": None, "v": context.params["v"]}
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_each_flag_of_the_real_program_is_honoured_reported_or_refused(
     for name in real.keys() & own.keys() - {"version"}:
         assert (own[name].type.name == "boolean") == (not real[name]), name
     for name in real.keys() & other_flags.FLAGS.keys():
-        assert other_flags.is_switch(name) == (not real[name]), name
+        assert other_flags.is_boolean_flag(name) == (not real[name]), name
         opposite = "false" if other_flags.FLAGS[name][0] == "true" else "true"
         try:
             parse(f"--{name}", "7s" if real[name] == "duration" else "7") if real[name] else parse(

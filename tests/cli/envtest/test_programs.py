@@ -19,9 +19,9 @@ from typing import Any
 
 import pytest
 
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="the programs are shell scripts")
 
@@ -85,9 +85,10 @@ class Plane:
     def __init__(self, folder: Path, port: int) -> None:
         self.folder, self.port = folder, port
         self.serving, self.clients, tokens = (
-            CertificateAuthority.create(time.time(), Chance(seed), f"envtest-{seed}") for seed in range(3)
+            CertificateAuthority.create(time.time(), SeededRandom(seed), f"envtest-{seed}")
+            for seed in range(3)
         )
-        self.serving.server(time.time()).write(folder, "apiserver")
+        self.serving.issue_server_cert(time.time()).write(folder, "apiserver")
         tokens.pair.write(folder, "sa-signer")
         (folder / "client-cert-auth-ca.crt").write_bytes(self.clients.certificate)
 
@@ -95,7 +96,7 @@ class Plane:
         context = ssl.create_default_context(cadata=self.serving.certificate.decode())
         if user:
             groups = ["system:masters"] if user == "admin" else []
-            self.clients.client(user, groups, time.time()).write(self.folder, user)
+            self.clients.issue_client_cert(user, groups, time.time()).write(self.folder, user)
             context.load_cert_chain(self.folder / f"{user}.crt", self.folder / f"{user}.key")
         return HTTPSConnection("127.0.0.1", self.port, context=context, timeout=120)
 
@@ -207,7 +208,7 @@ class TestByDefault:
         )
         until(lambda: plane.call("GET", "/apis/example.com/v1").get("resources"))
         with ThreadingHTTPServer(("127.0.0.1", 0), Refusal) as server:
-            context = server_context(plane.serving.server(time.time()), b"")
+            context = create_server_context(plane.serving.issue_server_cert(time.time()), b"")
             server.socket = context.wrap_socket(server.socket, server_side=True)
             rule = {
                 "apiGroups": ["example.com"],

@@ -13,10 +13,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from kube.apiserver.authentication.jwt import SigningKey
-from kube.apiserver.authentication.service_account_claims import Binding, Reference, TokenIssuer
-from kube.apiserver.http.tls import server_context
+from kube.apiserver.authentication.service_account_claims import Reference, TokenBinding, TokenIssuer
+from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.cli.envtest.test_programs import Plane, call, envtest, until
 
 pytestmark = [
@@ -26,7 +26,7 @@ pytestmark = [
 
 REVIEWS = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 HEADERS = {"X-User": "jane", "X-Group": "staff", "X-Extra-Acme.com%2Fteam": "blue"}
-PROXIES = CertificateAuthority.create(time.time(), Chance(7), "proxies")
+PROXIES = CertificateAuthority.create(time.time(), SeededRandom(7), "proxies")
 
 
 @pytest.fixture(scope="module")
@@ -34,7 +34,7 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plane]:
     folder = tmp_path_factory.mktemp("envtest")
     PROXIES.pair.write(folder, "proxies")
     for name in ("proxy", "other"):
-        PROXIES.client(name, ["system:masters"], time.time()).write(folder, f"front-{name}")
+        PROXIES.issue_client_cert(name, ["system:masters"], time.time()).write(folder, f"front-{name}")
     flags = [
         f"--requestheader-client-ca-file={folder}/proxies.crt",
         "--requestheader-allowed-names=proxy",
@@ -74,7 +74,7 @@ def test_only_an_allowed_proxy_can_name_users(plane: Plane) -> None:
 
 def test_tokens_of_a_second_issuer_are_accepted(plane: Plane) -> None:
     made = plane.call("POST", "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "robot"}})
-    binding = Binding(namespace="default", serviceaccount=Reference("robot", made["metadata"]["uid"]))
+    binding = TokenBinding(namespace="default", serviceaccount=Reference("robot", made["metadata"]["uid"]))
     key = SigningKey((plane.folder / "sa-signer.key").read_bytes())
     for issuer, status in (("https://old", 201), ("https://unknown", 401)):
         token = TokenIssuer(key, issuer).issue(binding, ("https://old",), time.time(), 3600, "id")
@@ -102,7 +102,7 @@ def test_an_extension_server_learns_whom_to_trust_and_sees_that_certificate(plan
     assert data["requestheader-client-ca-file"] == PROXIES.certificate.decode()
     assert data["requestheader-username-headers"] == '["X-Remote-User","X-User"]'
     with ThreadingHTTPServer(("127.0.0.1", 0), Echo) as server:
-        context = server_context(plane.serving.server(time.time()), PROXIES.certificate)
+        context = create_server_context(plane.serving.issue_server_cert(time.time()), PROXIES.certificate)
         server.socket = context.wrap_socket(server.socket, server_side=True)
         thread = threading.Thread(target=server.serve_forever, args=(0.05,))
         thread.start()

@@ -121,7 +121,7 @@ async def test_the_journal_is_bounded_and_keeps_leases(
     with pytest.raises(CommandError, match="another kube-apiserver uses this etcd"):
         journal.Journal(path)
     async with Cluster(nodes=0, controllers=(), scheduler=False) as cluster:
-        await first.follow(cluster.store, SystemClock())
+        await first.start_recording(cluster.store, SystemClock())
         copy = path.stat().st_size
         lease = await cluster.store.grant(3600)
         for number in range(40):

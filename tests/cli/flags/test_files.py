@@ -8,20 +8,20 @@ from typing import Any
 import click
 import pytest
 
-from kube.apiserver.pki import CertificateAuthority, token_key
-from kube.base.chance import Chance
+from kube.apiserver.pki import CertificateAuthority, generate_token_key
+from kube.base.chance import SeededRandom
 from kube.cli import image
 from kube.cli.components import controller_manager
 from kube.cli.flags import access
-from kube.cli.flags.programs import image_rules
+from kube.cli.flags.programs import load_image_rules
 from kube.cli.flags.scheduler_config import read_scheduler_config
-from kube.cli.flags.tracing import tracing
+from kube.cli.flags.tracing import load_tracing_options
 from kube.cli.simulate.command import simulate
 from kube.cli.up import command as up
 from kube.simulation.scenario.inputs.files import load
 
-AUTHORITY = CertificateAuthority.create(0, Chance(1)).pair
-KEY = token_key(Chance(1)).decode()
+AUTHORITY = CertificateAuthority.create(0, SeededRandom(1)).pair
+KEY = generate_token_key(SeededRandom(1)).decode()
 SCHEDULER = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\nprofiles:\n"
 KUBECONFIG = """clusters:
 - {name: a, cluster: {server: "https://127.0.0.1:1"}}
@@ -30,18 +30,18 @@ contexts: [{name: a, context: {cluster: a, user: a}}]
 current-context: a
 """
 KINDS: dict[str, tuple[Callable[[Path], Any], str, tuple[str, str], str]] = {
-    "programs": (lambda path: image_rules((), path), "- image: a\n  command: b\n", ("command", "comand"), ":2: [0].comand: there is no such field"),
-    "simulation": (up._simulation, "nodes:\n- name: a\n  count: 2\n", ("  count", "\tcount"), "line 3 is indented with a tab"),
+    "programs": (lambda path: load_image_rules((), path), "- image: a\n  command: b\n", ("command", "comand"), ":2: [0].comand: there is no such field"),
+    "simulation": (up._load_simulation, "nodes:\n- name: a\n  count: 2\n", ("  count", "\tcount"), "line 3 is indented with a tab"),
     "scheduler": (lambda path: read_scheduler_config(path).written, f"{SCHEDULER}- schedulerName: a\n", ("Name: a", "Name: [a]"), ":4: profiles[0].schedulerName: a string is expected"),
-    "tracing": (lambda path: tracing(path, None), "apiVersion: apiserver.config.k8s.io/v1\nkind: TracingConfiguration\nendpoint: http://a\n", ("http://a", "a: b"), "write the value in quotes"),
-    "kubeconfig": (access.target_of, KUBECONFIG, ("token: t", "token: [t]"), ": line 3: user 'a'"),
-    "context": (access.target_of, KUBECONFIG, ("current-context: a", "current-context: b"), ":5: current-context: context was not found"),
-    "command": (lambda path: image_rules((), path), "- image: a\n  command: b c\n", ("b c", "b\xa0c"), ":2: [0].command: it has a no-break space"),
-    "registries": (lambda path: image._credentials(path, "a.org/b"), '{"auths": {\n"a.org": {"auth": "dTpw"}}}\n', ("dTpw", "ü:p"), ":2: auths.a.org.auth: base64 of USER:PASSWORD"),
-    "signing key": (lambda path: access._signing_key(path).public.key_id, KEY, ("KEY-----\n", "KEY-----\n>"), ": line 2: '>' is not a base64 character"),
-    "other keys": (lambda path: access._public_keys(path)[0].key_id, KEY, ("BEGIN ", "BEGIN ENCRYPTED "), "does not contain any valid"),
-    "authority": (lambda path: access._authority("--oidc-ca-file", path), AUTHORITY.certificate.decode(), ("-----END", ""), "the block in line 1 has no line -----END"),
-    "signer": (lambda path: controller_manager._certificate_signer(path, path).__self__.pair, (AUTHORITY.certificate + AUTHORITY.key).decode(), ("PRIVATE", "ENCRYPTED PRIVATE"), "the private key is encrypted"),
+    "tracing": (lambda path: load_tracing_options(path, None), "apiVersion: apiserver.config.k8s.io/v1\nkind: TracingConfiguration\nendpoint: http://a\n", ("http://a", "a: b"), "write the value in quotes"),
+    "kubeconfig": (access.load_webhook_target, KUBECONFIG, ("token: t", "token: [t]"), ": line 3: user 'a'"),
+    "context": (access.load_webhook_target, KUBECONFIG, ("current-context: a", "current-context: b"), ":5: current-context: context was not found"),
+    "command": (lambda path: load_image_rules((), path), "- image: a\n  command: b c\n", ("b c", "b\xa0c"), ":2: [0].command: it has a no-break space"),
+    "registries": (lambda path: image._load_credentials(path, "a.org/b"), '{"auths": {\n"a.org": {"auth": "dTpw"}}}\n', ("dTpw", "ü:p"), ":2: auths.a.org.auth: base64 of USER:PASSWORD"),
+    "signing key": (lambda path: access._load_signing_key(path).public.key_id, KEY, ("KEY-----\n", "KEY-----\n>"), ": line 2: '>' is not a base64 character"),
+    "other keys": (lambda path: access._load_public_keys(path)[0].key_id, KEY, ("BEGIN ", "BEGIN ENCRYPTED "), "does not contain any valid"),
+    "authority": (lambda path: access._load_ca_bundle("--oidc-ca-file", path), AUTHORITY.certificate.decode(), ("-----END", ""), "the block in line 1 has no line -----END"),
+    "signer": (lambda path: controller_manager._load_certificate_signer(path, path).__self__.pair, (AUTHORITY.certificate + AUTHORITY.key).decode(), ("PRIVATE", "ENCRYPTED PRIVATE"), "the private key is encrypted"),
 }  # fmt: skip
 
 
@@ -65,7 +65,7 @@ def test_a_kind_of_file(
 def test_numbers_in_the_rules_for_programs_are_taken_as_written(tmp_path: Path) -> None:
     path = tmp_path / "programs.yaml"
     path.write_text("- image: a\n  command: [sleep, 10]\n  environment: {A: 80, B: 1.10, C: 0755, D: no}\n")
-    (rule,) = image_rules((), path)
+    (rule,) = load_image_rules((), path)
     assert rule.words == ["sleep", "10"]
     assert rule.environment == {"A": "80", "B": "1.10", "C": "0755", "D": "no"}
 

@@ -10,7 +10,7 @@ import pytest
 from kube.base.clock import SystemClock
 from kube.base.metrics import Metrics
 from kube.cli.errors import CommandError
-from kube.cli.flags.serving import _serve
+from kube.cli.flags.serving import _start_metrics_server
 from kube.client.kubeconfig.connection import Connection
 
 
@@ -19,7 +19,9 @@ async def test_only_the_usual_port_may_be_in_use() -> None:
     with socket.create_server(("127.0.0.1", 0)) as busy:
         port = busy.getsockname()[1]
         async with AsyncExitStack() as stack:
-            serve = partial(_serve, system, None, Connection(server=""), stack, pair=None, usual_port=port)
+            serve = partial(
+                _start_metrics_server, system, None, Connection(server=""), stack, pair=None, usual_port=port
+            )
             await serve(host="127.0.0.1", port=None)
             with pytest.raises(CommandError, match="in use"):
                 await serve(host="127.0.0.1", port=port)

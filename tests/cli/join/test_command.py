@@ -12,14 +12,14 @@ from kube.api.types.core_v1 import Container, Node, Pod, PodSpec, Secret
 from kube.api.types.rbac_v1 import ClusterRoleBinding
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.cli.errors import CommandError
 from kube.cli.join.node_identity import FILE, NodeIdentity
-from kube.cli.join.process import Joining, joined
+from kube.cli.join.process import JoinOptions, run_joined_node
 from kube.cli.token import calls as token_calls
-from kube.cli.token.join_token import JoinToken, authority_hashes
-from kube.client.certificates import validity
+from kube.cli.token.join_token import JoinToken, ca_cert_hashes
+from kube.client.certificates import validity_period
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
@@ -41,14 +41,14 @@ class Admin:
         self.client = TypedClient(self.transport)
 
     async def token(self, ttl: float = 3600.0) -> JoinToken:
-        return (await token_calls.create(self.client, self.connection, NOW, ttl, "a test")).token
+        return (await token_calls.create_join_token(self.client, self.connection, NOW, ttl, "a test")).token
 
-    def joining(self, token: JoinToken | None, name: str = "far", server: str = "") -> Joining:
-        return Joining(server or self.cluster.url, token, name, None, 0, self.folder / name)
+    def joining(self, token: JoinToken | None, name: str = "far", server: str = "") -> JoinOptions:
+        return JoinOptions(server or self.cluster.url, token, name, None, 0, self.folder / name)
 
     async def refusal(self, token: JoinToken | None, name: str = "other", server: str = "") -> str:
         with pytest.raises(CommandError) as refused:
-            async with joined(self.joining(token, name, server)):
+            async with run_joined_node(self.joining(token, name, server)):
                 pass
         return refused.value.message
 
@@ -69,21 +69,21 @@ async def test_a_joined_node_runs_programs_for_its_pods(admin: Admin):
         metadata=ObjectMeta(name="talker", namespace="default"),
         spec=PodSpec(containers=(Container(name="main", image="talker"),), restart_policy="Never"),
     )
-    async with joined(admin.joining(await admin.token())._replace(rules=rules)):
+    async with run_joined_node(admin.joining(await admin.token())._replace(rules=rules)):
         await client.create(talker)
         await client.wait_for(Pod, "talker", lambda pod: pod.status.phase == "Succeeded", timeout=20)
 
 
 async def test_a_node_joins_and_continues_without_a_token(admin: Admin):
     client = admin.cluster.client
-    async with joined(admin.joining(await admin.token())):
+    async with run_joined_node(admin.joining(await admin.token())):
         await client.wait_for(Node, "far", is_node_ready)
         taken = await admin.refusal(await admin.token(), "far")
         assert "the node far runs on this machine already" in taken
         (admin.folder / "far").rename(admin.folder / "elsewhere")
         assert "has a node with the name far already" in await admin.refusal(await admin.token(), "far")
     (admin.folder / "elsewhere").rename(admin.folder / "again")
-    async with joined(admin.joining(None)._replace(folder=admin.folder / "again")):
+    async with run_joined_node(admin.joining(None)._replace(folder=admin.folder / "again")):
         await client.wait_for(Node, "far", is_node_ready)
 
 
@@ -97,12 +97,12 @@ async def test_each_fault_has_its_message(admin: Admin):
     unreachable = await admin.refusal(token, server="https://127.0.0.1:1")
     assert unreachable.startswith("cannot reach the API server at https://127.0.0.1:1: connection refused. ")
     assert "start it there with kube up --host 0.0.0.0" in unreachable
-    await token_calls.delete(admin.client, [token.id])
+    await token_calls.delete_tokens(admin.client, [token.id])
     async with asyncio.timeout(10):
         while "has expired or was deleted" not in await admin.refusal(token):
             pass
     with pytest.raises(CommandError, match="there is no token"):
-        await token_calls.delete(admin.client, [token.id])
+        await token_calls.delete_tokens(admin.client, [token.id])
 
 
 async def test_an_expired_token_is_gone(admin: Admin):
@@ -113,7 +113,7 @@ async def test_an_expired_token_is_gone(admin: Admin):
     async with asyncio.timeout(20):
         while "has expired or was deleted" not in await admin.refusal(token):
             pass
-        while len(rows := await token_calls.listed(admin.client, NOW)) > 1:
+        while len(rows := await token_calls.list_tokens(admin.client, NOW)) > 1:
             pass
     assert [(row["token"], row["ttl"], row["expires"]) for row in rows] == [(kept.id, "<forever>", "<never>")]
 
@@ -123,21 +123,21 @@ async def test_a_certificate_is_renewed_before_it_ends(admin: Admin):
     await admin.token()  # with the first token come the rights of nodes
     authority = admin.cluster._api.authority
     assert authority is not None
-    old = authority.node("far", NOW - 360 * DAY)
+    old = authority.issue_node_cert("far", NOW - 360 * DAY)
     current = Credential(client_certificate_data=old.certificate.decode(), client_key_data=old.key.decode())
     path = admin.folder / "far" / FILE
     NodeIdentity(path, "far", admin.connection, current).write()
     written = path.read_bytes()
-    async with joined(admin.joining(None)), asyncio.timeout(20):
+    async with run_joined_node(admin.joining(None)), asyncio.timeout(20):
         while path.read_bytes() == written:
             await admin.client.get(Node, "far")
     renewed = NodeIdentity.load(path, "far")
     assert renewed is not None
-    assert validity(renewed.current.client_certificate_data)[1] > NOW + 300 * DAY
+    assert validity_period(renewed.current.client_certificate_data)[1] > NOW + 300 * DAY
 
 
 async def test_a_cluster_without_tokens_lets_nobody_in(admin: Admin):
-    token = JoinToken.new(authority_hashes(admin.connection.ca)[0], Chance(1))
+    token = JoinToken.new(ca_cert_hashes(admin.connection.ca)[0], SeededRandom(1))
     assert "accepts no new nodes" in await admin.refusal(token)
     names = {each.metadata.name for each in await admin.client.list(ClusterRoleBinding)}
     assert not any(name.startswith("kubeadm:") for name in names)
@@ -165,7 +165,7 @@ async def test_how_a_token_is_read(text: str, authority: str, expected: JoinToke
 
 async def test_the_hash_is_that_of_the_public_key():
     """Another certificate of the same key has the same hash."""
-    pair = CertificateAuthority.create(NOW, Chance(1))
-    again = CertificateAuthority.create(NOW + DAY, Chance(1), "renamed")
+    pair = CertificateAuthority.create(NOW, SeededRandom(1))
+    again = CertificateAuthority.create(NOW + DAY, SeededRandom(1), "renamed")
     assert pair.certificate != again.certificate
-    assert authority_hashes(pair.certificate + again.certificate) == authority_hashes(pair.certificate) * 2
+    assert ca_cert_hashes(pair.certificate + again.certificate) == ca_cert_hashes(pair.certificate) * 2

@@ -6,12 +6,12 @@ import subprocess
 import sys
 from pathlib import Path
 
-from kube.cri.runtimes import examine
+from kube.cri.runtimes import check_runtime
 from tests.cri.gate import refuse
 
 
 def require_runtime(name: str) -> None:
-    works, finding = asyncio.run(examine(name))
+    works, finding = asyncio.run(check_runtime(name))
     if not works:
         refuse(finding)
 

@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from kube.apimachinery.config_files import ConfigFileError
-from kube.cli.kind.config import CONTROL_PLANE, read, settings
+from kube.cli.kind.config import CONTROL_PLANE, build_cluster_settings, read
 
 
 def translate(text: str, runtime: str = "oci") -> dict[str, Any]:
     data = f"kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n{text}".encode()
-    return settings(read(data, "kind.yaml"), "a", "", runtime)
+    return build_cluster_settings(read(data, "kind.yaml"), "a", "", runtime)
 
 
 def test_a_single_node_runs_pods(capsys: pytest.CaptureFixture[str]) -> None:

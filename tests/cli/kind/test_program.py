@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.cli.kind.docker import built_tags
+from kube.cli.kind.docker import parse_build_tags
 from kube.client.kubeconfig import kubeconfig
 from tests.cli.kind.harness import Shell, require_runtime
 from tests.docs.test_real_containers import save
@@ -29,7 +29,7 @@ def shell(tmp_path: Path) -> Iterator[Shell]:
 
 @pytest.mark.long
 def test_the_life_of_a_cluster(shell: Shell) -> None:
-    other = kubeconfig.for_cluster("kind-real", "https://127.0.0.1:1", ca=b"", token="t")
+    other = kubeconfig.build_kubeconfig("kind-real", "https://127.0.0.1:1", ca=b"", token="t")
     kubeconfig.write(shell.kubeconfig, other)
     shell.install("--runtime simulated")
     assert shell.run("kind get clusters").stderr == "No kind clusters found.\n"
@@ -104,7 +104,7 @@ def test_docker_skips_only_the_builds_of_host_images(shell: Shell) -> None:
     ],
 )
 def test_builds_are_recognized(command: str, tags: list[str]) -> None:
-    assert built_tags(command.split()) == tags
+    assert parse_build_tags(command.split()) == tags
 
 
 NETWORKED = """

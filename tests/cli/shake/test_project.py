@@ -198,7 +198,7 @@ def test_a_helm_chart_is_rendered_with_its_crds(tmp_path: Path, monkeypatch: pyt
         "templates/map.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: {{ .Release.Name }} }",
     }
     write(tmp_path / "chart", files)
-    objects = manifests.trees(manifests.read([tmp_path / "chart"]))
+    objects = manifests.to_dicts(manifests.read_manifests([tmp_path / "chart"]))
     assert [each["metadata"]["name"] for each in objects] == ["sites.example.com", "shake"]
 
 
@@ -206,7 +206,7 @@ def test_a_missing_tool_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     write(tmp_path, {"kustomization.yaml": "resources: []"})
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(ShakeSetupError, match="needs kubectl: install it"):
-        manifests.read(tmp_path)
+        manifests.read_manifests(tmp_path)
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ def test_whatever_serve_takes_but_members_of_its_own() -> None:
 )
 def test_refusals(flags: list[str], reason: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Before it is anybody's member."""
-    monkeypatch.setattr(command, "end_at_ctrl_c", lambda: None)
+    monkeypatch.setattr(command, "exit_on_ctrl_c", lambda: None)
     monkeypatch.setattr("kube.base.logging.configure", lambda **_: None)
     done = CliRunner().invoke(member, [*flags, "--data-dir", str(tmp_path / "data")])
     assert isinstance(done.exception, CommandError | SystemExit)

@@ -16,7 +16,7 @@ import pytest
 
 from kube.base.extras import install_command
 from kube.cli.errors import CommandError
-from kube.cli.store.serving import listen_urls, seconds
+from kube.cli.store.serving import parse_etcd_duration, parse_listen_urls
 from kube.etcd.urls import Address
 from tests.e2e.harness import REPOSITORY, interrupt, kube, said
 from tests.etcd.server.certificates import Authority
@@ -205,15 +205,15 @@ def test_without_the_extra_the_command_that_installs_it_is_named() -> None:
     ],
 )
 def test_durations(text: str, wanted: float) -> None:
-    assert seconds(text) == wanted
+    assert parse_etcd_duration(text) == wanted
 
 
 @pytest.mark.parametrize("text", ["", "h", "1x", "-1h", "1d", "\u00b2", "5s1"])
 def test_what_is_no_duration(text: str) -> None:
     with pytest.raises(CommandError, match="is not a duration"):
-        seconds(text)
+        parse_etcd_duration(text)
 
 
 def test_urls() -> None:
-    found = listen_urls("http://127.0.0.1:1, https://[::1]:2", "--flag")
+    found = parse_listen_urls("http://127.0.0.1:1, https://[::1]:2", "--flag")
     assert found == [Address(False, "127.0.0.1", 1), Address(True, "::1", 2)]

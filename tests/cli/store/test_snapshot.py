@@ -19,7 +19,7 @@ from kube.etcd.urls import parse_initial_cluster
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.membership import cluster_id, initial_members
-from kube.store.wal.directory import open_store, stored_at
+from kube.store.wal.directory import open_store, read_store_info
 from kube.store.wal.disk import DataDirectoryError, OsDisk
 from tests.store.servers import kube_store
 
@@ -81,7 +81,7 @@ def test_status_as_a_table_and_as_json(backup: Path) -> None:
 def test_a_restored_store_goes_on_under_an_id_of_its_own(backup: Path, tmp_path: Path, replicas: int) -> None:
     done = run("restore", backup, "--data-dir", tmp_path / "new", "--replicas", replicas)
     assert done.exit_code == 0, done.output
-    before, after = stored_at(tmp_path / "store"), stored_at(tmp_path / "new")
+    before, after = read_store_info(tmp_path / "store"), read_store_info(tmp_path / "new")
     assert before is not None
     assert after is not None
     assert after.cluster_id != before.cluster_id
@@ -105,7 +105,7 @@ def test_members_of_several_processes_are_restored_one_by_one(backup: Path, tmp_
             "restore", backup, "--data-dir", tmp_path / name, "--name", name, "--initial-cluster", cluster
         )
         assert done.exit_code == 0, done.output
-        stored.append(stored_at(tmp_path / name))
+        stored.append(read_store_info(tmp_path / name))
     assert len({each.members for each in stored if each is not None}) == 3
     ids = {each.cluster_id for each in stored if each is not None}
     assert len(ids) == 1
@@ -122,7 +122,7 @@ def test_members_of_several_processes_are_restored_one_by_one(backup: Path, tmp_
         "--initial-cluster",
         cluster,
     )
-    other = stored_at(tmp_path / "x")
+    other = read_store_info(tmp_path / "x")
     assert other is not None
     assert other.cluster_id not in ids  # they would begin alike with unlike contents
     urls = parse_initial_cluster(cluster)

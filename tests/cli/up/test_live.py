@@ -3,7 +3,7 @@
 from kube import Cluster
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.cli.up.live import line
+from kube.cli.up.live import build_status_line
 
 
 async def test_completed_pods_are_not_missing() -> None:
@@ -14,4 +14,4 @@ async def test_completed_pods_are_not_missing() -> None:
             await cluster.client.create(Pod(metadata=metadata, spec=spec))
         await cluster.client.wait_for(Pod, "job", lambda pod: pod.status.phase == "Succeeded")
         await cluster.client.wait_for(Pod, "web", "Ready")
-        assert "nodes 1/1 ready  pods 1/1 running  completed 1  " in (await line(cluster)).plain
+        assert "nodes 1/1 ready  pods 1/1 running  completed 1  " in (await build_status_line(cluster)).plain

@@ -10,9 +10,9 @@ from kube.cli.main import kube
 from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.scheduler.framework.status import SUCCESS, unschedulable
 from kube.why.answer import Answer, PodAnswer
-from kube.why.decision import Decision
+from kube.why.decision import SchedulingDecision
 from kube.why.evidence import Finding
-from kube.why.text import lines
+from kube.why.text import format_answer
 
 
 def ask(*arguments: str) -> tuple[int, str]:
@@ -66,10 +66,10 @@ def test_the_answer_fits_on_one_screen_for_5000_nodes() -> None:
         for i in range(1000)
     ]
     best = tuple(node.name for node in fitting)
-    made = Decision(Explanation((*fitting, *nodes), best, weights), "node-7", "12")
+    made = SchedulingDecision(Explanation((*fitting, *nodes), best, weights), "node-7", "12")
     noisy = Finding("Error", "It \x1b[31mfailed " * 9, "Do this.", ("\x07" + "log " * 99,) * 5)
     answer = Answer(PodAnswer("web", "default", "Error", "0/1", "3", "5m", "node-7", (noisy,), made))
-    text = list(lines(answer, 100))
+    text = list(format_answer(answer, 100))
     assert len(text) <= 40
     assert max(map(len, text)) <= 100
     assert all(line.isprintable() for line in text)
@@ -90,17 +90,19 @@ def test_another_node_can_be_compared(node: str, line: str) -> None:
     scores = {"a": 5, "x": 4, "b": 3}
     nodes = [NodeExplanation(name, SUCCESS, {"A": score}, score, {"A": 0}) for name, score in scores.items()]
     explained = Explanation((*nodes, NodeExplanation("c", lacking)), ("a",), {"A": 1})
-    pod = PodAnswer("web", "default", "Running", "1/1", "0", "5m", "a", (), Decision(explained, "a", "12"))
-    assert line in [" ".join(each.split()) for each in lines(Answer(pod), 100, node)]
+    pod = PodAnswer(
+        "web", "default", "Running", "1/1", "0", "5m", "a", (), SchedulingDecision(explained, "a", "12")
+    )
+    assert line in [" ".join(each.split()) for each in format_answer(Answer(pod), 100, node)]
 
 
 def test_a_node_that_does_not_fit_is_not_compared() -> None:
     """The scheduler has other plugins, or another program has chosen the node."""
     lacking = unschedulable("Insufficient cpu").said_by("NodeResourcesFit")
     nodes = (NodeExplanation("a", SUCCESS, {"A": 5}, 5, {"A": 0}), NodeExplanation("b", lacking))
-    made = Decision(Explanation(nodes, ("a",), {"A": 1}), "b", "12")
+    made = SchedulingDecision(Explanation(nodes, ("a",), {"A": 1}), "b", "12")
     text = "\n".join(
-        lines(Answer(PodAnswer("web", "default", "Running", "1/1", "0", "5m", "b", (), made)), 100)
+        format_answer(Answer(PodAnswer("web", "default", "Running", "1/1", "0", "5m", "b", (), made)), 100)
     )
     assert "Why b: in the known cluster state, the pod does not fit there." in text
     assert "b did not fit: Insufficient cpu" in text

@@ -6,7 +6,7 @@ import pytest
 
 from kube import Cluster
 from kube.client.http.transport import HTTPTransport
-from kube.why.served_config import served_scheduler_config
+from kube.why.served_config import fetch_scheduler_config
 
 
 class Own:
@@ -25,7 +25,7 @@ async def ask(**settings):
         Cluster(nodes=0, controllers=(), listen=("127.0.0.1", 0), **settings) as cluster,
         aclosing(HTTPTransport(cluster.kubeconfig().connection())) as transport,
     ):
-        return await served_scheduler_config(transport.get_raw, print)
+        return await fetch_scheduler_config(transport.get_raw, print)
 
 
 async def test_the_cluster_says_how_its_scheduler_is_configured(capsys: pytest.CaptureFixture[str]) -> None:

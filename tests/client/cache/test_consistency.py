@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import ConfigMap, Pod, Secret
 from kube.apimachinery.errors import ApiError, forbidden, service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, NotingTransport
+from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, WriteRecordingTransport
 from kube.client.cache.store import Indexer
 from kube.client.errors import ConnectionFailedError
 from kube.client.typed import TypedClient
@@ -27,7 +27,7 @@ class World:
     def __init__(self) -> None:
         self.api = MemoryApi()
         self.stopped = False
-        self.client = TypedClient(NotingTransport(self.api.transport(), lambda: self.stopped))
+        self.client = TypedClient(WriteRecordingTransport(self.api.transport(), lambda: self.stopped))
         self.pods: Indexer[Pod] = Indexer()
         self.maps: Indexer[ConfigMap] = Indexer()
         self.woken: list[str] = []
@@ -122,7 +122,7 @@ class Lossy:
     ],
 )
 async def test_a_write_whose_answer_is_lost_is_waited_for(world, name, error):
-    lossy = TypedClient(NotingTransport(Lossy(world.api.transport(), error), lambda: False))
+    lossy = TypedClient(WriteRecordingTransport(Lossy(world.api.transport(), error), lambda: False))
     world.work = lambda: lossy.create(Pod(metadata=ObjectMeta(name=name, generate_name="web-")))
     with pytest.raises(type(error)):
         await world.reconciler.reconcile("x")
@@ -138,7 +138,7 @@ async def test_a_write_whose_answer_is_lost_is_waited_for(world, name, error):
 async def test_nothing_is_looked_up_of_a_write_that_no_cache_shows(world):
     """Reviews of rights can't be read, so a question about one would fail for ever."""
     lossy = TypedClient(
-        NotingTransport(Lossy(world.api.transport(), ConnectionFailedError("reset")), lambda: False)
+        WriteRecordingTransport(Lossy(world.api.transport(), ConnectionFailedError("reset")), lambda: False)
     )
     world.work = lambda: lossy.create(Secret(metadata=ObjectMeta(name="a", namespace="default")))
     with pytest.raises(ConnectionFailedError):
@@ -243,7 +243,9 @@ async def test_a_deletion_without_a_version_is_seen_when_the_object_goes(world):
 async def test_a_deletion_whose_answer_is_lost_is_waited_for(world):
     held = world.api.put(pod())
     world.pods.put(held)
-    lossy = TypedClient(NotingTransport(Lossy(world.api.transport(), ConnectionResetError()), lambda: False))
+    lossy = TypedClient(
+        WriteRecordingTransport(Lossy(world.api.transport(), ConnectionResetError()), lambda: False)
+    )
     world.work = lambda: lossy.delete(Pod, "a")
     with pytest.raises(ConnectionResetError):
         await world.reconciler.reconcile("x")

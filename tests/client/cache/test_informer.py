@@ -8,7 +8,7 @@ from memory_api import MemoryApi
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.cache.informer import Informer
 from kube.sdk.client import Client
 from tests.clock import FakeClock
@@ -33,7 +33,7 @@ class World:
 
     def informer(self, **options) -> Informer[Pod]:
         client = Client(self.api.transport(), resources=self.api.resources)
-        informer = Informer(client, Pod, clock=self.clock, chance=Chance(1), **options)
+        informer = Informer(client, Pod, clock=self.clock, chance=SeededRandom(1), **options)
         informer.add_handler(
             add=lambda new: self.heard.append(("add", new.metadata.name)),
             update=lambda old, new: self.heard.append(

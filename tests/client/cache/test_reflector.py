@@ -24,7 +24,7 @@ def reflector():
 
 def synced(reflector: Reflector[Pod], version: str = "10", now: float = 0.0) -> WatchObjects:
     reflector.start()
-    list(reflector.listed([pod("a", "9")], version))
+    list(reflector.apply_list([pod("a", "9")], version))
     return reflector.watch(now)
 
 
@@ -60,41 +60,41 @@ def test_the_cache_is_at_the_lists_version_when_all_of_the_list_is_in_it(reflect
 
 def test_a_version_that_is_unavailable_is_listed_at_the_latest_at_once_and_only_once(reflector):
     synced(reflector)
-    assert reflector.list_failed(errors.expired("compacted"), 0) == ListObjects("")
-    again = reflector.list_failed(errors.expired("compacted"), 0)
+    assert reflector.on_list_failed(errors.expired("compacted"), 0) == ListObjects("")
+    again = reflector.on_list_failed(errors.expired("compacted"), 0)
     assert again.resource_version == ""
     assert again.after >= 0.8
 
 
 def test_a_version_from_the_future_is_unavailable_too(reflector):
     synced(reflector)
-    assert reflector.list_failed(errors.too_large_resource_version(20, 10, 1), 0) == ListObjects("")
+    assert reflector.on_list_failed(errors.too_large_resource_version(20, 10, 1), 0) == ListObjects("")
 
 
 def test_failed_lists_back_off_up_to_a_bound_and_forget_after_two_quiet_minutes(reflector):
-    delays = [reflector.list_failed(errors.internal_error("x"), 0).after for _ in range(10)]
+    delays = [reflector.on_list_failed(errors.internal_error("x"), 0).after for _ in range(10)]
     for attempt, delay in enumerate(delays):
         base = min(0.8 * 2**attempt, 30)
         assert base <= delay < 2 * base
-    assert reflector.list_failed(errors.internal_error("x"), 121).after < 1.6
+    assert reflector.on_list_failed(errors.internal_error("x"), 121).after < 1.6
 
 
 def test_the_server_may_ask_for_more_patience(reflector):
-    assert reflector.list_failed(errors.too_many_requests("busy", 45), 0).after == 45
+    assert reflector.on_list_failed(errors.too_many_requests("busy", 45), 0).after == 45
 
 
 def test_an_unserved_resource_empties_the_cache_and_counts_as_synced(reflector):
     synced(reflector)
     a = reflector.indexer.get("default", "a")
-    gone = errors.generic(404, "GET")
-    assert list(reflector.list_refused(gone)) == [(a, None)]
+    gone = errors.generic_server_response(404, "GET")
+    assert list(reflector.apply_list_error(gone)) == [(a, None)]
     assert reflector.synced
-    assert reflector.list_failed(gone, 0).resource_version == "0"
+    assert reflector.on_list_failed(gone, 0).resource_version == "0"
 
 
 def test_other_failures_of_a_list_leave_the_cache_alone(reflector):
     synced(reflector)
-    assert list(reflector.list_refused(errors.service_unavailable("no leader"))) == []
+    assert list(reflector.apply_list_error(errors.service_unavailable("no leader"))) == []
     assert len(reflector.indexer) == 1
 
 
@@ -143,14 +143,14 @@ def test_how_it_goes_on_when_the_stream_ends(reflector, error, seen, after, expe
     synced(reflector)
     if seen:
         reflector.event(WatchEvent("MODIFIED", pod("a", "11")))
-    again = reflector.watch_closed(error, after)
+    again = reflector.on_watch_closed(error, after)
     assert isinstance(again, expected)
     assert again.resource_version == ("11" if seen else "10")
 
 
 def test_the_first_410_is_listed_at_once_and_a_series_of_them_is_not(reflector):
     synced(reflector)
-    assert reflector.watch_closed(errors.expired("compacted"), 1.0).after == 0
+    assert reflector.on_watch_closed(errors.expired("compacted"), 1.0).after == 0
     list(reflector.listed([], "20"))
     reflector.watch(1.0)
-    assert reflector.watch_closed(errors.expired("compacted"), 2.0).after > 0
+    assert reflector.on_watch_closed(errors.expired("compacted"), 2.0).after > 0

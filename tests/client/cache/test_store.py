@@ -11,7 +11,7 @@ from kube.apimachinery import labels
 from kube.apimachinery.labels import Selector, parse
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
-from kube.client.keys import key_of, meta_namespace_key
+from kube.client.keys import meta_namespace_key, object_key
 
 
 def pod(
@@ -41,7 +41,7 @@ def by_node(obj: Pod) -> tuple[str, ...]:
     ids=["namespaced", "cluster-scoped"],
 )
 def test_keys_are_namespace_and_name(namespace, name, key):
-    assert key_of(namespace, name) == key
+    assert object_key(namespace, name) == key
     assert meta_namespace_key(pod(name, namespace=namespace)) == key
 
 
@@ -197,13 +197,13 @@ def test_a_write_is_in_the_cache_when_its_version_is():
     called = []
     for version in ("12", "9", "100"):
         store.when_reached(version, lambda version=version: called.append(version))
-    store.advance("9")
+    store.advance_version("9")
     assert (store.reached("9"), store.reached("12")) == (True, False)
     assert called == ["9"]
     store.when_reached("8", lambda: called.append("8"))
-    store.advance("20")
+    store.advance_version("20")
     assert called == ["9", "8", "12"]
-    store.advance("100")
+    store.advance_version("100")
     assert called[3:] == ["100"]
 
 
@@ -211,9 +211,9 @@ def test_a_waiting_caller_may_wait_for_the_next_version():
     store = Indexer()
     called = []
     store.when_reached("5", lambda: store.when_reached("6", lambda: called.append(store.resource_version)))
-    store.advance("5")
+    store.advance_version("5")
     assert called == []
-    store.advance("6")
+    store.advance_version("6")
     assert called == ["6"]
 
 
@@ -221,9 +221,9 @@ def test_a_waiting_caller_may_wait_for_the_next_version():
 def test_waiting_ends_when_the_history_of_the_version_is_gone(version):
     store = Indexer()
     called = []
-    store.advance("100")
+    store.advance_version("100")
     store.when_reached("101", lambda: called.append("101"))
-    store.advance(version)
+    store.advance_version(version)
     assert called == ["101"]
 
 

@@ -13,13 +13,13 @@ from msgspec import to_builtins
 from msgspec.json import decode
 from msgspec.structs import replace
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import ConfigMap, Namespace, Pod, PodStatus
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError, KubeconfigError
 from kube.client.http import codec as http_codec
@@ -325,7 +325,7 @@ async def test_get_raw(world):
 
 @pytest.fixture(scope="module")
 def authority():
-    return CertificateAuthority.create(time.time(), Chance(1))
+    return CertificateAuthority.create(time.time(), SeededRandom(1))
 
 
 @pytest.fixture
@@ -363,7 +363,7 @@ async def test_a_client_certificate_names_the_user(secure, authority):
 
 async def test_an_unknown_authority_is_refused_unless_told_otherwise(secure):
     with pytest.raises(ConnectionFailedError, match="certificate verify failed"):
-        await secure.client(ca=CertificateAuthority.create(time.time(), Chance(2)).certificate).get(
+        await secure.client(ca=CertificateAuthority.create(time.time(), SeededRandom(2)).certificate).get(
             ConfigMap, "a"
         )
     assert (await secure.client(insecure=True).get(ConfigMap, "a")).data == {"user": ""}
@@ -511,7 +511,7 @@ async def test_a_plugin_without_a_valid_result(world, plugin, changes, message):
 def test_a_stream_is_cut_into_events_wherever_its_chunks_end(size):
     lines = [b'{"type":"ADDED","object":{"metadata":{"name":"p%d"}}}' % number for number in range(50)]
     data = b"\n".join(lines) + b"\n"
-    reader = http_codec.EventReader(Objects(Pod))
+    reader = http_codec.EventReader(ObjectHandler(Pod))
     seen = [
         event.object.metadata.name
         for start in range(0, len(data), size)
@@ -522,7 +522,7 @@ def test_a_stream_is_cut_into_events_wherever_its_chunks_end(size):
 
 
 def test_an_invalid_event_ends_the_stream_after_the_valid_ones():
-    reader = http_codec.EventReader(Objects(Pod))
+    reader = http_codec.EventReader(ObjectHandler(Pod))
     events = reader.feed(b'{"type":"ADDED","object":{"metadata":{"name":"a"}}}\nnonsense\n{"type":"ADDED"}\n')
     assert [event.object.metadata.name for event in events] == ["a"]
     assert "cannot be decoded" in str(reader.error)
@@ -530,13 +530,13 @@ def test_an_invalid_event_ends_the_stream_after_the_valid_ones():
 
 def test_an_event_without_end_ends_the_stream(monkeypatch):
     monkeypatch.setattr(http_codec, "MAX_EVENT_BYTES", 100)
-    reader = http_codec.EventReader(Objects(Pod))
+    reader = http_codec.EventReader(ObjectHandler(Pod))
     assert reader.feed(b"x" * 101) == []
     assert "too large" in str(reader.error)
 
 
 async def test_a_client_by_kubeconfig(world, tmp_path):
-    config = kubeconfig.for_cluster("c", world.server.url, ca=b"", token="secret", namespace="apps")
+    config = kubeconfig.build_kubeconfig("c", world.server.url, ca=b"", token="secret", namespace="apps")
     kubeconfig.write(tmp_path / "config", config)
     async with Client.from_kubeconfig(tmp_path / "config") as client:
         made = await client.create(Pod(metadata=ObjectMeta(name="a")))

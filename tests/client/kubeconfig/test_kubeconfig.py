@@ -164,7 +164,7 @@ def account(tmp_path, monkeypatch):
     folder.mkdir()
     for name, content in (("token", "secret\n"), ("ca.crt", "authority"), ("namespace", "apps")):
         (folder / name).write_text(content)
-    monkeypatch.setattr(in_cluster, "ACCOUNT", folder)
+    monkeypatch.setattr(in_cluster, "SERVICE_ACCOUNT_DIR", folder)
     return folder
 
 
@@ -371,7 +371,7 @@ def test_what_is_no_kubeconfig_is_said_in_one_line(tmp_path, text, message):
 
 
 def made() -> Kubeconfig:
-    return kubeconfig.for_cluster(
+    return kubeconfig.build_kubeconfig(
         "kube",
         "https://127.0.0.1:6443",
         ca=b"authority",
@@ -410,7 +410,7 @@ def test_merging_adds_and_replaces_and_leaves_all_else(full):
 )
 def test_text_stays_text_when_a_file_is_written(tmp_path, text):
     path = tmp_path / "config"
-    kubeconfig.write(path, kubeconfig.for_cluster(text, "https://c", ca=b"", user=text))
+    kubeconfig.write(path, kubeconfig.build_kubeconfig(text, "https://c", ca=b"", user=text))
     found = kubeconfig.load(path)
     assert (found.current_context, list(found.users)) == (text, [text])
 

@@ -14,7 +14,7 @@ from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.client.leaderelection.candidate import Candidate, ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector, LeaderTransport
@@ -44,19 +44,19 @@ def lease(holder: str, *, duration: int = 15, transitions: int = 0) -> Lease:
 
 def test_a_lease_that_does_not_change_runs_out_by_the_candidates_own_clock():
     candidate = Candidate("me", ElectionConfig())
-    candidate.read(lease("other"), 100.0)
-    candidate.read(lease("other"), 114.9)
-    assert not candidate.may_take(114.9)
-    assert candidate.may_take(115.0)
-    candidate.read(lease("other", transitions=1), 115.0)
-    assert not candidate.may_take(129.0)
+    candidate.record_read(lease("other"), 100.0)
+    candidate.record_read(lease("other"), 114.9)
+    assert not candidate.can_acquire(114.9)
+    assert candidate.can_acquire(115.0)
+    candidate.record_read(lease("other", transitions=1), 115.0)
+    assert not candidate.can_acquire(129.0)
 
 
 def test_a_lease_that_was_given_up_may_be_taken_at_once():
     candidate = Candidate("me", ElectionConfig())
-    candidate.read(lease("", duration=1, transitions=3), 100.0)
-    assert candidate.may_take(100.0)
-    claim = candidate.claim(0.0)
+    candidate.record_read(lease("", duration=1, transitions=3), 100.0)
+    assert candidate.can_acquire(100.0)
+    claim = candidate.build_acquire_spec(0.0)
     assert (claim.holder_identity, claim.lease_transitions) == ("me", 4)
     assert claim.acquire_time == claim.renew_time == "1970-01-01T00:00:00.000000Z"
     assert claim.lease_duration_seconds == 15
@@ -64,8 +64,8 @@ def test_a_lease_that_was_given_up_may_be_taken_at_once():
 
 def test_a_renewal_keeps_when_and_how_often_it_was_acquired():
     candidate = Candidate("me", ElectionConfig())
-    candidate.wrote(replace(lease("x"), spec=candidate.claim(5.0)), 100.0)
-    again = candidate.claim(7.0)
+    candidate.record_write(replace(lease("x"), spec=candidate.build_acquire_spec(5.0)), 100.0)
+    again = candidate.build_acquire_spec(7.0)
     assert again.acquire_time == "1970-01-01T00:00:05.000000Z"
     assert again.renew_time == "1970-01-01T00:00:07.000000Z"
     assert again.lease_transitions == 0
@@ -108,7 +108,7 @@ class World:
         elector = LeaderElector(
             Client(self.api.transport(), resources=self.api.resources),
             clock or self.clock,
-            Chance(seed),
+            SeededRandom(seed),
             name="scheduler",
             identity=name,
             config=config,
@@ -327,7 +327,7 @@ async def test_what_the_leader_raises_is_raised_and_the_lease_released(world):
     elector = LeaderElector(
         Client(world.api.transport(), resources=world.api.resources),
         world.clock,
-        Chance(1),
+        SeededRandom(1),
         name="scheduler",
         identity="a",
     )
@@ -347,7 +347,7 @@ async def test_new_leaders_are_reported_once(world):
     other = LeaderElector(
         Client(world.api.transport(), resources=world.api.resources),
         world.clock,
-        Chance(2),
+        SeededRandom(2),
         name="scheduler",
         identity="b",
         on_new_leader=heard.append,

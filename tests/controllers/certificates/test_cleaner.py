@@ -15,8 +15,8 @@ from kube.api.types.certificates_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
-from kube.controllers.certificates.cleaner import DAY, HOUR, ends_at
+from kube.base.chance import SeededRandom
+from kube.controllers.certificates.cleaner import DAY, HOUR, deletion_time
 
 
 @pytest.mark.parametrize(
@@ -37,17 +37,17 @@ def test_the_end(types, certificate, lifetime):
     )
     status = CertificateSigningRequestStatus(conditions=conditions, certificate=certificate)
     meta = ObjectMeta(name="a", creation_timestamp=from_seconds(1000))
-    assert ends_at(CertificateSigningRequest(metadata=meta, status=status)) == 1000 + lifetime
+    assert deletion_time(CertificateSigningRequest(metadata=meta, status=status)) == 1000 + lifetime
 
 
 def test_a_request_goes_with_its_certificate():
-    certificate = CertificateAuthority.create(1000.0, Chance(1)).certificate
+    certificate = CertificateAuthority.create(1000.0, SeededRandom(1)).certificate
     end = load_pem_x509_certificate(certificate).not_valid_after_utc.timestamp()
     condition = CertificateSigningRequestCondition(
         type="Approved", status="True", last_update_time=from_seconds(end)
     )
     status = CertificateSigningRequestStatus(conditions=(condition,), certificate=certificate)
-    assert ends_at(CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status)) == end
+    assert deletion_time(CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status)) == end
 
 
 async def test_a_request_without_an_answer_goes_after_a_day(cluster):

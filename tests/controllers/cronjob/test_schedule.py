@@ -6,7 +6,12 @@ from objects import meta
 from kube.api.helpers.cron import CronError
 from kube.api.types.batch_v1 import CronJob, CronJobSpec, CronJobStatus
 from kube.apimachinery.time import from_seconds, to_seconds
-from kube.controllers.cronjob.schedule import moment, most_recent, schedule_of, wait
+from kube.controllers.cronjob.schedule import (
+    most_recent_schedule_time,
+    parse_schedule,
+    seconds_until_next_run,
+    to_datetime,
+)
 
 START = to_seconds("2024-03-10T12:00:30Z")
 
@@ -32,20 +37,26 @@ DUE = {
 
 @pytest.mark.parametrize(("held", "later", "at", "missed"), DUE.values(), ids=DUE)
 def test_the_latest_time_counts(held, later, at, missed):
-    found = most_recent(held, schedule_of(held), moment(START + later), with_deadline=True)
+    found = most_recent_schedule_time(
+        held, parse_schedule(held), to_datetime(START + later), with_deadline=True
+    )
     assert (found.time and f"{found.time:%H:%M}", found.missed) == (at, missed)
 
 
 def test_the_next_time_follows_the_zone():
     """The clocks of New York had just gone forward to 8:00:30."""
     held = cron_job("0 9 * * *", time_zone="America/New_York")
-    assert wait(held, schedule_of(held), moment(START)) == pytest.approx(3600 - 30 + 0.1)
+    assert seconds_until_next_run(held, parse_schedule(held), to_datetime(START)) == pytest.approx(
+        3600 - 30 + 0.1
+    )
     named = cron_job("TZ=Europe/Berlin 0 14 * * *", time_zone="America/New_York")
-    assert wait(named, schedule_of(named), moment(START)) == pytest.approx(3600 - 30 + 0.1)
+    assert seconds_until_next_run(named, parse_schedule(named), to_datetime(START)) == pytest.approx(
+        3600 - 30 + 0.1
+    )
 
 
 def test_a_day_that_never_comes_is_an_error():
     held = cron_job("0 0 30 2 *")
     with pytest.raises(CronError, match="less than 1 second"):
-        most_recent(held, schedule_of(held), moment(START), with_deadline=True)
-    assert wait(held, schedule_of(held), moment(START)) is None
+        most_recent_schedule_time(held, parse_schedule(held), to_datetime(START), with_deadline=True)
+    assert seconds_until_next_run(held, parse_schedule(held), to_datetime(START)) is None

@@ -28,16 +28,26 @@ from kube.api.types.core_v1 import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import from_seconds
-from kube.controllers.daemonset.placement import bound_to, pods_by_node, should_run, target_node
-from kube.controllers.daemonset.plan import View, budget, manage, rolling_update
-from kube.controllers.daemonset.status import new_status
+from kube.controllers.daemonset.placement import (
+    node_should_run_daemon_pod,
+    pin_to_node,
+    pods_by_node,
+    target_node,
+)
+from kube.controllers.daemonset.plan import (
+    DaemonSetSnapshot,
+    plan_node_coverage,
+    plan_rolling_update,
+    resolve_update_limits,
+)
+from kube.controllers.daemonset.status import calculate_status
 from kube.controllers.framework.history import (
     HASH_LABEL,
-    is_of,
+    bump_revision_number,
+    find_revisions_to_delete,
+    matches_owner_template,
     new_revision,
-    renumbered,
     template_patch,
-    to_delete,
 )
 
 NOW = 1_700_000_000.0
@@ -128,12 +138,12 @@ OUT = Taint(key="gpu", effect="NoExecute")
     ],
 )
 def test_should_run(pod_spec, on, wanted):
-    assert should_run(daemon_set(**pod_spec), on) == wanted
+    assert node_should_run_daemon_pod(daemon_set(**pod_spec), on) == wanted
 
 
 def test_a_pod_is_bound_to_one_node_and_keeps_its_preferences():
     spec = PodSpec(affinity=required(expression("a", "Exists")))
-    bound = bound_to(spec, "n7")
+    bound = pin_to_node(spec, "n7")
     (term,) = (
         bound.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms
     )
@@ -154,13 +164,15 @@ def pod(name, on="n1", *, new=True, ready=True, phase="Running", created=1, sche
             creation_timestamp=f"2026-01-01T00:00:{created:02}Z",
             deletion_timestamp=moment if deleted else None,
         ),
-        spec=replace(bound_to(PodSpec(), on), node_name=on if scheduled else ""),
+        spec=replace(pin_to_node(PodSpec(), on), node_name=on if scheduled else ""),
         status=PodStatus(phase=phase, conditions=conditions),
     )
 
 
 def view(one, nodes, pods):
-    return View(one, {each.metadata.name: each for each in nodes}, pods_by_node(pods), "new", NOW)
+    return DaemonSetSnapshot(
+        one, {each.metadata.name: each for each in nodes}, pods_by_node(pods), "new", NOW
+    )
 
 
 def names(pods):
@@ -194,21 +206,23 @@ def names(pods):
     ],
 )
 def test_manage(nodes, pods, create, delete, ended):
-    plan = manage(view(daemon_set(), nodes, pods))
+    plan = plan_node_coverage(view(daemon_set(), nodes, pods))
     assert (plan.create, names(plan.delete), names(plan.ended)) == (create, delete, ended)
 
 
 def test_with_surge_an_old_and_a_new_pod_may_share_a_node():
     both = [pod("a", new=False), pod("b", ready=False)]
-    assert names(manage(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete) == []
+    assert names(plan_node_coverage(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete) == []
     for old, new in ((True, True), (False, False)):
         both = [pod("a", new=False, ready=old), pod("b", ready=new)]
-        assert names(manage(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete) == ["a"]
+        assert names(plan_node_coverage(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete) == [
+            "a"
+        ]
 
 
 def test_with_surge_a_pod_that_is_being_deleted_has_a_successor_at_once():
     leaving = [pod("a", deleted=True)]
-    assert manage(view(daemon_set(surge=1, unavailable=0), [node()], leaving)).create == ["n1"]
+    assert plan_node_coverage(view(daemon_set(surge=1, unavailable=0), [node()], leaving)).create == ["n1"]
 
 
 NODES = [node(f"n{i}") for i in range(4)]
@@ -239,7 +253,7 @@ NODES = [node(f"n{i}") for i in range(4)]
     ],
 )
 def test_rolling_update(unavailable, pods, deleted):
-    plan = rolling_update(view(daemon_set(unavailable=unavailable), NODES, pods))
+    plan = plan_rolling_update(view(daemon_set(unavailable=unavailable), NODES, pods))
     assert (names(plan.delete), plan.create) == (deleted, [])
 
 
@@ -268,7 +282,7 @@ def test_rolling_update(unavailable, pods, deleted):
     ],
 )
 def test_surge(pods, created, deleted):
-    plan = rolling_update(view(daemon_set(surge=1, unavailable=0), NODES, pods))
+    plan = plan_rolling_update(view(daemon_set(surge=1, unavailable=0), NODES, pods))
     assert (plan.create, names(plan.delete)) == (created, deleted)
 
 
@@ -281,7 +295,7 @@ def test_surge(pods, created, deleted):
     ],
 )
 def test_budget(surge, unavailable, wanted):
-    assert budget(daemon_set(surge, unavailable), 10) == wanted
+    assert resolve_update_limits(daemon_set(surge, unavailable), 10) == wanted
 
 
 def test_status():
@@ -292,7 +306,7 @@ def test_status():
         pod("c", "n2", ready=False),
         pod("d", "other"),
     ]
-    status = new_status(view(daemon_set(), nodes, pods))
+    status = calculate_status(view(daemon_set(), nodes, pods))
     assert (status.desired_number_scheduled, status.current_number_scheduled, status.number_misscheduled) == (
         4,
         3,
@@ -305,7 +319,7 @@ def test_status():
 def test_available_only_after_min_ready_seconds():
     late = daemon_set()
     late = replace(late, spec=replace(late.spec, min_ready_seconds=200))
-    status = new_status(view(late, [node()], [pod("a")]))
+    status = calculate_status(view(late, [node()], [pod("a")]))
     assert (status.number_ready, status.number_available) == (1, 0)
 
 
@@ -313,13 +327,13 @@ def test_a_revision_brings_its_template_back():
     one = daemon_set()
     patch = template_patch(one)
     revision = new_revision(one, patch, 4)
-    assert is_of(revision, one, patch)
+    assert matches_owner_template(revision, one, patch)
     other = daemon_set(host_network=True)
-    assert not is_of(revision, other, template_patch(other))
+    assert not matches_owner_template(revision, other, template_patch(other))
     assert b'"$patch":"replace"' in patch
     assert revision.metadata.name == f"web-{revision.metadata.labels[HASH_LABEL]}"
-    assert renumbered(revision, 3) is revision
-    assert renumbered(revision, 9).revision == 9
+    assert bump_revision_number(revision, 3) is revision
+    assert bump_revision_number(revision, 9).revision == 9
 
 
 def test_old_revisions_beyond_the_limit_go_but_not_those_of_pods():
@@ -327,5 +341,5 @@ def test_old_revisions_beyond_the_limit_go_but_not_those_of_pods():
         ControllerRevision(metadata=meta(f"r{number}", labels={HASH_LABEL: f"h{number}"}), revision=number)
         for number in (3, 1, 2)
     ]
-    assert [each.revision for each in to_delete(daemon_set(), old, [])] == [1, 2]
-    assert [each.revision for each in to_delete(daemon_set(), old, ["h1"])] == [2, 3]
+    assert [each.revision for each in find_revisions_to_delete(daemon_set(), old, [])] == [1, 2]
+    assert [each.revision for each in find_revisions_to_delete(daemon_set(), old, ["h1"])] == [2, 3]

@@ -14,10 +14,10 @@ from kube.api.types.apps_v1 import (
 from kube.apimachinery.meta.accessor import find_condition
 from kube.controllers.deployment.progress import (
     PROGRESSING,
+    calculate_rollout_status,
     new_condition,
-    paused_conditions,
-    rollout_status,
-    seconds_until_stuck,
+    seconds_until_deadline,
+    update_paused_condition,
 )
 
 NOW = 1_700_000_000.0
@@ -52,7 +52,7 @@ def replica_set(name="web-1", replicas=3, there=3, available=3, **status):
 
 
 def outcome(before, sets, new):
-    status = rollout_status(before, sets, new, NOW)
+    status = calculate_rollout_status(before, sets, new, NOW)
     return status, {each.type: (each.status, each.reason, each.message) for each in status.conditions}
 
 
@@ -132,7 +132,7 @@ def test_a_failure_of_the_new_set_is_passed_on_until_it_is_over():
 )
 def test_paused_conditions(paused, before, wanted):
     was = deployment(conditions=(progressing(before),))
-    found = paused_conditions(replace(was, spec=replace(was.spec, paused=paused)), NOW)
+    found = update_paused_condition(replace(was, spec=replace(was.spec, paused=paused)), NOW)
     assert [(each.status, each.reason) for each in found] == [wanted]
 
 
@@ -146,4 +146,4 @@ def test_paused_conditions(paused, before, wanted):
 )
 def test_when_to_look_again(reason, at, wanted):
     before = deployment(conditions=(progressing(reason, at=at),))
-    assert seconds_until_stuck(before, before.status, NOW) == wanted
+    assert seconds_until_deadline(before, before.status, NOW) == wanted

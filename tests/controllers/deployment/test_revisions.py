@@ -7,12 +7,12 @@ from kube.controllers.deployment.revisions import (
     HASH_LABEL,
     REVISION,
     REVISION_HISTORY,
-    find_new,
-    history_to_delete,
-    new_replica_set,
+    build_replica_set,
+    equal_ignoring_hash,
+    find_new_replica_set,
+    find_replica_sets_to_delete,
     next_revision,
-    same_template,
-    sized,
+    with_replicas,
     with_revision,
 )
 
@@ -40,40 +40,40 @@ def old(name, revision, replicas=0, second=0, **status):
 
 
 def test_a_new_set_is_the_deployments_template_under_its_hash():
-    made = new_replica_set(deployment(), 1, 2)
+    made = build_replica_set(deployment(), 1, 2)
     label = made.metadata.labels[HASH_LABEL]
     assert made.metadata.name == f"web-{label}"
     assert made.spec.selector.match_labels == {"app": "web", HASH_LABEL: label}
     assert made.spec.template.metadata.labels == {"app": "web", HASH_LABEL: label}
-    assert same_template(made.spec.template, deployment().spec.template)
+    assert equal_ignoring_hash(made.spec.template, deployment().spec.template)
     assert made.spec.replicas == 2
 
 
 def test_equal_templates_have_equal_names_and_a_collision_another():
-    one = new_replica_set(deployment(), 1, 1)
-    assert one.metadata.name == new_replica_set(deployment(), 5, 3).metadata.name
-    assert one.metadata.name != new_replica_set(deployment("web:2"), 1, 1).metadata.name
+    one = build_replica_set(deployment(), 1, 1)
+    assert one.metadata.name == build_replica_set(deployment(), 5, 3).metadata.name
+    assert one.metadata.name != build_replica_set(deployment("web:2"), 1, 1).metadata.name
     collided = deployment()
     collided = replace(collided, status=replace(collided.status, collision_count=1))
-    assert one.metadata.name != new_replica_set(collided, 1, 1).metadata.name
+    assert one.metadata.name != build_replica_set(collided, 1, 1).metadata.name
 
 
 def test_a_long_name_is_cut():
     one = deployment()
     long = replace(one, metadata=replace(one.metadata, name="a" * 253))
-    made = new_replica_set(long, 1, 1).metadata
+    made = build_replica_set(long, 1, 1).metadata
     assert made.name == f"{'a' * (252 - len(made.labels[HASH_LABEL]))}-{made.labels[HASH_LABEL]}"
 
 
 def test_the_oldest_of_equal_sets_is_the_newest_revision():
     sets = [old("web:1", 1, second=5), replace(old("web:1", 2, second=3), metadata=meta("first", uid="f"))]
-    assert find_new(deployment(), sets).metadata.name == "first"
-    assert find_new(deployment("web:9"), sets) is None
+    assert find_new_replica_set(deployment(), sets).metadata.name == "first"
+    assert find_new_replica_set(deployment("web:9"), sets) is None
 
 
 def test_annotations_follow_the_deployment_but_for_its_own():
     before = deployment(team="a", **{"kubectl.kubernetes.io/last-applied-configuration": "{}", REVISION: "7"})
-    made = new_replica_set(before, 3, 1)
+    made = build_replica_set(before, 3, 1)
     assert made.metadata.annotations == {
         "team": "a",
         REVISION: "3",
@@ -93,8 +93,8 @@ def test_what_is_up_to_date_is_left_alone():
     found = old("web:1", 3)
     assert with_revision(deployment(), found, 3) is found
     assert with_revision(deployment(), found, 2) is found
-    right = sized(found, 2, deployment())
-    assert sized(right, 2, deployment()) is right
+    right = with_replicas(found, 2, deployment())
+    assert with_replicas(right, 2, deployment()) is right
 
 
 def test_the_history_does_not_grow_without_bound():
@@ -117,7 +117,9 @@ def test_the_history_does_not_grow_without_bound():
     ],
 )
 def test_history_to_delete(limit, sets, names):
-    assert [each.metadata.name for each in history_to_delete(deployment(limit=limit), sets)] == names
+    assert [
+        each.metadata.name for each in find_replica_sets_to_delete(deployment(limit=limit), sets)
+    ] == names
 
 
 def test_next_revision():

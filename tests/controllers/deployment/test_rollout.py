@@ -19,21 +19,21 @@ from kube.api.types.core_v1 import Pod, PodStatus
 from kube.controllers.deployment.arithmetic import (
     DESIRED_REPLICAS,
     MAX_REPLICAS,
-    fenceposts,
     max_surge,
     max_unavailable,
-    total,
+    resolve_surge_and_unavailable,
+    sum_spec_replicas,
 )
-from kube.controllers.deployment.revisions import sized
+from kube.controllers.deployment.revisions import with_replicas
 from kube.controllers.deployment.rollout import (
-    Scale,
-    grow_new,
+    ScaleStep,
     is_saturated,
     is_scaling_event,
     old_pods_running,
-    scale,
-    shrink_old,
-    stop_old,
+    plan_new_replica_set_scaling,
+    plan_old_scale_down,
+    plan_scaling,
+    scale_old_to_zero,
 )
 
 
@@ -74,7 +74,7 @@ def replica_set(name, replicas, available=None, *, age=0, desired=None, most=Non
     ],
 )
 def test_fenceposts(replicas, surge, unavailable, wanted):
-    assert fenceposts(deployment(replicas, surge, unavailable)) == wanted
+    assert resolve_surge_and_unavailable(deployment(replicas, surge, unavailable)) == wanted
 
 
 def test_recreate_has_no_surge():
@@ -129,7 +129,7 @@ SIZED = {"desired": 10, "most": 13}
     ],
 )
 def test_scale(replicas, new, old, wanted):
-    assert {each.name: each.replicas for each in scale(deployment(replicas), new, old)} == wanted
+    assert {each.name: each.replicas for each in plan_scaling(deployment(replicas), new, old)} == wanted
 
 
 @given(
@@ -145,7 +145,7 @@ def test_scaling_in_proportion_gives_out_what_there_is(replicas, sizes):
     wanted = deployment(replicas, surge="25%", unavailable=1)
     if is_saturated(wanted, sets[0]):
         return
-    result = {each.name: each.replicas for each in scale(wanted, sets[0], sets[1:])}
+    result = {each.name: each.replicas for each in plan_scaling(wanted, sets[0], sets[1:])}
     allowed = replicas + max_surge(wanted) if replicas else 0
     assert sum(result.values()) >= allowed
     assert (
@@ -168,7 +168,7 @@ def test_a_scaling_event_is_over_when_it_is_dealt_with(kind, sets):
     wanted = deployment(3, kind=kind)
     found = {name: replica_set(name, size, desired=4, most=5) for name, size in sets.items()}
     assert is_scaling_event(wanted, found.values())
-    apply(wanted, found, scale(wanted, found["n"], [found["o"]]))
+    apply(wanted, found, plan_scaling(wanted, found["n"], [found["o"]]))
     assert not is_scaling_event(wanted, found.values())
 
 
@@ -189,43 +189,49 @@ def test_is_scaling_event(sets, answer):
     ("new", "old", "wanted"),
     [
         pytest.param(replica_set("n", 3), [replica_set("o", 10)], [], id="all-that-may-be-there"),
-        pytest.param(replica_set("n", 0), [replica_set("o", 10)], [Scale("n", 3)], id="by-the-surge"),
-        pytest.param(replica_set("n", 12), [], [Scale("n", 10)], id="too-many"),
+        pytest.param(replica_set("n", 0), [replica_set("o", 10)], [ScaleStep("n", 3)], id="by-the-surge"),
+        pytest.param(replica_set("n", 12), [], [ScaleStep("n", 10)], id="too-many"),
         pytest.param(replica_set("n", 10), [replica_set("o", 3)], [], id="right"),
     ],
 )
 def test_grow_new(new, old, wanted):
-    assert grow_new(deployment(10), new, old) == wanted
+    assert plan_new_replica_set_scaling(deployment(10), new, old) == wanted
 
 
 @pytest.mark.parametrize(
     ("new", "old", "wanted"),
     [
         pytest.param(
-            replica_set("n", 3, 0), [replica_set("o", 10)], [Scale("o", 8)], id="as-many-as-may-miss"
+            replica_set("n", 3, 0), [replica_set("o", 10)], [ScaleStep("o", 8)], id="as-many-as-may-miss"
         ),
         pytest.param(replica_set("n", 3, 0), [replica_set("o", 8)], [], id="none-left-to-miss"),
         pytest.param(
             replica_set("n", 3, 0),
             [replica_set("old", 2, 0, age=2), replica_set("o", 8, age=1)],
-            [Scale("old", 0)],
+            [ScaleStep("old", 0)],
             id="the-sick-first",
         ),
         pytest.param(
-            replica_set("n", 3, 3), [replica_set("o", 10, 9)], [Scale("o", 9), Scale("o", 5)], id="both-steps"
+            replica_set("n", 3, 3),
+            [replica_set("o", 10, 9)],
+            [ScaleStep("o", 9), ScaleStep("o", 5)],
+            id="both-steps",
         ),
         pytest.param(
-            replica_set("n", 1, 4), [replica_set("o", 9)], [Scale("o", 7)], id="not-counting-those-that-go"
+            replica_set("n", 1, 4),
+            [replica_set("o", 9)],
+            [ScaleStep("o", 7)],
+            id="not-counting-those-that-go",
         ),
     ],
 )
 def test_shrink_old(new, old, wanted):
-    assert shrink_old(deployment(10), new, old) == wanted
+    assert plan_old_scale_down(deployment(10), new, old) == wanted
 
 
 def apply(wanted, sets, steps):
     for step in steps:
-        sets[step.name] = sized(sets[step.name], step.replicas, wanted)
+        sets[step.name] = with_replicas(sets[step.name], step.replicas, wanted)
     return bool(steps)
 
 
@@ -247,9 +253,9 @@ def test_a_rolling_update_keeps_its_promises_and_ends(data):
     sets = {"o": replica_set("o", replicas, age=1), "n": replica_set("n", 0)}
     floor = replicas - max_unavailable(wanted)
     for _ in range(20 * replicas + 50):
-        if not apply(wanted, sets, grow_new(wanted, sets["n"], [sets["o"]])):
-            apply(wanted, sets, shrink_old(wanted, sets["n"], [sets["o"]]))
-        assert total(sets.values()) <= replicas + max_surge(wanted)
+        if not apply(wanted, sets, plan_new_replica_set_scaling(wanted, sets["n"], [sets["o"]])):
+            apply(wanted, sets, plan_old_scale_down(wanted, sets["n"], [sets["o"]]))
+        assert sum_spec_replicas(sets.values()) <= replicas + max_surge(wanted)
         sets = {name: with_available(each, each.status.available_replicas) for name, each in sets.items()}
         assert sum(each.status.available_replicas for each in sets.values()) >= floor
         if sets["n"].status.available_replicas == replicas and not sets["o"].spec.replicas:
@@ -258,14 +264,14 @@ def test_a_rolling_update_keeps_its_promises_and_ends(data):
         sets["n"] = with_available(sets["n"], sets["n"].status.available_replicas + more)
     else:
         for _ in range(4 * replicas + 10):
-            if not apply(wanted, sets, grow_new(wanted, sets["n"], [sets["o"]])):
-                apply(wanted, sets, shrink_old(wanted, sets["n"], [sets["o"]]))
+            if not apply(wanted, sets, plan_new_replica_set_scaling(wanted, sets["n"], [sets["o"]])):
+                apply(wanted, sets, plan_old_scale_down(wanted, sets["n"], [sets["o"]]))
             sets = {name: with_available(each, each.spec.replicas) for name, each in sets.items()}
     assert (sets["n"].spec.replicas, sets["o"].spec.replicas) == (replicas, 0)
 
 
 def test_recreate_stops_all_that_run():
-    assert stop_old([replica_set("a", 2), replica_set("b", 0)]) == [Scale("a", 0)]
+    assert scale_old_to_zero([replica_set("a", 2), replica_set("b", 0)]) == [ScaleStep("a", 0)]
 
 
 @pytest.mark.parametrize(

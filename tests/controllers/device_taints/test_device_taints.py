@@ -39,7 +39,7 @@ from kube.api.types.resource_v1 import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
-from kube.controllers.device_taints.progress import Numbers, condition
+from kube.controllers.device_taints.progress import EvictionCounts, build_eviction_condition
 
 DRIVER = "gpu.example.com"
 
@@ -193,6 +193,6 @@ TEXTS = [
 
 @pytest.mark.parametrize(("effect", "pending", "evicted", "reason", "message"), TEXTS)
 def test_the_condition_of_a_rule_is_upstreams(effect, pending, evicted, reason, message):
-    found = condition(rule(effect), Numbers(pending, evicted, published=2, allocated=1))
+    found = build_eviction_condition(rule(effect), EvictionCounts(pending, evicted, published=2, allocated=1))
     assert (found.reason, found.message) == (reason, message)
     assert found.status == ("True" if reason == "PodsPendingEviction" else "False")

@@ -26,9 +26,9 @@ from kube.apimachinery.time import from_seconds
 from kube.client.cache.store import Indexer
 from kube.client.errors import ConnectionFailedError
 from kube.client.keys import meta_namespace_key
-from kube.controllers.disruption.budget import disrupted, go_text, new_status
+from kube.controllers.disruption.budget import calculate_status, find_disrupted_pods, format_selector_like_go
 from kube.controllers.disruption.controller import DisruptionController
-from kube.controllers.framework.pacing import PACED_FROM
+from kube.controllers.framework.pacing import MIN_PODS_TO_THROTTLE
 from kube.controllers.initializers import INITIALIZERS
 from tests.clock import FakeClock
 
@@ -62,7 +62,7 @@ COUNTS = {
 
 @pytest.mark.parametrize(("spec", "ready", "ill", "allowed"), COUNTS.values(), ids=COUNTS)
 def test_a_budget_allows(spec, ready, ill, allowed):
-    found = new_status(budget(**spec), pods(ready, ill), ready + ill, {}, NOW)
+    found = calculate_status(budget(**spec), pods(ready, ill), ready + ill, {}, NOW)
     assert found.disruptions_allowed == allowed
     (condition,) = found.conditions
     expected = ("True", "SufficientPods") if allowed else ("False", "InsufficientPods")
@@ -71,15 +71,15 @@ def test_a_budget_allows(spec, ready, ill, allowed):
 
 def test_an_evicted_pod_counts_again_if_nothing_deletes_it():
     held = budget({"p0": from_seconds(NOW - 30), "p1": from_seconds(NOW - 200), "gone": from_seconds(NOW)})
-    found = disrupted(held, pods(3), NOW)
+    found = find_disrupted_pods(held, pods(3), NOW)
     assert (list(found.pods), found.wait) == (["p0"], 90)
     assert [pod.metadata.name for pod in found.late] == ["p1"]
-    assert new_status(held, pods(3), 3, found.pods, NOW).current_healthy == 2
+    assert calculate_status(held, pods(3), 3, found.pods, NOW).current_healthy == 2
 
 
 def test_messages_have_the_selector_as_go_prints_it():
     wanted = "&LabelSelector{MatchLabels:map[string]string{app: web,},MatchExpressions:[]LabelSelectorRequirement{},}"
-    assert go_text(LabelSelector(match_labels={"app": "web"})) == wanted
+    assert format_selector_like_go(LabelSelector(match_labels={"app": "web"})) == wanted
 
 
 async def test_evictions_respect_budgets():
@@ -124,7 +124,7 @@ async def test_a_budget_of_many_pods_rests_between_two_counts():
     clock, written = FakeClock(), []
     budgets, listed = Indexer(), Indexer()
     budgets.put(budget(min_available=1))
-    for pod in pods(PACED_FROM):
+    for pod in pods(MIN_PODS_TO_THROTTLE):
         labels = selector().match_labels
         listed.put(replace(pod, metadata=replace(pod.metadata, labels=labels)))
     listers = defaultdict(Indexer, {PodDisruptionBudget: budgets, Pod: listed})
@@ -142,10 +142,10 @@ async def test_a_budget_of_many_pods_rests_between_two_counts():
     controller, key = DisruptionController(environment), meta_namespace_key(budget())
     await controller.reconcile(key)
     assert (await controller.reconcile(key)).deferred
-    assert written == [PACED_FROM]
+    assert written == [MIN_PODS_TO_THROTTLE]
     clock.advance(1)
     await controller.reconcile(key)
-    assert written == [PACED_FROM] * 2
+    assert written == [MIN_PODS_TO_THROTTLE] * 2
 
 
 class Unsteady:

@@ -8,14 +8,19 @@ from kube.api.types.core_v1 import Node, ServicePort
 from kube.api.types.discovery_v1 import EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
-from kube.controllers.endpointslice.endpoint import address_types, addresses_of, endpoint_of, endpoint_ports
+from kube.controllers.endpointslice.endpoint import (
+    address_types,
+    endpoint_ports,
+    get_pod_addresses,
+    pod_to_endpoint,
+)
 from kube.controllers.endpointslice.membership import (
-    TriggerTimes,
-    affected,
-    delay_after,
+    TriggerTimeTracker,
+    affected_service_keys,
+    compute_sync_delay,
     endpoint_changed,
+    find_pods_for_service,
     pod_watch,
-    pods_of,
     service_watch,
     should_pod_be_in_endpoints,
 )
@@ -33,7 +38,7 @@ NODE = Node(metadata=ObjectMeta(name="node", labels={"topology.kubernetes.io/zon
     ],
 )
 def test_conditions(made_of, publish, conditions):
-    endpoint = endpoint_of(made_of, NODE, service(publish_not_ready_addresses=publish), ("10.244.0.1",))
+    endpoint = pod_to_endpoint(made_of, NODE, service(publish_not_ready_addresses=publish), ("10.244.0.1",))
     ready, serving, ends = conditions
     assert endpoint.conditions == EndpointConditions(ready=ready, serving=serving, terminating=ends)
     assert (endpoint.node_name, endpoint.zone) == ("node", "z1")
@@ -53,7 +58,7 @@ def test_conditions(made_of, publish, conditions):
     ],
 )
 def test_hostname_below_the_services_own_subdomain(spec, hostname):
-    assert endpoint_of(pod("a", **spec), NODE, service(), ("10.244.0.1",)).hostname == hostname
+    assert pod_to_endpoint(pod("a", **spec), NODE, service(), ("10.244.0.1",)).hostname == hostname
 
 
 @pytest.mark.parametrize(
@@ -69,8 +74,8 @@ def test_hostname_below_the_services_own_subdomain(spec, hostname):
 )
 def test_hints(distribution, hints):
     web = service(traffic_distribution=distribution)
-    assert endpoint_of(pod("a"), NODE, web, ("10.244.0.1",)).hints == hints
-    assert endpoint_of(pod("a", ready=False), NODE, web, ("10.244.0.1",)).hints is None
+    assert pod_to_endpoint(pod("a"), NODE, web, ("10.244.0.1",)).hints == hints
+    assert pod_to_endpoint(pod("a", ready=False), NODE, web, ("10.244.0.1",)).hints is None
 
 
 def test_named_ports_are_each_pods_own():
@@ -86,8 +91,8 @@ def test_named_ports_are_each_pods_own():
 
 def test_families():
     dual = pod("a", ip="10.244.0.1,fd00::1")
-    assert addresses_of(dual, "IPv4") == ("10.244.0.1",)
-    assert addresses_of(dual, "IPv6") == ("fd00::1",)
+    assert get_pod_addresses(dual, "IPv4") == ("10.244.0.1",)
+    assert get_pod_addresses(dual, "IPv6") == ("fd00::1",)
     assert address_types(service(ip_families=(), cluster_ip="fd00::9")) == ("IPv6",)
     assert address_types(service(ip_families=(), cluster_ip="None")) == ("IPv4", "IPv6")
 
@@ -137,34 +142,37 @@ def test_membership_both_ways():
     front, back = pod("front", labels={"app": "web", "tier": "front"}), pod("back")
     for each in (front, back, pod("db", labels={"app": "db"})):
         pods.put(each)
-    assert list(affected(services, None, front)) == ["default/web", "default/both"]
-    assert list(affected(services, back, None)) == ["default/web"]
-    assert [each.metadata.name for each in pods_of(pods, both)] == ["front"]
-    assert [each.metadata.name for each in pods_of(pods, service())] == ["front", "back"]
-    assert pods_of(pods, service(selector={})) == ()
+    assert list(affected_service_keys(services, None, front)) == ["default/web", "default/both"]
+    assert list(affected_service_keys(services, back, None)) == ["default/web"]
+    assert [each.metadata.name for each in find_pods_for_service(pods, both)] == ["front"]
+    assert [each.metadata.name for each in find_pods_for_service(pods, service())] == ["front", "back"]
+    assert find_pods_for_service(pods, service(selector={})) == ()
 
 
 def test_changed_labels_concern_the_old_services_and_the_new():
     services, _ = caches()
     services.put(service())
     services.put(service("db", selector={"app": "db"}))
-    assert list(affected(services, pod("a"), pod("a", labels={"app": "db"}))) == ["default/web", "default/db"]
-    assert list(affected(services, pod("a"), pod("a"))) == []
+    assert list(affected_service_keys(services, pod("a"), pod("a", labels={"app": "db"}))) == [
+        "default/web",
+        "default/db",
+    ]
+    assert list(affected_service_keys(services, pod("a"), pod("a"))) == []
 
 
 def test_the_rest_grows_with_the_service():
-    assert [delay_after(count) for count in (0, 100, 1000, 100_000)] == [0.05, 0.1, 0.55, 1.0]
+    assert [compute_sync_delay(count) for count in (0, 100, 1000, 100_000)] == [0.05, 0.1, 0.55, 1.0]
 
 
 def test_trigger_times():
-    times = TriggerTimes()
+    times = TriggerTimeTracker()
     web = replace(service(), metadata=replace(service().metadata, creation_timestamp="2026-01-01T00:00:00Z"))
     first = [pod("a", since="2026-01-01T00:00:05Z")]
     assert times.compute("k", web, first) == "2026-01-01T00:00:00Z"
     assert times.compute("k", web, first) == "2026-01-01T00:00:00Z"  # the first has not been written
-    times.written("k")
+    times.mark_written("k")
     assert times.compute("k", web, first) == ""
-    times.written("k")
+    times.mark_written("k")
     later = [pod("a", since="2026-01-01T00:00:09Z"), pod("b", since="2026-01-01T00:00:07Z")]
     assert times.compute("k", web, later) == "2026-01-01T00:00:07Z"
     times.forget("k")

@@ -14,7 +14,7 @@ from kube.controllers.endpointslice.reconciler import (
     MANAGED_BY,
     SERVICE_NAME,
     TRIGGER_TIME,
-    plan,
+    plan_slices,
     slice_labels,
     with_trigger_time,
 )
@@ -42,7 +42,7 @@ class Api:
         self.writes = 0
 
     def sync(self, desired, web=WEB):
-        todo = plan(web, "IPv4", desired, tuple(self.slices.values()), most=self.most)
+        todo = plan_slices(web, "IPv4", desired, tuple(self.slices.values()), most=self.most)
         for slice_ in todo.create:
             self.made += 1
             name = f"web-{self.made}"
@@ -138,7 +138,7 @@ def test_slices_of_an_earlier_service_of_the_name_go():
 
 def test_a_service_that_goes_gets_no_new_slices():
     going = replace(WEB, metadata=replace(WEB.metadata, deletion_timestamp="2026-01-01T00:00:00Z"))
-    assert not plan(going, "IPv4", {PORTS: [endpoint(1)]}, ())
+    assert not plan_slices(going, "IPv4", {PORTS: [endpoint(1)]}, ())
 
 
 def test_labels_are_the_services_and_our_own():
@@ -160,7 +160,7 @@ def test_labels_are_the_services_and_our_own():
 
 
 def test_trigger_time_is_said_or_taken_back():
-    (made,) = plan(WEB, "IPv4", {}, ()).create
+    (made,) = plan_slices(WEB, "IPv4", {}, ()).create
     said = with_trigger_time(made, "2026-01-01T00:00:00Z")
     assert said.metadata.annotations == {TRIGGER_TIME: "2026-01-01T00:00:00Z"}
     assert with_trigger_time(said, "").metadata.annotations == {}

@@ -5,7 +5,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
-from kube.controllers.framework.ownership import selector_of
+from kube.controllers.framework.ownership import parse_owner_selector
 
 
 def test_only_the_selectors_that_match_an_orphan_are_parsed():
@@ -17,7 +17,7 @@ def test_only_the_selectors_that_match_an_orphan_are_parsed():
 
     def parse(owner):
         parsed.append(owner.metadata.name)
-        return selector_of(owner)
+        return parse_owner_selector(owner)
 
     orphan = Pod(metadata=ObjectMeta(name="one", namespace="shop", labels={"app": "b"}))
     assert DependentObserver("ReplicaSet", "apps", owners, parse)(None, orphan) == ("shop/b",)

@@ -4,7 +4,7 @@ from kube.api.resources import builtin_table
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.framework.interface import Watch
-from kube.controllers.framework.missed import MissedChanges
+from kube.controllers.framework.missed import FailedChangeRetrier
 
 ROW = builtin_table().get("", "v1", "configmaps")
 
@@ -18,18 +18,20 @@ class WatchesAllKinds:
 
 
 def test_nothing_stays_of_a_kind_that_is_no_longer_served():
-    changes = MissedChanges(WatchesAllKinds(), None, None)
-    changes.add(ROW)
+    changes = FailedChangeRetrier(WatchesAllKinds(), None, None)
+    changes.add_watch(ROW)
     assert len(changes.watches) == 1
-    changes.forget(ROW)
+    changes.remove_watch(ROW)
     assert not changes.watches
 
 
 async def test_a_missed_change_of_a_deleted_kind_does_not_reach_the_kind_that_is_defined_next():
     enqueued = []
-    changes = MissedChanges(WatchesAllKinds(), None, lambda key, _: enqueued.append(key))
-    key = changes.note(changes.add(ROW), None, ConfigMap(metadata=ObjectMeta(name="a", namespace="default")))
-    changes.forget(ROW)
-    changes.add(ROW)
+    changes = FailedChangeRetrier(WatchesAllKinds(), None, lambda key, _: enqueued.append(key))
+    key = changes.record_failed_change(
+        changes.add_watch(ROW), None, ConfigMap(metadata=ObjectMeta(name="a", namespace="default"))
+    )
+    changes.remove_watch(ROW)
+    changes.add_watch(ROW)
     await changes.reconcile(key)
     assert enqueued == []

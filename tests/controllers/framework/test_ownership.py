@@ -13,9 +13,9 @@ from kube.controllers.framework.ownership import (
     INDEXES,
     ORPHANS,
     adoption_patch,
-    claim,
-    owner_of,
+    plan_ownership,
     release_patch,
+    resolve_controller_ref,
 )
 
 OWNER = ReplicaSet(
@@ -53,7 +53,7 @@ DYING = pod("dying", deletion_timestamp=DELETED)
     ],
 )
 def test_claim(owner, controlled, orphans, owned, adopted, released):
-    decided = claim(owner, from_label_selector(selector()), controlled, orphans)
+    decided = plan_ownership(owner, from_label_selector(selector()), controlled, orphans)
 
     def names(pods):
         return [each.metadata.name for each in pods]
@@ -70,7 +70,7 @@ def test_claim(owner, controlled, orphans, owned, adopted, released):
 )
 def test_labels_are_not_all(option, owned, released):
     options = {option: lambda _: False}
-    decided = claim(OWNER, from_label_selector(selector()), [MINE, STRAYED], [ORPHAN], **options)
+    decided = plan_ownership(OWNER, from_label_selector(selector()), [MINE, STRAYED], [ORPHAN], **options)
     found = [[each.metadata.name for each in pods] for pods in (decided.owned, decided.release)]
     assert found == [owned, released]
     assert decided.adopt == ()
@@ -118,4 +118,4 @@ def test_owner_of(kind, group, uid, found):
     cache = Indexer()
     owner = replace(OWNER, metadata=replace(OWNER.metadata, uid=uid))
     cache.put(owner)
-    assert owner_of(MINE, kind, group, cache) == (owner if found else None)
+    assert resolve_controller_ref(MINE, kind, group, cache) == (owner if found else None)

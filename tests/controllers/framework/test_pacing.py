@@ -1,6 +1,6 @@
 import pytest
 
-from kube.controllers.framework.pacing import PACE, PACED_FROM, Pacing
+from kube.controllers.framework.pacing import DELAY_PER_POD, MIN_PODS_TO_THROTTLE, ReconcileThrottle
 from tests.clock import FakeClock
 
 
@@ -11,18 +11,18 @@ def clock():
 
 @pytest.fixture
 def pacing(clock):
-    return Pacing(clock.monotonic)
+    return ReconcileThrottle(clock.monotonic)
 
 
 def test_a_small_owner_never_waits(pacing):
-    pacing.walked("a", 1, PACED_FROM - 1)
+    pacing.walked("a", 1, MIN_PODS_TO_THROTTLE - 1)
     assert pacing.pause("a", 1) is None
 
 
 def test_a_large_one_rests_in_proportion(pacing, clock):
     pacing.walked("a", 1, 1000)
-    assert pacing.pause("a", 1).requeue_after == pytest.approx(1000 * PACE)
-    clock.advance(1000 * PACE)
+    assert pacing.pause("a", 1).requeue_after == pytest.approx(1000 * DELAY_PER_POD)
+    clock.advance(1000 * DELAY_PER_POD)
     assert pacing.pause("a", 1) is None
 
 
@@ -37,6 +37,6 @@ def test_what_a_burst_has_left_does_not_wait(pacing):
 
 
 def test_no_rest_is_longer_than_the_longest(clock):
-    pacing = Pacing(clock.monotonic, pace=1.0, longest=2.0)
-    pacing.walked("a", 1, 1000)
-    assert pacing.pause("a", 1).requeue_after == pytest.approx(2.0)
+    pacing = ReconcileThrottle(clock.monotonic, pace=1.0, longest=2.0)
+    pacing.record_scan("a", 1, 1000)
+    assert pacing.defer_if_throttled("a", 1).requeue_after == pytest.approx(2.0)

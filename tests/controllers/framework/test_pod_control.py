@@ -9,7 +9,12 @@ from kube.apimachinery.errors import ApiError, forbidden, not_found
 from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
 from kube.base.metrics import Metrics
 from kube.controllers.framework.interface import Environment
-from kube.controllers.framework.pod_control import PodControl, pod_from_template, pod_prefix, slow_start
+from kube.controllers.framework.pod_control import (
+    PodControl,
+    pod_from_template,
+    pod_name_prefix,
+    slow_start_batch_sizes,
+)
 from tests.clock import FakeClock
 
 OWNER = ReplicaSet(metadata=meta("web", uid="u1"))
@@ -86,7 +91,7 @@ def make():
 
 @given(st.integers(0, 5000))
 def test_slow_start_adds_up_and_doubles(count):
-    sizes = list(slow_start(count))
+    sizes = list(slow_start_batch_sizes(count))
     assert sum(sizes) == count
     assert sizes[:-1] == [2**i for i in range(len(sizes) - 1)]
     assert not sizes or 0 < sizes[-1] <= 2 ** (len(sizes) - 1)
@@ -133,7 +138,7 @@ async def test_deletions(make):
     ],
 )
 def test_prefix(owner, prefix):
-    assert pod_prefix(owner) == prefix
+    assert pod_name_prefix(owner) == prefix
 
 
 def test_a_pod_of_a_template():

@@ -6,24 +6,24 @@ from objects import meta, selector, template
 
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec, StatefulSet, StatefulSetSpec
 from kube.api.types.core_v1 import Pod, PodCondition
-from kube.controllers.framework.replacement import REJECTED_BACKOFF, Replacements
+from kube.controllers.framework.replacement import REJECTED_BACKOFF, ReplacementBackoff
 from tests.clock import FakeClock
 
 
 def test_the_first_replacement_is_made_at_once_and_later_ones_after_growing_pauses():
     clock = FakeClock()
-    replacements = Replacements(clock.monotonic)
+    replacements = ReplacementBackoff(clock.monotonic)
     waits = []
     for _ in range(7):
-        waits.append(replacements.wait("default/web", "web-0"))
+        waits.append(replacements.reserve_or_get_delay("default/web", "web-0"))
         clock.advance(waits[-1])
         if waits[-1]:
-            assert replacements.wait("default/web", "web-0") == 0
+            assert replacements.reserve_or_get_delay("default/web", "web-0") == 0
     assert waits == [0, 1, 2, 4, 8, 10, 10]
-    assert replacements.wait("default/web", "web-1") == 0
+    assert replacements.reserve_or_get_delay("default/web", "web-1") == 0
     clock.advance(3 * REJECTED_BACKOFF.cap)
-    assert replacements.wait("default/web", "web-0") == 0
-    assert replacements.wait("default/web", "web-0") == REJECTED_BACKOFF.initial
+    assert replacements.reserve_or_get_delay("default/web", "web-0") == 0
+    assert replacements.reserve_or_get_delay("default/web", "web-0") == REJECTED_BACKOFF.initial
 
 
 OWNERS = {

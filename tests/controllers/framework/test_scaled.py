@@ -1,6 +1,6 @@
 import pytest
 
-from kube.controllers.framework.scaled import scaled_value
+from kube.controllers.framework.scaled import resolve_int_or_percent
 
 
 @pytest.mark.parametrize(
@@ -15,11 +15,11 @@ from kube.controllers.framework.scaled import scaled_value
     ],
 )
 def test_scaled_value(value, whole, up, down):
-    assert scaled_value(value, whole, round_up=True) == up
-    assert scaled_value(value, whole, round_up=False) == down
+    assert resolve_int_or_percent(value, whole, round_up=True) == up
+    assert resolve_int_or_percent(value, whole, round_up=False) == down
 
 
 @pytest.mark.parametrize(("value", "message"), [("5", "not a percentage"), ("abc%", 'invalid value "abc%"')])
 def test_a_text_that_is_no_percentage(value, message):
     with pytest.raises(ValueError, match=message):
-        scaled_value(value, 10, round_up=True)
+        resolve_int_or_percent(value, 10, round_up=True)

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.controllers.garbagecollector import graph as graph_module
-from kube.controllers.garbagecollector.graph import Graph, Identity
+from kube.controllers.garbagecollector.graph import ObjectIdentity, OwnershipGraph
 
 
 def reference(name, *, block=False, kind="ConfigMap", api_version="v1", uid=None):
@@ -32,7 +32,7 @@ def meta(name, *owners, namespace="default", finalizers=(), deleting=False):
 
 @pytest.fixture
 def graph():
-    return Graph(lambda _, kind: kind != "Node")
+    return OwnershipGraph(lambda _, kind: kind != "Node")
 
 
 def see(graph, *args, kind="ConfigMap", **more):
@@ -56,16 +56,16 @@ def test_each_of_many_owners_is_found_by_its_uid(graph):
         ("other", "uid-owner-7", True),
         ("owner-7", "u", False),
     ):
-        assert child.depends_on(Identity("v1", "ConfigMap", "default", name, uid)) is found
+        assert child.depends_on(ObjectIdentity("v1", "ConfigMap", "default", name, uid)) is found
     see(graph, "child", reference("owner-7"))
-    assert not child.depends_on(Identity("v1", "ConfigMap", "default", "other", "uid-owner-7"))
+    assert not child.depends_on(ObjectIdentity("v1", "ConfigMap", "default", "other", "uid-owner-7"))
 
 
 def test_dependents_of_what_is_gone_are_looked_at(graph):
     see(graph, "owner")
     assert see(graph, "child", reference("owner")) == []
     assert graph.observe_deletion("uid-owner") == ["uid-child"]
-    assert Identity("v1", "ConfigMap", "default", "owner", "uid-owner") in graph.absent
+    assert ObjectIdentity("v1", "ConfigMap", "default", "owner", "uid-owner") in graph.absent
     assert graph.observe_deletion("uid-owner") == []
 
 
@@ -95,18 +95,18 @@ def test_an_owner_that_is_no_longer_blocked_is_looked_at(graph):
 def test_an_owner_in_another_namespace_is_reported(graph):
     see(graph, "owner", namespace="other")
     assert see(graph, "child", reference("owner")) == ["uid-child"]
-    ((dependent, owner),) = graph.take_invalid()
+    ((dependent, owner),) = graph.pop_invalid_references()
     assert (dependent.name, str(owner)) == (
         "child",
         "[v1/ConfigMap, namespace: default, name: owner, uid: uid-owner]",
     )
-    assert graph.take_invalid() == []
+    assert graph.pop_invalid_references() == []
 
 
 def test_an_owner_that_turns_out_to_be_in_another_namespace_is_reported(graph):
     see(graph, "child", reference("owner"))
     assert see(graph, "owner", namespace="other") == ["uid-child"]
-    assert len(graph.take_invalid()) == 1
+    assert len(graph.pop_invalid_references()) == 1
 
 
 def test_a_cluster_scoped_owner_may_have_dependents_anywhere(graph):
@@ -114,7 +114,7 @@ def test_a_cluster_scoped_owner_may_have_dependents_anywhere(graph):
     see(graph, "b", reference("node", kind="Node"), namespace="other")
     assert graph.nodes["uid-node"].identity.namespace == ""
     assert see(graph, "node", namespace="", kind="Node") == []
-    assert graph.take_invalid() == []
+    assert graph.pop_invalid_references() == []
 
 
 def test_a_denied_owner_leaves_and_its_dependents_are_looked_at(graph):
@@ -131,14 +131,14 @@ def test_dependents_that_disagree_about_an_owner(graph):
     first = graph.nodes["uid-owner"].identity
     assert graph.deny(first) == ["uid-a", "uid-owner"]
     second = graph.nodes["uid-owner"].identity
-    assert second == Identity("v1", "Secret", "default", "owner", "uid-owner")
+    assert second == ObjectIdentity("v1", "Secret", "default", "owner", "uid-owner")
     assert graph.nodes["uid-owner"].virtual
 
 
 def test_what_was_seen_is_not_denied_by_a_wrong_claim(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner", kind="Secret"))
-    claimed = Identity("v1", "Secret", "default", "owner", "uid-owner")
+    claimed = ObjectIdentity("v1", "Secret", "default", "owner", "uid-owner")
     assert graph.deny(claimed) == ["uid-child"]
     assert "uid-owner" in graph.nodes
 
@@ -149,7 +149,7 @@ changes = st.lists(st.tuples(names, st.none() | st.lists(names, unique=True, max
 
 @given(changes)
 def test_the_graph_is_what_the_objects_say(history):
-    graph = Graph(lambda *_: True)
+    graph = OwnershipGraph(lambda *_: True)
     objects, ended = {}, set()
     for name, owners in history:
         if name in ended:
@@ -174,7 +174,7 @@ def test_the_graph_is_what_the_objects_say(history):
 
 @given(changes, names)
 def test_what_is_forgotten_and_observed_again_is_as_it_was(history, name):
-    graph, fresh = Graph(lambda *_: True), Graph(lambda *_: True)
+    graph, fresh = OwnershipGraph(lambda *_: True), OwnershipGraph(lambda *_: True)
     objects = {name: owners or () for name, owners in history}
     for each, owners in history:
         see(graph, each, *(reference(owner) for owner in owners or ()))
@@ -191,22 +191,22 @@ def test_what_is_forgotten_and_observed_again_is_as_it_was(history, name):
 @settings(max_examples=40)
 @given(st.lists(st.tuples(names, st.none() | st.lists(names, unique=True, max_size=5), names), max_size=25))
 def test_owners_that_are_linked_one_by_one_are_the_same_in_the_end(history):
-    at_once, slow = Graph(lambda *_: True), Graph(lambda *_: True)
+    at_once, slow = OwnershipGraph(lambda *_: True), OwnershipGraph(lambda *_: True)
     reported, ended = set(), set()
     with pytest.MonkeyPatch.context() as patch:
         for name, owners, continued in history:
             if name in ended:
                 continue  # a uid does not come back
             for graph, limit in ((at_once, 1000), (slow, 1)):
-                patch.setattr(graph_module, "LINKED_AT_ONCE", limit)
+                patch.setattr(graph_module, "LINK_BATCH_SIZE", limit)
                 if owners is None:
                     ended.add(name)
                     found = graph.observe_deletion(f"uid-{name}")
                 else:
                     found = see(graph, name, *map(reference, owners))
-            reported |= {*found, *(slow.link(f"uid-{continued}") or ())}
+            reported |= {*found, *(slow.link_next_owners(f"uid-{continued}") or ())}
         for name in "abcde":
-            while (found := slow.link(f"uid-{name}")) is not None:
+            while (found := slow.link_next_owners(f"uid-{name}")) is not None:
                 reported.update(found)
     assert list(slow.differences(at_once)) == []
     assert {uid for uid, node in slow.nodes.items() if node.virtual} <= reported

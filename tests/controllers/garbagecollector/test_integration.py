@@ -11,7 +11,7 @@ from running import gone, held, namespace, start
 from kube.api.types.core_v1 import ConfigMap, Node
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.controllers.garbagecollector import graph
-from kube.controllers.garbagecollector.controller import GarbageCollector, propagation_of
+from kube.controllers.garbagecollector.controller import GarbageCollector, propagation_for_finalizers
 
 POLICIES = ("Background", "Foreground", "Orphan")
 
@@ -95,7 +95,7 @@ async def test_a_child_that_was_made_after_its_owners_end_goes(cluster):
 
 
 async def test_many_owners_are_linked_in_several_turns(cluster, monkeypatch):
-    monkeypatch.setattr(graph, "LINKED_AT_ONCE", 2)
+    monkeypatch.setattr(graph, "LINK_BATCH_SIZE", 2)
     await start(cluster, gc=GarbageCollector)
     owners = [await make(cluster, f"owner-{number}") for number in range(7)]
     await make(cluster, "child", *owners)
@@ -146,7 +146,7 @@ async def test_an_owner_of_an_unknown_kind_keeps_its_dependents(cluster):
     [((), "Background"), (("orphan",), "Orphan"), (("foregroundDeletion",), "Foreground")],
 )
 def test_a_policy_that_was_asked_for_is_honoured(finalizers, policy):
-    assert propagation_of(finalizers) == policy
+    assert propagation_for_finalizers(finalizers) == policy
 
 
 def survivors(owners, doomed, policy):

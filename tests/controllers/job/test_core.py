@@ -28,13 +28,18 @@ from kube.api.types.core_v1 import (
     PodTemplateSpec,
 )
 from kube.apimachinery.time import from_seconds
-from kube.controllers.job.backoff import BackoffRecord, finished_at, remaining
-from kube.controllers.job.conditions import job_condition
-from kube.controllers.job.decision import decide, wanted_active
-from kube.controllers.job.indexes import COMPLETION_INDEX, FAILURE_COUNT, Indexes
-from kube.controllers.job.observation import FINALIZER, observe
-from kube.controllers.job.policies import judge, success_message
-from kube.controllers.job.tracking import MAX_UNCOUNTED, finished, settled, track
+from kube.controllers.job.backoff import BackoffRecord, pod_finish_time, remaining_backoff
+from kube.controllers.job.conditions import new_job_condition
+from kube.controllers.job.decision import decide_pod_actions, desired_active_count
+from kube.controllers.job.indexes import COMPLETION_INDEX, FAILURE_COUNT, IndexSet
+from kube.controllers.job.observation import FINALIZER, observe_job
+from kube.controllers.job.policies import match_pod_failure_policy, match_success_policy
+from kube.controllers.job.tracking import (
+    MAX_UNCOUNTED,
+    build_final_status,
+    flush_uncounted_pods,
+    plan_pod_tracking,
+)
 
 NOW = 1_700_000_000.0
 
@@ -67,7 +72,7 @@ def pod(name, phase="Running", *, code=None, index=None, at=NOW - 1, failures=No
 
 
 def see(one, *pods):
-    return observe(one, pods, BackoffRecord(), NOW)
+    return observe_job(one, pods, BackoffRecord(), NOW)
 
 
 DELETED = from_seconds(NOW - 5)
@@ -156,7 +161,7 @@ def test_verdict(one, pods, reason):
     ],
 )
 def test_wanted_active(one, pods, wanted):
-    assert wanted_active(see(one, *pods)) == wanted
+    assert desired_active_count(see(one, *pods)) == wanted
 
 
 @pytest.mark.parametrize(
@@ -183,7 +188,7 @@ def test_wanted_active(one, pods, wanted):
     ],
 )
 def test_decide(one, pods, created, deleted):
-    decision = decide(see(one, *pods), NOW)
+    decision = decide_pod_actions(see(one, *pods), NOW)
     assert len(decision.create) == created
     assert sorted(each.metadata.name for each in decision.delete) == deleted
     assert all(each.metadata.finalizers == (FINALIZER,) for each in decision.create)
@@ -193,7 +198,7 @@ def test_the_lowest_free_indexes_are_made():
     one = job(
         completion_mode="Indexed", completions=5, parallelism=3, status=JobStatus(completed_indexes="1")
     )
-    decision = decide(see(one, pod("a", index=0)), NOW)
+    decision = decide_pod_actions(see(one, pod("a", index=0)), NOW)
     assert [each.metadata.annotations[COMPLETION_INDEX] for each in decision.create] == ["2", "3"]
 
 
@@ -201,10 +206,10 @@ def test_a_replaced_index_takes_its_failures_over_and_waits():
     one = job(**{**LIMIT_PER_INDEX, "backoff_limit_per_index": 5}, parallelism=2)
     failed = pod("a", "Failed", index=0, failures=1, at=NOW - 5)
     seen = see(one, failed, pod("b", index=1))
-    assert decide(seen, NOW).wait == pytest.approx(15)
-    (made,) = decide(seen, NOW + 16).create
+    assert decide_pod_actions(seen, NOW).wait == pytest.approx(15)
+    (made,) = decide_pod_actions(seen, NOW + 16).create
     assert made.metadata.annotations[FAILURE_COUNT] == "2"
-    kept = track(seen, seen.job.status, None)
+    kept = plan_pod_tracking(seen, seen.job.status, None)
     assert kept.remove == ()
 
 
@@ -219,7 +224,7 @@ def test_a_replaced_index_takes_its_failures_over_and_waits():
     ],
 )
 def test_remaining_backoff(failures, since, left):
-    assert remaining(failures, NOW - since, NOW) == pytest.approx(left)
+    assert remaining_backoff(failures, NOW - since, NOW) == pytest.approx(left)
 
 
 @pytest.mark.parametrize(
@@ -234,7 +239,7 @@ def test_remaining_backoff(failures, since, left):
 def test_backoff_record(succeeded, failed, record):
     good = [pod(f"s{at}", "Succeeded", at=at) for at in succeeded]
     bad = [pod(f"f{at}", "Failed", at=at) for at in failed]
-    assert BackoffRecord(2, 50.0).after(good, bad) == record
+    assert BackoffRecord(2, 50.0).with_finished_pods(good, bad) == record
 
 
 def test_a_pod_has_ended_when_its_sidecar_has():
@@ -248,7 +253,7 @@ def test_a_pod_has_ended_when_its_sidecar_has():
         spec=PodSpec(init_containers=(sidecar,)),
         status=replace(one.status, init_container_statuses=statuses),
     )
-    assert [finished_at(each) for each in (one, ended)] == [100, 130]
+    assert [pod_finish_time(each) for each in (one, ended)] == [100, 130]
 
 
 def rule(action, **match):
@@ -290,9 +295,9 @@ def test_pod_failure_policy(policy, action, message):
     failed = pod("p", "Failed", code=3)
     disrupted = PodCondition(type="DisruptionTarget", status="True")
     failed = replace(failed, status=replace(failed.status, conditions=(disrupted,)))
-    verdict = judge(job(pod_failure_policy=policy), failed)
+    verdict = match_pod_failure_policy(job(pod_failure_policy=policy), failed)
     assert (verdict.action, verdict.message) == (action, message)
-    assert verdict.counts is (action != "Ignore")
+    assert verdict.counts_as_failure is (action != "Ignore")
 
 
 @pytest.mark.parametrize(
@@ -319,12 +324,12 @@ def test_pod_failure_policy(policy, action, message):
 )
 def test_success_policy(rules, succeeded, message):
     one = job(completions=10, completion_mode="Indexed", success_policy=SuccessPolicy(rules=tuple(rules)))
-    assert success_message(one, Indexes.parse(succeeded, 10)) == message
+    assert match_success_policy(one, IndexSet.parse(succeeded, 10)) == message
 
 
 def tracked(one, *pods, verdict=None, **more):
     seen = see(one, *pods, **more)
-    return track(seen, seen.job.status, verdict)
+    return plan_pod_tracking(seen, seen.job.status, verdict)
 
 
 def test_the_ended_are_noted_before_they_are_freed_and_counted_after():
@@ -333,14 +338,14 @@ def test_the_ended_are_noted_before_they_are_freed_and_counted_after():
     assert (noted.succeeded, noted.failed) == (("a",), ("b",))
     assert [each.metadata.name for each in result.remove] == ["a", "b"]
     assert (result.status.succeeded, result.status.failed) == (0, 0)
-    after = settled(result.status, result.finalizers - {"a", "b"})
+    after = flush_uncounted_pods(result.status, result.finalizers - {"a", "b"})
     assert (after.succeeded, after.failed) == (1, 1)
     assert after.uncounted_terminated_pods == UncountedTerminatedPods()
 
 
 def test_what_kept_its_finalizer_is_not_counted():
     result = tracked(job(), pod("a", "Succeeded"), pod("b", "Failed"))
-    after = settled(result.status, result.finalizers - {"a"})
+    after = flush_uncounted_pods(result.status, result.finalizers - {"a"})
     assert (after.succeeded, after.failed) == (1, 0)
     assert after.uncounted_terminated_pods.failed == ("b",)
 
@@ -352,14 +357,14 @@ def test_one_that_is_noted_is_not_noted_twice():
 
 
 def test_a_failed_job_counts_what_it_stopped():
-    verdict = job_condition("FailureTarget", "BackoffLimitExceeded", "", NOW)
+    verdict = new_job_condition("FailureTarget", "BackoffLimitExceeded", "", NOW)
     result = tracked(job(), pod("a"), verdict=verdict)
     assert result.status.uncounted_terminated_pods.failed == ("a",)
     assert [each.type for each in result.status.conditions] == ["FailureTarget"]
 
 
 def test_a_successful_job_does_not():
-    verdict = job_condition("SuccessCriteriaMet", "SuccessPolicy", "", NOW)
+    verdict = new_job_condition("SuccessCriteriaMet", "SuccessPolicy", "", NOW)
     result = tracked(job(), pod("a"), verdict=verdict)
     assert result.status.uncounted_terminated_pods.failed == ()
     assert [each.metadata.name for each in result.remove] == ["a"]
@@ -372,7 +377,7 @@ def test_a_successful_job_does_not():
 )
 @pytest.mark.parametrize("phase", ["Running", "Failed"])
 def test_a_pod_that_is_deleted_once_the_success_policy_is_met_has_not_failed(reason, counted, phase):
-    met = job_condition("SuccessCriteriaMet", reason, "", NOW)
+    met = new_job_condition("SuccessCriteriaMet", reason, "", NOW)
     result = tracked(
         job(status=JobStatus(conditions=(met,))),
         pod("a", phase, deletion_timestamp=from_seconds(NOW)),
@@ -383,7 +388,7 @@ def test_a_pod_that_is_deleted_once_the_success_policy_is_met_has_not_failed(rea
 
 
 def test_a_pod_that_fails_by_itself_is_counted_though_the_success_policy_is_met():
-    met = job_condition("SuccessCriteriaMet", "SuccessPolicy", "", NOW)
+    met = new_job_condition("SuccessCriteriaMet", "SuccessPolicy", "", NOW)
     result = tracked(job(status=JobStatus(conditions=(met,))), pod("a", "Failed"), verdict=met)
     assert result.status.uncounted_terminated_pods.failed == ("a",)
 
@@ -407,7 +412,7 @@ def test_no_status_grows_without_bound():
     ],
 )
 def test_finished(status, conditions):
-    verdict = job_condition("SuccessCriteriaMet", "CompletionsReached", "done", NOW)
-    result = finished(job(status=status), verdict, NOW)
+    verdict = new_job_condition("SuccessCriteriaMet", "CompletionsReached", "done", NOW)
+    result = build_final_status(job(status=status), verdict, NOW)
     assert (None if result is None else [each.type for each in result.conditions]) == conditions
     assert result is None or result.completion_time == from_seconds(NOW)

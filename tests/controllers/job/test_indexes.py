@@ -4,13 +4,13 @@ from hypothesis import strategies as st
 from objects import meta, template
 
 from kube.api.types.batch_v1 import Job, JobSpec
-from kube.controllers.job.indexes import Indexes, indexed_template, pod_prefix_with_index
+from kube.controllers.job.indexes import IndexSet, build_indexed_template, pod_prefix_with_index
 
 SOME = st.frozensets(st.integers(0, 60))
 
 
 def of(values):
-    return Indexes().with_indexes(values)
+    return IndexSet().with_indexes(values)
 
 
 @given(SOME, SOME)
@@ -24,7 +24,7 @@ def test_it_is_a_set(a, b):
 @given(SOME, st.integers(1, 70))
 def test_text_and_back(values, completions):
     held = {each for each in values if each < completions}
-    assert Indexes.parse(str(of(values)), completions) == of(held)
+    assert IndexSet.parse(str(of(values)), completions) == of(held)
 
 
 @given(SOME, st.integers(0, 20), st.integers(0, 70))
@@ -48,12 +48,12 @@ def test_text(values, text):
 
 @pytest.mark.parametrize("text", ["x", "1-x", "-3", ",,"])
 def test_what_cannot_be_read_is_left_out(text):
-    assert Indexes.parse(f"{text},9", 10) == of([9])
+    assert IndexSet.parse(f"{text},9", 10) == of([9])
 
 
 def test_the_template_of_an_index_says_so_everywhere():
     job = Job(metadata=meta("work"), spec=JobSpec(template=template()))
-    made = indexed_template(job, 7)
+    made = build_indexed_template(job, 7)
     assert made.metadata.annotations["batch.kubernetes.io/job-completion-index"] == "7"
     assert made.metadata.labels == {"app": "web", "batch.kubernetes.io/job-completion-index": "7"}
     assert made.spec.hostname == "work-7"

@@ -5,7 +5,7 @@ import pytest
 from kube.api.types.core_v1 import Node, NodeSpec, Pod, PodSpec, PodStatus
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
-from kube.controllers.kwok.addresses import Addresses
+from kube.controllers.kwok.addresses import PodIPAllocator
 from kube.cri.interface import RuntimeServiceError
 
 
@@ -23,8 +23,8 @@ def test_a_new_pool_leaves_out_the_addresses_of_earlier_pods(cidr, held, next_on
     nodes.put(Node(metadata=ObjectMeta(name="n"), spec=NodeSpec(pod_cidr=cidr)))
     metadata = ObjectMeta(name="earlier", namespace="default")
     pods.put(Pod(metadata=metadata, spec=PodSpec(node_name="n"), status=PodStatus(pod_ip=held)))
-    addresses = Addresses(nodes, pods, str)
-    assert addresses.of_pod("n", False, "", "later", "default") == next_one
+    addresses = PodIPAllocator(nodes, pods, str)
+    assert addresses.get_pod_ip("n", False, "", "later", "default") == next_one
 
 
 def test_the_address_of_an_earlier_pod_comes_back():
@@ -32,8 +32,8 @@ def test_the_address_of_an_earlier_pod_comes_back():
     nodes.put(Node(metadata=ObjectMeta(name="n"), spec=NodeSpec(pod_cidr="10.1.0.0/30")))
     metadata = ObjectMeta(name="earlier", namespace="default")
     pods.put(Pod(metadata=metadata, spec=PodSpec(node_name="n"), status=PodStatus(pod_ip="10.1.0.2")))
-    addresses = Addresses(nodes, pods, str)
+    addresses = PodIPAllocator(nodes, pods, str)
     with pytest.raises(RuntimeServiceError, match="no IP addresses available"):
-        addresses.of_pod("n", False, "", "later", "default")
-    addresses.give_back("default/earlier")
-    assert addresses.of_pod("n", False, "", "later", "default") == "10.1.0.2"
+        addresses.get_pod_ip("n", False, "", "later", "default")
+    addresses.release_pod_ip("default/earlier")
+    assert addresses.get_pod_ip("n", False, "", "later", "default") == "10.1.0.2"

@@ -7,14 +7,20 @@ import msgspec
 import pytest
 
 from kube.apimachinery.yaml import yaml_to_json
-from kube.base.chance import Chance
-from kube.controllers.kwok.expressions import Conditions, ExpressionError, evaluate
-from kube.controllers.kwok.lifecycle import Lifecycle, Subject, changed_finalizers, delay, patch_of
+from kube.base.chance import SeededRandom
+from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
+from kube.controllers.kwok.lifecycle import (
+    EvaluatedObject,
+    Lifecycle,
+    apply_finalizer_changes,
+    compute_stage_delay,
+    render_patch,
+)
 from kube.controllers.kwok.stage import Finalizers, Stage, StagePatch, StageSpec
 
 NOW = 1_700_000_000.0
 CPU = "self.spec.containers[0].resources.requests.cpu"
-CONDITIONS = Conditions(lambda: NOW, Chance(1))
+CONDITIONS = CelEvaluator(lambda: NOW, SeededRandom(1))
 POD = {
     "apiVersion": "v1",
     "kind": "Pod",
@@ -34,9 +40,11 @@ def stage(text: str, name: str = "s") -> Stage:
     return Stage(name, spec)
 
 
-def subject(lifecycle: Lifecycle) -> Subject:
+def subject(lifecycle: Lifecycle) -> EvaluatedObject:
     encoded, queries = json.dumps(POD).encode(), lifecycle.queries
-    return Subject(encoded, queries.results(evaluate(queries.program, encoded)), CONDITIONS)
+    return EvaluatedObject(
+        encoded, queries.results_by_expression(evaluate_jq(queries.program, encoded)), CONDITIONS
+    )
 
 
 def expression(key: str, operator: str, *values: str) -> str:
@@ -66,7 +74,7 @@ def expression(key: str, operator: str, *values: str) -> str:
 )
 def test_selectors(fits, selector):
     lifecycle = Lifecycle([stage(selector)], CONDITIONS)
-    assert (lifecycle.next(subject(lifecycle), Chance(1)) is not None) is fits
+    assert (lifecycle.select_stage(subject(lifecycle), SeededRandom(1)) is not None) is fits
 
 
 def test_weights():
@@ -78,8 +86,8 @@ def test_weights():
     lifecycle = Lifecycle(
         [stage(f"selector: {{}}\n{text}", str(at)) for at, text in enumerate(texts)], CONDITIONS
     )
-    chance, found = Chance(1), subject(lifecycle)
-    counts = Counter(lifecycle.next(found, chance).name for _ in range(800))
+    chance, found = SeededRandom(1), subject(lifecycle)
+    counts = Counter(lifecycle.select_stage(found, chance).name for _ in range(800))
     assert counts["1"] == 0
     assert 5 < counts["2"] / counts["0"] < 10
 
@@ -106,8 +114,8 @@ def test_delays(text, shortest, longest):
     lifecycle = Lifecycle(
         [stage(f"selector: {{}}\ndelay:\n  {text or 'durationMilliseconds: 0'}")], CONDITIONS
     )
-    chance, found = Chance(1), subject(lifecycle)
-    seconds = [delay(lifecycle.stages[0], found, NOW, chance) for _ in range(50)]
+    chance, found = SeededRandom(1), subject(lifecycle)
+    seconds = [compute_stage_delay(lifecycle.stages[0], found, NOW, chance) for _ in range(50)]
     assert shortest <= min(seconds) <= max(seconds) <= longest
     assert longest == shortest or max(seconds) - min(seconds) > (longest - shortest) / 2
 
@@ -115,14 +123,14 @@ def test_delays(text, shortest, longest):
 def test_patches_and_finalizers():
     found = subject(Lifecycle([], CONDITIONS))
     patch = StagePatch("phase: {{ upper .metadata.name }}", root="status")
-    assert patch_of(patch, found, {}) == {"status": {"phase": "WEB"}}
+    assert render_patch(patch, found, {}) == {"status": {"phase": "WEB"}}
     patch = StagePatch("[{op: add, path: /a, value: 1}]", root="spec", type="json")
-    assert patch_of(patch, found, {}) == [{"op": "add", "path": "/spec/a", "value": 1}]
+    assert render_patch(patch, found, {}) == [{"op": "add", "path": "/spec/a", "value": 1}]
     change = msgspec.convert(
         {"add": [{"value": "a"}, {"value": "b"}], "remove": [{"value": "c"}]}, Finalizers
     )
-    assert changed_finalizers(change, ["c", "a", "d"]) == ["a", "d", "b"]
-    assert changed_finalizers(Finalizers(empty=True), ["c"]) == []
+    assert apply_finalizer_changes(change, ["c", "a", "d"]) == ["a", "d", "b"]
+    assert apply_finalizer_changes(Finalizers(empty=True), ["c"]) == []
 
 
 @pytest.mark.parametrize(

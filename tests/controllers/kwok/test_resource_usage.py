@@ -5,20 +5,20 @@ import pytest
 from kube.api.apiextensions.custom_object import custom_object
 from kube.api.types.core_v1 import Container, Node, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.chance import Chance
-from kube.controllers.kwok.resource_usage import OF_CLUSTER, UsageRules
+from kube.base.chance import SeededRandom
+from kube.controllers.kwok.resource_usage import CLUSTER_RESOURCE_USAGES, UsageRules
 
 CONTAINER = Container(name="c", resources=ResourceRequirements(requests={"cpu": "500m"}))
 POD = Pod(metadata=ObjectMeta(name="p", namespace="default"), spec=PodSpec(containers=(CONTAINER,)))
 
 
 def rules(expression):
-    found = UsageRules(lambda: 0.0, Chance(1))
+    found = UsageRules(lambda: 0.0, SeededRandom(1))
     spec = {"usages": [{"usage": {"cpu": {"expression": expression}}}]}
     obj = custom_object(
         "ClusterResourceUsage", "kwok.x-k8s.io/v1alpha1", ObjectMeta(name="u"), {"spec": spec}
     )
-    assert found.take(OF_CLUSTER, [obj]) == []
+    assert found.replace_rules(CLUSTER_RESOURCE_USAGES, [obj]) == []
     return found
 
 

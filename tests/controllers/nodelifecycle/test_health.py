@@ -9,21 +9,26 @@ from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node, NodeCondition, NodeSpec, NodeStatus, Taint
 from kube.apimachinery.errors import conflict
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.controllers.nodelifecycle.health import Health, is_overdue, observe, unknown_conditions
+from kube.controllers.nodelifecycle.health import (
+    NodeHealth,
+    is_heartbeat_overdue,
+    mark_conditions_unknown,
+    update_health,
+)
 from kube.controllers.nodelifecycle.taints import (
-    at_once,
-    by_readiness,
-    changed,
+    apply_taint_changes,
+    immediate_taint_changes,
     no_execute_changes,
     no_schedule_changes,
+    readiness_taint_changes,
     write_taints,
 )
 from kube.controllers.nodelifecycle.zones import (
     FULL,
     NORMAL,
     PARTIAL,
-    Limiter,
-    Rates,
+    EvictionRates,
+    TokenBucket,
     Zone,
     update_zones,
     zone_state,
@@ -37,7 +42,7 @@ def condition(kind="Ready", status="True", heartbeat="2026-01-01T00:00:00Z"):
     return NodeCondition(type=kind, status=status, last_heartbeat_time=heartbeat)
 
 
-UNKNOWN = Health(None, "", 0.0)
+UNKNOWN = NodeHealth(None, "", 0.0)
 
 
 def node(*conditions, taints=(), unschedulable=False):
@@ -63,9 +68,9 @@ def lease(second):
     ],
 )
 def test_what_is_a_heartbeat(then, lease_then, heard):
-    health = observe(UNKNOWN, condition(), lease(5), 100.0)
+    health = update_health(UNKNOWN, condition(), lease(5), 100.0)
     assert health.probe == 100.0
-    after = observe(health, then, lease_then, 130.0)
+    after = update_health(health, then, lease_then, 130.0)
     assert after.probe == (130.0 if heard else 100.0)
 
 
@@ -79,13 +84,13 @@ def test_what_is_a_heartbeat(then, lease_then, heard):
     ],
 )
 def test_a_node_that_never_spoke_is_given_longer(ready, passed, overdue):
-    health = observe(Health(None, "", 100.0), ready, None, 100.0)
-    assert is_overdue(health, 100.0 + passed, grace=50.0, startup_grace=60.0) is overdue
+    health = update_health(NodeHealth(None, "", 100.0), ready, None, 100.0)
+    assert is_heartbeat_overdue(health, 100.0 + passed, grace=50.0, startup_grace=60.0) is overdue
 
 
 def test_conditions_become_unknown():
     network = condition("NetworkUnavailable", "False")
-    conditions = unknown_conditions(node(condition(), network), NOW)
+    conditions = mark_conditions_unknown(node(condition(), network), NOW)
     shown = {c.type: (c.status, c.reason, c.message, c.last_transition_time) for c in conditions}
     never = ("Unknown", "NodeStatusNeverUpdated", "Kubelet never posted node status.", NOW)
     assert shown == {
@@ -96,7 +101,7 @@ def test_conditions_become_unknown():
         "PIDPressure": never,
     }
     unknown = replace(node(), status=NodeStatus(conditions=conditions))
-    assert unknown_conditions(unknown, NOW) is conditions
+    assert mark_conditions_unknown(unknown, NOW) is conditions
 
 
 @pytest.mark.parametrize(
@@ -145,14 +150,14 @@ def test_no_execute_taints_exclude_each_other(held, ready, add, remove):
     of = node(taints=tuple(Taint(key=key, effect="NoExecute") for key in held))
     to_add, to_remove = no_execute_changes(of, ready)
     assert ([taint.key for taint in to_add], [taint.key for taint in to_remove]) == (add, remove)
-    after = changed(of.spec.taints, to_add, to_remove, NOW)
+    after = apply_taint_changes(of.spec.taints, to_add, to_remove, NOW)
     assert no_execute_changes(replace(of, spec=NodeSpec(taints=after)), ready) == ((), ())
 
 
 def test_a_node_that_is_ready_again_loses_both_taints_together():
     both = tuple(Taint(key=NOT_READY, effect=effect) for effect in ("NoSchedule", "NoExecute"))
-    assert at_once(node(condition(), taints=both)) == ((), both)
-    assert at_once(node(condition(status="False"), taints=both)) == ((), ())
+    assert immediate_taint_changes(node(condition(), taints=both)) == ((), both)
+    assert immediate_taint_changes(node(condition(status="False"), taints=both)) == ((), ())
 
 
 async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
@@ -165,7 +170,7 @@ async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
         async def get(self, *_):
             return now
 
-    assert await write_taints(Client(), was, by_readiness, NOW) is now
+    assert await write_taints(Client(), was, readiness_taint_changes, NOW) is now
 
 
 @pytest.mark.parametrize(
@@ -182,12 +187,17 @@ async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
     ],
 )
 def test_zone_states(ready, unhealthy, state):
-    assert zone_state([True] * ready + [False] * unhealthy, Rates()) == state
+    assert zone_state([True] * ready + [False] * unhealthy, EvictionRates()) == state
 
 
 def test_rates_by_state():
-    rates = Rates()
-    assert [rates.of(NORMAL, 10), rates.of(PARTIAL, 50), rates.of(PARTIAL, 51), rates.of(FULL, 10)] == [
+    rates = EvictionRates()
+    assert [
+        rates.rate_for_zone(NORMAL, 10),
+        rates.rate_for_zone(PARTIAL, 50),
+        rates.rate_for_zone(PARTIAL, 51),
+        rates.rate_for_zone(FULL, 10),
+    ] == [
         0.1,
         0.0,
         0.01,
@@ -196,40 +206,45 @@ def test_rates_by_state():
 
 
 def test_a_zones_nodes_are_given_up_one_by_one():
-    zone = Zone(Rates(normal=0.5), 0.0)
-    assert [zone.add(name) for name in ("a", "b", "a")] == [True, True, False]
-    assert [zone.take(0.0), zone.take(1.0), zone.take(2.0), zone.take(9.0)] == ["a", None, "b", None]
-    assert not zone.add("a")
-    zone.remove("a")
-    assert zone.add("a")
+    zone = Zone(EvictionRates(normal=0.5), 0.0)
+    assert [zone.enqueue_node(name) for name in ("a", "b", "a")] == [True, True, False]
+    assert [
+        zone.pop_node_if_allowed(0.0),
+        zone.pop_node_if_allowed(1.0),
+        zone.pop_node_if_allowed(2.0),
+        zone.pop_node_if_allowed(9.0),
+    ] == ["a", None, "b", None]
+    assert not zone.enqueue_node("a")
+    zone.remove_node("a")
+    assert zone.enqueue_node("a")
 
 
 def test_a_limiter_waits_for_its_token():
-    limiter = Limiter(0.1, 0.0)
-    assert limiter.take(0.0)
-    assert limiter.wait(4.0) == pytest.approx(6.0)
-    limiter.swap(0.0, 5.0)
-    assert limiter.wait(100.0) is None
-    assert not limiter.take(100.0)
+    limiter = TokenBucket(0.1, 0.0)
+    assert limiter.try_acquire(0.0)
+    assert limiter.seconds_until_token(4.0) == pytest.approx(6.0)
+    limiter.set_rate(0.0, 5.0)
+    assert limiter.seconds_until_token(100.0) is None
+    assert not limiter.try_acquire(100.0)
 
 
 @given(st.lists(st.floats(0, 5), max_size=50), st.floats(0.01, 10))
 def test_a_limiter_never_gives_more_than_its_rate(steps, rate):
-    limiter, now, taken = Limiter(rate, 0.0), 0.0, 0
+    limiter, now, taken = TokenBucket(rate, 0.0), 0.0, 0
     for step in steps:
         now += step
-        taken += limiter.take(now)
+        taken += limiter.try_acquire(now)
     assert taken <= 1 + now * rate + 1e-6
 
 
 def test_when_everything_looks_dead_nothing_is():
-    zones = {"a": Zone(Rates(), 0.0), "b": Zone(Rates(), 0.0)}
+    zones = {"a": Zone(EvictionRates(), 0.0), "b": Zone(EvictionRates(), 0.0)}
     fine, dead = [True, True], [False, False]
-    assert not update_zones(zones, {"a": fine, "b": dead}, Rates(), 0.0).entered_full
+    assert not update_zones(zones, {"a": fine, "b": dead}, EvictionRates(), 0.0).entered_full
     assert zones["b"].limiter.rate == 0.1
-    assert update_zones(zones, {"a": dead, "b": dead}, Rates(), 1.0).entered_full
+    assert update_zones(zones, {"a": dead, "b": dead}, EvictionRates(), 1.0).entered_full
     assert [zone.limiter.rate for zone in zones.values()] == [0.0, 0.0]
-    assert not update_zones(zones, {"a": dead, "b": dead}, Rates(), 2.0).entered_full
-    verdict = update_zones(zones, {"a": fine, "b": dead}, Rates(), 3.0)
+    assert not update_zones(zones, {"a": dead, "b": dead}, EvictionRates(), 2.0).entered_full
+    verdict = update_zones(zones, {"a": fine, "b": dead}, EvictionRates(), 3.0)
     assert (verdict.entered_full, verdict.left_full) == (False, True)
     assert [zone.limiter.rate for zone in zones.values()] == [0.1, 0.1]

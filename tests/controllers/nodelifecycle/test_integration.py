@@ -10,8 +10,8 @@ from running import gone, held, namespace, start
 from kube.api.types.core_v1 import Container, Node, NodeCondition, Pod, PodSpec, Taint, Toleration
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.nodelifecycle.controller import NodeLifecycleController
-from kube.controllers.podgc import PodGarbageCollector, PodGCConfig, terminated_beyond
-from kube.controllers.tainteviction import TaintEvictionController, toleration_time
+from kube.controllers.podgc import PodGarbageCollector, PodGCConfig, find_excess_terminated_pods
+from kube.controllers.tainteviction import TaintEvictionController, min_toleration_seconds
 from tests.controllers.conftest import virtual
 
 LIFECYCLE = partial(NodeLifecycleController, config=QUICK)
@@ -147,7 +147,7 @@ def tolerate(seconds=None, key="k"):
     ],
 )
 def test_toleration_times(held_taints, tolerations, time):
-    assert toleration_time(held_taints, tolerations) == time
+    assert min_toleration_seconds(held_taints, tolerations) == time
 
 
 async def test_tolerations_run_out_or_are_spared(cluster):
@@ -211,4 +211,4 @@ def test_ended_pods_beyond_the_threshold(threshold, expected):
         ended("newer", 5),
         ended("evicted", 2, phase="Failed", reason="Evicted"),
     ]
-    assert [pod.metadata.name for pod in terminated_beyond(pods, threshold)] == expected
+    assert [pod.metadata.name for pod in find_excess_terminated_pods(pods, threshold)] == expected

@@ -15,7 +15,7 @@ from kube.api.types.autoscaling_v2 import (
 )
 from kube.api.types.core_v1 import Container, PodSpec, ResourceRequirements
 from kube.api.types.metrics_v1beta1 import ContainerMetrics, PodMetrics
-from kube.apimachinery.errors import generic
+from kube.apimachinery.errors import generic_server_response
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import from_seconds
@@ -40,7 +40,7 @@ class Metered:
             return await self.cluster.client.transport.call(request)
         self.asked += 1
         if self.cpu is None:
-            raise generic(404, "")
+            raise generic_server_response(404, "")
         pods = await self.cluster.pods(request.options.label_selector)
         used = (ContainerMetrics(name="main", usage={"cpu": Quantity(self.cpu)}),)
         time = from_seconds(self.cluster.clock.now() + 120)

@@ -16,13 +16,18 @@ from kube.api.types.autoscaling_v2 import (
 from kube.api.types.core_v1 import ObjectReference, Pod, PodCondition, PodStatus
 from kube.api.types.custom_metrics_v1beta2 import MetricValue
 from kube.api.types.external_metrics_v1beta1 import ExternalMetricValue
-from kube.apimachinery.errors import ApiError, generic
+from kube.apimachinery.errors import ApiError, generic_server_response
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apimachinery.quantity import Quantity
 from kube.client.http.codec import encode_request
 from kube.client.interface import ObjectList
 from kube.client.typed import TypedClient
-from kube.controllers.podautoscaler.sources import Failure, Pods, Question, ask
+from kube.controllers.podautoscaler.sources import (
+    MetricEvaluationError,
+    MetricQuery,
+    TargetPods,
+    compute_replicas_for_metric,
+)
 
 READY = PodStatus(phase="Running", conditions=(PodCondition(type="Ready", status="True"),))
 PODS = tuple(Pod(metadata=meta(name), status=READY) for name in ("a", "b"))
@@ -42,7 +47,7 @@ class Server:
         if isinstance(found, ApiError):
             raise found
         if found is None:
-            raise generic(404, "")
+            raise generic_server_response(404, "")
         return ObjectList(tuple(found), "")
 
 
@@ -83,10 +88,13 @@ def external_metric(target):
 
 async def answer(metric, answers, existing=2):
     server = Server(answers)
-    question = Question(
-        TypedClient(server), HorizontalPodAutoscaler(metadata=meta()), Pods(PODS, "app=web", 2, existing), 0.0
+    question = MetricQuery(
+        TypedClient(server),
+        HorizontalPodAutoscaler(metadata=meta()),
+        TargetPods(PODS, "app=web", 2, existing),
+        0.0,
     )
-    return await ask(question, metric), server.asked[-1][1]
+    return await compute_replicas_for_metric(question, metric), server.asked[-1][1]
 
 
 CUSTOM = "/apis/custom.metrics.k8s.io/v1beta2/namespaces/default"
@@ -210,7 +218,7 @@ FAILURES = {
 
 @pytest.mark.parametrize(("metric", "answers", "cause", "context"), FAILURES.values(), ids=FAILURES)
 async def test_a_missing_metric_is_explained(metric, answers, cause, context):
-    with pytest.raises(Failure) as caught:
+    with pytest.raises(MetricEvaluationError) as caught:
         await answer(metric, answers)
     assert (caught.value.reason, caught.value.cause) == (f"FailedGet{metric.type}Metric", cause)
     assert str(caught.value) == f"failed to get {context}{cause}"

@@ -15,10 +15,10 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import from_seconds
 from kube.controllers.podautoscaler.metrics import MetricError, Usage
-from kube.controllers.podautoscaler.replicas import Target, propose
+from kube.controllers.podautoscaler.replicas import ScalingTarget, propose_replicas
 
 NOW = 1_700_000_000.0
-HALF = Target("cpu", utilization=50)
+HALF = ScalingTarget("cpu", utilization=50)
 
 
 def pods(count, phase="Running", ready="True", age=3600):
@@ -44,8 +44,8 @@ PROPOSALS = {
     "as wanted": (READY, used(READY, 520), HALF, 4),
     "more": (READY, used(READY, 1000), HALF, 8),
     "fewer": (READY, used(READY, 250), HALF, 2),
-    "an average": (READY, used(READY, 300), Target("cpu", average=100), 12),
-    "a smaller tolerance": (READY, used(READY, 520), Target("cpu", utilization=50, up=0.01), 5),
+    "an average": (READY, used(READY, 300), ScalingTarget("cpu", average=100), 12),
+    "a smaller tolerance": (READY, used(READY, 520), ScalingTarget("cpu", utilization=50, up=0.01), 5),
     "starting pods will help": (READY + pods(4, "Pending"), used(READY, 1000), HALF, 4),
     "unready pods will help": (
         READY + pods(4, ready="False"),
@@ -61,11 +61,11 @@ PROPOSALS = {
 
 @pytest.mark.parametrize(("found", "usage", "target", "expected"), PROPOSALS.values(), ids=PROPOSALS)
 def test_pods_are_proposed(found, usage, target, expected):
-    assert propose(found, usage, 4, target, NOW).replicas == expected
+    assert propose_replicas(found, usage, 4, target, NOW).replicas == expected
 
 
 def test_the_proposal_tells_what_is_used():
-    found = propose(READY, used(READY, 250), 4, HALF, NOW)
+    found = propose_replicas(READY, used(READY, 250), 4, HALF, NOW)
     assert (found.average, found.utilization) == (250, 25)
 
 
@@ -82,4 +82,4 @@ REFUSALS = {
 def test_a_metric_may_say_nothing(message, case):
     found, usage, target = case
     with pytest.raises(MetricError, match=message):
-        propose(found, usage, 4, target, NOW)
+        propose_replicas(found, usage, 4, target, NOW)

@@ -8,7 +8,12 @@ from kube.api.types.autoscaling_v2 import (
     HPAScalingPolicy,
     HPAScalingRules,
 )
-from kube.controllers.podautoscaler.rules import History, limited, memory, stabilized
+from kube.controllers.podautoscaler.rules import (
+    ScalingHistory,
+    apply_scaling_limits,
+    history_retention_seconds,
+    stabilize_recommendation,
+)
 
 NOW = 1000.0
 
@@ -42,36 +47,36 @@ LIMITS = {
 
 @pytest.mark.parametrize(("of", "current", "wanted", "expected", "reason"), LIMITS.values(), ids=LIMITS)
 def test_the_change_is_limited(of, current, wanted, expected, reason):
-    found, (said, _) = limited(History(), current, wanted, of, NOW)
+    found, (said, _) = apply_scaling_limits(ScalingHistory(), current, wanted, of, NOW)
     assert (found, said) == (expected, reason)
 
 
 def test_earlier_changes_count_until_their_period_is_over():
     of = spec(up=rules(("Pods", 2)))
-    history = History(changes=[(NOW - 50, 2)])
-    assert limited(history, 4, 9, of, NOW)[0] == 4
-    assert limited(history, 4, 9, of, NOW + 20)[0] == 6
+    history = ScalingHistory(changes=[(NOW - 50, 2)])
+    assert apply_scaling_limits(history, 4, 9, of, NOW)[0] == 4
+    assert apply_scaling_limits(history, 4, 9, of, NOW + 20)[0] == 6
 
 
 def test_the_highest_recent_recommendation_counts():
-    history = History([(NOW - 200, 5)])
-    assert stabilized(history, 5, 2, spec(), NOW) == (
+    history = ScalingHistory([(NOW - 200, 5)])
+    assert stabilize_recommendation(history, 5, 2, spec(), NOW) == (
         5,
         (
             "ScaleDownStabilized",
             "recent recommendations were higher than current one, applying the highest recent recommendation",
         ),
     )
-    assert stabilized(history, 5, 2, spec(), NOW + 150)[0] == 2
+    assert stabilize_recommendation(history, 5, 2, spec(), NOW + 150)[0] == 2
 
 
 def test_windows_hold_both_directions():
     of = spec(up=rules(window=60), down=rules(window=0))
-    history = History([(NOW - 30, 3)])
-    found, (reason, _) = stabilized(history, 3, 8, of, NOW)
+    history = ScalingHistory([(NOW - 30, 3)])
+    found, (reason, _) = stabilize_recommendation(history, 3, 8, of, NOW)
     assert (found, reason) == (3, "ScaleUpStabilized")
-    assert stabilized(history, 3, 1, of, NOW)[0] == 1, "at once"
-    assert memory(of) == 300
-    assert memory(spec(down=rules(window=900))) == 900
-    history.forget(NOW)
+    assert stabilize_recommendation(history, 3, 1, of, NOW)[0] == 1, "at once"
+    assert history_retention_seconds(of) == 300
+    assert history_retention_seconds(spec(down=rules(window=900))) == 900
+    history.drop_before(NOW)
     assert [number for _, number in history.recommendations] == [8, 1]

@@ -17,9 +17,14 @@ from kube.api.types.apps_v1 import (
 from kube.api.types.core_v1 import PodCondition, PodStatus
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.apimachinery.time import from_seconds
-from kube.controllers.statefulset.identity import new_pod
-from kube.controllers.statefulset.plan import View, new_status, next_availability, plan
-from kube.controllers.statefulset.retention import owners
+from kube.controllers.statefulset.identity import build_pod
+from kube.controllers.statefulset.plan import (
+    StatefulSetSnapshot,
+    calculate_status,
+    plan_next_step,
+    seconds_until_available,
+)
+from kube.controllers.statefulset.retention import desired_owner_references
 
 NOW = 1_700_000_000.0
 
@@ -53,7 +58,7 @@ def view(of, pods):
     found = {}
     for number, letter in enumerate(pods, start):
         if letter != "-":
-            pod = new_pod(of, of.spec.template, "old" if letter in "oO" else "new", number)
+            pod = build_pod(of, of.spec.template, "old" if letter in "oO" else "new", number)
             conditions = ()
             if letter in "NOx":
                 since = from_seconds(NOW - 10)
@@ -64,11 +69,11 @@ def view(of, pods):
             found[number] = replace(
                 pod, metadata=metadata, status=PodStatus(phase=phase, conditions=conditions)
             )
-    return View(of, found, "old", "new", NOW)
+    return StatefulSetSnapshot(of, found, "old", "new", NOW)
 
 
 def step(of, pods):
-    found = plan(view(of, pods))
+    found = plan_next_step(view(of, pods))
     gone = [int(pod.metadata.name.rpartition("-")[2]) for pod in (*found.ended, *found.delete, *found.revise)]
     return found.create, gone
 
@@ -113,7 +118,7 @@ def test_new_pods_have_the_old_revision_where_the_update_has_not_come():
 
 
 def test_a_pod_has_a_name_and_claims_of_its_own():
-    pod = new_pod(stateful_set(), template(), "new", 1)
+    pod = build_pod(stateful_set(), template(), "new", 1)
     assert (pod.metadata.name, pod.spec.hostname, pod.spec.subdomain) == ("web-1", "web-1", "web")
     assert pod.metadata.labels == {
         "app": "web",
@@ -126,18 +131,18 @@ def test_a_pod_has_a_name_and_claims_of_its_own():
 
 
 def test_the_status_counts_revisions():
-    found = new_status(view(stateful_set(min_ready_seconds=60), "OoNx"), 0)
+    found = calculate_status(view(stateful_set(min_ready_seconds=60), "OoNx"), 0)
     counts = (found.replicas, found.ready_replicas, found.available_replicas)
     assert counts == (4, 3, 0)
     assert (found.current_replicas, found.updated_replicas) == (2, 1)
     assert (found.current_revision, found.update_revision, found.observed_generation) == ("old", "new", 2)
-    assert next_availability(view(stateful_set(min_ready_seconds=60), "ON")) == 50
+    assert seconds_until_available(view(stateful_set(min_ready_seconds=60), "ON")) == 50
 
 
 def test_an_update_is_over_when_all_pods_are_new_and_ready():
-    done = new_status(view(stateful_set(), "NNN"), 0)
+    done = calculate_status(view(stateful_set(), "NNN"), 0)
     assert (done.current_revision, done.current_replicas) == ("new", 3)
-    assert new_status(view(stateful_set(), "NNn"), 0).current_revision == "old"
+    assert calculate_status(view(stateful_set(), "NNn"), 0).current_revision == "old"
 
 
 POLICIES = {
@@ -155,12 +160,12 @@ def test_claims_go(policy, number, expected):
         when_deleted=policy[0], when_scaled=policy[1]
     )
     of = stateful_set(persistent_volume_claim_retention_policy=made)
-    pod = new_pod(of, template(), "new", number)
-    found = owners(claim(), of, pod)
+    pod = build_pod(of, template(), "new", number)
+    found = desired_owner_references(claim(), of, pod)
     assert [reference.kind for reference in found] == ([expected] if expected else [])
     held = claim()
     again = replace(held, metadata=replace(held.metadata, owner_references=found))
-    assert owners(again, of, pod) == found
+    assert desired_owner_references(again, of, pod) == found
 
 
 def test_a_claim_with_another_controller_stays_its_own():
@@ -169,14 +174,14 @@ def test_a_claim_with_another_controller_stays_its_own():
     other = OwnerReference(api_version="v1", kind="Disk", name="d", uid="d", controller=True)
     held = claim()
     held = replace(held, metadata=replace(held.metadata, owner_references=(other,)))
-    assert owners(held, of, new_pod(of, template(), "new", 0)) == (other,)
+    assert desired_owner_references(held, of, build_pod(of, template(), "new", 0)) == (other,)
 
 
 @pytest.mark.parametrize(
     ("pods", "revision", "current"), [("NNN", "new", 3), ("ONN", "old", 1), ("nNN", "old", 0)]
 )
 def test_a_set_whose_pods_are_deleted_by_hand_finishes_its_update(pods, revision, current):
-    status = new_status(view(stateful_set(strategy="OnDelete"), pods), 0)
+    status = calculate_status(view(stateful_set(strategy="OnDelete"), pods), 0)
     assert (status.current_revision, status.current_replicas) == (revision, current)
 
 

@@ -27,7 +27,7 @@ from kube.api.types.storage_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.volume import attachdetach
-from kube.controllers.volume.attachment import multi_attach_error, new_attachment
+from kube.controllers.volume.attachment import build_volume_attachment, multi_attach_message
 
 SOURCE = CSIPersistentVolumeSource(driver="disk.csi", volume_handle="h")
 DISK = PersistentVolumeSpec(access_modes=(RWO,), csi=SOURCE)
@@ -413,7 +413,7 @@ async def test_disks_that_pods_name_themselves_are_attached_and_detached(cluster
 
 
 async def test_a_disk_is_detached_if_its_last_pod_went_while_no_controller_ran(cluster):
-    await cluster.client.create(new_attachment(PersistentVolume(spec=DISK), SOURCE, "a"))
+    await cluster.client.create(build_volume_attachment(PersistentVolume(spec=DISK), SOURCE, "a"))
     cluster.run("attachdetach")
     await attachments(cluster, 0)
 
@@ -422,6 +422,6 @@ def test_a_warning_does_not_name_pods_of_other_namespaces():
     disk = volume("disk", modes=(RWO,))
     strangers = [Pod(metadata=ObjectMeta(name=name, namespace="other")) for name in ("x", "y")]
     used = 'Multi-Attach error for volume "disk" Volume is already used by'
-    assert multi_attach_error(disk, strangers, "default") == f"{used} 2 pod(s) in different namespaces"
-    found = multi_attach_error(disk, [user("a", "data"), *strangers], "default")
+    assert multi_attach_message(disk, strangers, "default") == f"{used} 2 pod(s) in different namespaces"
+    found = multi_attach_message(disk, [user("a", "data"), *strangers], "default")
     assert found == f"{used} pod(s) a and 2 pod(s) in different namespaces"

@@ -11,7 +11,7 @@ from kube.api.helpers.volumes import (
     PROVISIONED_BY,
     SELECTED_NODE,
     STORAGE_PROVISIONER,
-    bound_volume,
+    with_claim_ref,
 )
 from kube.api.types.core_v1 import (
     ContainerState,
@@ -24,14 +24,14 @@ from kube.api.types.core_v1 import (
 from kube.controllers.volume.binding import (
     DELETABLE,
     PRE_RESIZE_CAPACITY,
-    bound_claim,
-    claim_in_phase,
-    fault_of_deletion,
-    next_step,
-    phase_of,
-    unbound_volume,
+    bind_claim_to_volume,
+    clear_claim_ref,
+    get_deletion_error,
+    next_claim_step,
+    next_volume_phase,
+    set_claim_phase,
 )
-from kube.controllers.volume.migration import MIGRATED_TO, marked_claim, marked_volume
+from kube.controllers.volume.migration import MIGRATED_TO, update_claim_migration, update_volume_migration
 from kube.controllers.volume.pods import is_terminated
 
 DONE = {BIND_COMPLETED: "yes"}
@@ -42,7 +42,7 @@ OTHER = ("other", "uid-other")
 
 def step(wanted, volumes=(), classes=(STANDARD,), waiting=()):
     named = next((each for each in volumes if each.metadata.name == wanted.spec.volume_name), None)
-    return next_step(wanted, named, volumes, classes, waiting)
+    return next_claim_step(wanted, named, volumes, classes, waiting)
 
 
 VOLUMES = {
@@ -163,49 +163,52 @@ PHASES = {
 
 @pytest.mark.parametrize(("held", "of", "expected"), PHASES.values(), ids=PHASES)
 def test_the_phase_of_a_volume_follows_its_claim(held, of, expected):
-    assert phase_of(held, of) == expected
+    assert next_volume_phase(held, of) == expected
 
 
 def test_unbinding_undoes_binding():
     for free in (volume(), volume(of=("data", ""))):
-        bound = bound_volume(free, claim())
+        bound = with_claim_ref(free, claim())
         assert bound.spec.claim_ref.uid == "uid-data"
-        assert bound_volume(bound, claim()) is bound
-        back = unbound_volume(bound)
+        assert with_claim_ref(bound, claim()) is bound
+        back = clear_claim_ref(bound)
         assert back.metadata == free.metadata
         assert (back.spec.claim_ref is None) == (free.spec.claim_ref is None)
 
 
 def test_a_bound_claim_remembers_who_chose_its_volume():
-    assert bound_claim(claim(), volume()).metadata.annotations == {**DONE, BOUND_BY_CONTROLLER: "yes"}
-    assert bound_claim(claim(volume_name="disk"), volume()).metadata.annotations == DONE
+    assert bind_claim_to_volume(claim(), volume()).metadata.annotations == {
+        **DONE,
+        BOUND_BY_CONTROLLER: "yes",
+    }
+    assert bind_claim_to_volume(claim(volume_name="disk"), volume()).metadata.annotations == DONE
 
 
 def test_only_some_volumes_can_be_deleted():
-    assert fault_of_deletion(volume()) == ""
-    assert fault_of_deletion(volume(annotations={PROVISIONED_BY: "example.com/nfs"})) is None
-    assert ": no volume plugin matched" in fault_of_deletion(volume(host_path=None))
+    assert get_deletion_error(volume()) == ""
+    assert get_deletion_error(volume(annotations={PROVISIONED_BY: "example.com/nfs"})) is None
+    assert ": no volume plugin matched" in get_deletion_error(volume(host_path=None))
     shared = NFSVolumeSource(server="s", path="/p")
-    assert ": no deletable volume plugin matched" in fault_of_deletion(volume(host_path=None, nfs=shared))
+    assert ": no deletable volume plugin matched" in get_deletion_error(volume(host_path=None, nfs=shared))
     whole = volume(host_path=HostPathVolumeSource(path=f"{DELETABLE}/"))
-    assert "host_path deleter only supports" in fault_of_deletion(whole)
+    assert "host_path deleter only supports" in get_deletion_error(whole)
 
 
 def test_a_claim_has_the_size_of_the_file_system_on_its_volume():
     grown = volume(size="2Gi", annotations={PRE_RESIZE_CAPACITY: "1024Mi"})
-    assert claim_in_phase(claim(), "Bound", grown).status.capacity == {"storage": "1Gi"}
+    assert set_claim_phase(claim(), "Bound", grown).status.capacity == {"storage": "1Gi"}
     broken = volume(size="2Gi", annotations={PRE_RESIZE_CAPACITY: "much"})
-    assert claim_in_phase(claim(), "Bound", broken).status.capacity == {"storage": "2Gi"}
+    assert set_claim_phase(claim(), "Bound", broken).status.capacity == {"storage": "2Gi"}
 
 
 def test_the_driver_that_does_the_work_of_an_old_provisioner_is_named():
     asking = claim(annotations={STORAGE_PROVISIONER: "kubernetes.io/aws-ebs"})
-    marked = marked_claim(asking)
+    marked = update_claim_migration(asking)
     assert marked.metadata.annotations[MIGRATED_TO] == "ebs.csi.aws.com"
-    assert marked_claim(marked) is marked
-    assert marked_claim(claim()) == claim()
+    assert update_claim_migration(marked) is marked
+    assert update_claim_migration(claim()) == claim()
     moved = claim(annotations={STORAGE_PROVISIONER: "example.com/own", MIGRATED_TO: "ebs.csi.aws.com"})
-    assert MIGRATED_TO not in marked_claim(moved).metadata.annotations
+    assert MIGRATED_TO not in update_claim_migration(moved).metadata.annotations
 
 
 OWN_FINALIZER, DRIVERS_FINALIZER = (
@@ -229,7 +232,7 @@ FINALIZERS = {
 def test_a_volume_stays_until_its_provisioner_has_deleted_the_content(provisioner, policy, held, expected):
     made = volume(annotations={PROVISIONED_BY: provisioner}, persistent_volume_reclaim_policy=policy)
     made = replace(made, metadata=replace(made.metadata, finalizers=held))
-    assert marked_volume(made).metadata.finalizers == expected
+    assert update_volume_migration(made).metadata.finalizers == expected
 
 
 def test_a_pod_is_over_when_it_is_deleted_and_nothing_runs():

@@ -59,7 +59,7 @@ class Terminal:
         else:
             self.out += data
 
-    async def resized(self):
+    async def wait_for_resize(self):
         await asyncio.sleep(PAUSE_SECONDS)
         return 132, 50
 

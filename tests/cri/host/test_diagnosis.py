@@ -9,8 +9,8 @@ import sys
 import pytest
 
 from kube.cri.host import cgroups, user_namespace
-from kube.cri.host.finding import UnfitHostError
-from kube.cri.host.user_namespace import why_refused
+from kube.cri.host.finding import UnsupportedHostError
+from kube.cri.host.user_namespace import diagnose_userns_error
 from tests.cri.gate import refuse
 from tests.cri.images.building import Built, entry, layer
 from tests.cri.images.test_archive import docker_archive
@@ -125,9 +125,9 @@ def user(monkeypatch, tmp_path):
     """An ordinary user with newuidmap. The kernel's settings and the ranges of IDs are files in this folder."""
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setenv("LOGNAME", "ada")
-    monkeypatch.setattr(user_namespace, "missing", lambda _: [])
+    monkeypatch.setattr(user_namespace, "find_missing_programs", lambda _: [])
     monkeypatch.setattr(user_namespace, "_SETTINGS", tmp_path)
-    monkeypatch.setattr(user_namespace, "_RANGES", (tmp_path / "subuid", tmp_path / "subgid"))
+    monkeypatch.setattr(user_namespace, "_SUBID_FILES", (tmp_path / "subuid", tmp_path / "subgid"))
     (tmp_path / "kernel").mkdir()
     return tmp_path
 
@@ -141,19 +141,21 @@ def user(monkeypatch, tmp_path):
 )
 def test_ubuntus_limit_on_user_namespaces(user, message):
     (user / "kernel/apparmor_restrict_unprivileged_userns").write_text("1\n")
-    assert why_refused(message).command == "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"
-    assert why_refused("unexpected end of data") is None
+    assert (
+        diagnose_userns_error(message).command == "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"
+    )
+    assert diagnose_userns_error("unexpected end of data") is None
 
 
 def test_an_ordinary_user_needs_a_newer_util_linux(user):
-    finding = why_refused("Try 'unshare --help' for more information.")
+    finding = diagnose_userns_error("Try 'unshare --help' for more information.")
     assert "util-linux 2.38" in finding.text
     assert finding.command.startswith("sudo ")
 
 
 def test_a_user_without_subordinate_ids_gets_a_free_range(user):
     (user / "subuid").write_text("bob:100000:65536\n")
-    finding = why_refused('unshare: no line matching user "ada" in /etc/subuid')
+    finding = diagnose_userns_error('unshare: no line matching user "ada" in /etc/subuid')
     assert finding.command == "sudo usermod --add-subuids 165536-231071 --add-subgids 165536-231071 ada"
 
 
@@ -161,9 +163,9 @@ def test_the_cgroup_of_a_container_is_refused_while_it_has_processes(tmp_path, m
     monkeypatch.setattr(cgroups, "ROOT", tmp_path)
     (tmp_path / "cgroup.controllers").write_text("cpu memory pids\n")
     (tmp_path / "cgroup.procs").write_text("1\n")
-    cgroups.require_limits()  # the machine's own root may have processes
+    cgroups.require_cgroup_controllers()  # the machine's own root may have processes
     (tmp_path / "cgroup.type").write_text("domain\n")
-    with pytest.raises(UnfitHostError, match="the cgroup of this container has processes"):
-        cgroups.require_limits()
+    with pytest.raises(UnsupportedHostError, match="the cgroup of this container has processes"):
+        cgroups.require_cgroup_controllers()
     (tmp_path / "cgroup.procs").write_text("")
-    cgroups.require_limits()
+    cgroups.require_cgroup_controllers()

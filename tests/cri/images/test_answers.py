@@ -96,11 +96,11 @@ def challenge(text):
 
 async def pull(host, auth=None, clock=None, plain_http=(), mirrors=()):
     """Fetch the manifest and the layer, and compare them."""
-    settings = RegistrySettings.of(plain_http, {host: mirrors})
+    settings = RegistrySettings.from_options(plain_http, {host: mirrors})
     async with connect(f"{host}/team/app", settings, clock or Clock(), auth) as repository:
-        assert await repository.manifest(await repository.resolve("1")) == IMAGE.manifest
+        assert await repository.fetch_manifest(await repository.resolve("1")) == IMAGE.manifest
         (content,) = IMAGE.layers
-        async with repository.blob(Descriptor(digest(content), len(content)), 0) as chunks:
+        async with repository.stream_blob(Descriptor(digest(content), len(content)), 0) as chunks:
             assert b"".join([chunk async for chunk in chunks]) == content
 
 

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from kube.cri.images.credential_helpers import helper_credentials
-from kube.cri.images.keyring import KeyringError, file_credentials, file_helper
+from kube.cri.images.credential_helpers import query_credential_helper
+from kube.cri.images.keyring import KeyringError, credentials_from_config_file, find_credential_helper
 from kube.cri.interface import AuthConfig
 
 CONFIG = json.dumps({"auths": {"quay.io": {}}, "credsStore": "desktop", "credHelpers": {"gcr.io": "gcloud"}})
@@ -20,7 +20,7 @@ def ask(tmp_path, monkeypatch):
         program = tmp_path / "docker-credential-test"
         program.write_text(f"#!/bin/sh\nread server\n{script}\n")
         program.chmod(0o755)
-        return helper_credentials("test", "quay.io")
+        return query_credential_helper("test", "quay.io")
 
     return ask
 
@@ -34,8 +34,8 @@ def ask(tmp_path, monkeypatch):
     ],
 )
 def test_a_registrys_own_helper_comes_before_the_store(repository, expected):
-    assert file_helper(CONFIG.encode(), repository) == expected
-    assert file_credentials(CONFIG.encode(), repository) == ()
+    assert find_credential_helper(CONFIG.encode(), repository) == expected
+    assert credentials_from_config_file(CONFIG.encode(), repository) == ()
 
 
 @pytest.mark.parametrize(
@@ -56,4 +56,4 @@ def test_the_failures_of_a_helper_name_it(ask):
     with pytest.raises(KeyringError, match="has printed no JSON"):
         ask("echo word")
     with pytest.raises(KeyringError, match="docker-credential-absent is not on the PATH"):
-        helper_credentials("absent", "quay.io")
+        query_credential_helper("absent", "quay.io")

@@ -7,10 +7,10 @@ from kube.cri.images.documents import (
     ImageError,
     Index,
     Platform,
-    check,
-    choose,
     read_configuration,
     read_manifest,
+    select_platform_manifest,
+    verify_content,
 )
 from tests.cri.images.building import digest
 
@@ -40,23 +40,23 @@ def index(*platforms):
     ],
 )
 def test_the_platform_that_fits_best_is_chosen(machine, platforms, place):
-    assert choose(index(*platforms), machine).size == place
+    assert select_platform_manifest(index(*platforms), machine).size == place
 
 
 def test_no_platform_fits():
     with pytest.raises(ImageError, match="no match for platform in manifest: not found"):
-        choose(index("linux/s390x", "windows/amd64"), "x86_64")
+        select_platform_manifest(index("linux/s390x", "windows/amd64"), "x86_64")
 
 
 def test_content_is_compared_with_its_descriptor():
     named = Descriptor(digest(b"abc"), 3)
-    assert check(named, b"abc") == b"abc"
+    assert verify_content(named, b"abc") == b"abc"
     with pytest.raises(
         ImageError, match=r"unexpected commit digest sha256:.*, expected sha256:.*: failed precondition"
     ):
-        check(named, b"abd")
+        verify_content(named, b"abd")
     with pytest.raises(ImageError, match="unexpected commit size 4, expected 3: failed precondition"):
-        check(named, b"abcd")
+        verify_content(named, b"abcd")
 
 
 @pytest.mark.parametrize(

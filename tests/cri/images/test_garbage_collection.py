@@ -32,7 +32,7 @@ async def collector(images, **policy):
     clock = FakeClock()
     gc = ImageGC(images, ImageGCPolicy(**policy), clock, images.space)
     for name in images.names:
-        await gc.detect([name])
+        await gc.detect_images([name])
         clock.advance(100)
     return gc, clock
 

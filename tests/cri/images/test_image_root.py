@@ -1,6 +1,6 @@
 import pytest
 
-from kube.cri.images.image_root import ImageConfig, image_config
+from kube.cri.images.image_root import ImageConfig, parse_image_config
 
 
 def test_a_configuration_is_read_with_go_s_names_and_nulls():
@@ -14,7 +14,7 @@ def test_a_configuration_is_read_with_go_s_names_and_nulls():
         "ExposedPorts": {"80/tcp": {}},
         "StopSignal": "SIGQUIT",
     }
-    assert image_config(fields) == ImageConfig(
+    assert parse_image_config(fields) == ImageConfig(
         entrypoint=("/bin/app",),
         env=("PATH=/bin",),
         user="65532:65532",

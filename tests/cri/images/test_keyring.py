@@ -6,13 +6,16 @@ import json
 import pytest
 
 from kube.api.types.core_v1 import Secret
-from kube.cri.images.keyring import KeyringError, file_credentials, secret_credentials
+from kube.cri.images.keyring import KeyringError, credentials_from_config_file, credentials_from_secrets
 
 
 def users(repository, *locations):
     """The users, each named after its location, whose credentials fit."""
     auths = {each: {"username": each, "password": "x"} for each in locations}
-    return [auth.username for auth in file_credentials(json.dumps({"auths": auths}).encode(), repository)]
+    return [
+        auth.username
+        for auth in credentials_from_config_file(json.dumps({"auths": auths}).encode(), repository)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -46,7 +49,7 @@ def test_secrets_of_both_types_are_read():
         Secret(type="kubernetes.io/dockercfg", data={".dockercfg": json.dumps(entry).encode()}),
         Secret(type="Opaque", data={".dockerconfigjson": b"no JSON"}),
     ]
-    (found,) = secret_credentials(secrets, "quay.io/app")
+    (found,) = credentials_from_secrets(secrets, "quay.io/app")
     assert (found.username, found.password) == ("me", "se:cret")
 
 
@@ -55,4 +58,4 @@ def test_secrets_of_both_types_are_read():
 )
 def test_malformed_credentials_are_refused(content):
     with pytest.raises(KeyringError):
-        file_credentials(content, "quay.io/app")
+        credentials_from_config_file(content, "quay.io/app")

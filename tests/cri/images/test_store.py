@@ -7,7 +7,7 @@ import os
 import pytest
 
 from kube.api.types.core_v1 import Secret
-from kube.cri.images.keyring import secret_credentials
+from kube.cri.images.keyring import credentials_from_secrets
 from kube.cri.images.store import ImageStore
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from tests.cri.images.building import Built, digest, entry, folder, layer, push, push_index
@@ -136,7 +136,7 @@ async def test_a_pod_s_pull_secret_opens_a_registry(front, store, token):
     secret = Secret(
         type="kubernetes.io/dockerconfigjson", data={".dockerconfigjson": json.dumps(config).encode()}
     )
-    (auth,) = secret_credentials([secret], f"{front.address}/app")
+    (auth,) = credentials_from_secrets([secret], f"{front.address}/app")
     assert (await store.pull_image(ImageSpec(f"{front.address}/app:1"), auth)).size > 300_000
 
 

@@ -9,7 +9,7 @@ import tarfile
 import pytest
 
 from kube.cri.images.documents import ImageError
-from kube.cri.images.layers import delete, unpack
+from kube.cri.images.layers import delete_directories, unpack_layer
 from tests.cri.gate import refuse, require_user_namespaces
 from tests.cri.images.building import digest, entry, folder, layer
 
@@ -27,11 +27,11 @@ async def unpacked(tmp_path):
         content = content or layer(*entries)
         (tmp_path / "layer").write_bytes(compress(content))
         made.append(tmp_path / f"unpacked-{len(made)}")
-        await unpack(tmp_path / "layer", digest(content), made[-1])
+        await unpack_layer(tmp_path / "layer", digest(content), made[-1])
         return made[-1] / "fs"
 
     yield run
-    await delete(made)
+    await delete_directories(made)
 
 
 async def test_files_keep_all_that_a_layer_says_about_them(unpacked):
@@ -145,6 +145,6 @@ async def test_another_content_than_the_image_says_is_refused(tmp_path):
     require_user_namespaces()
     (tmp_path / "layer").write_bytes(layer(entry("file")))
     with pytest.raises(ImageError, match="wrong diff id calculated on extraction"):
-        await unpack(tmp_path / "layer", digest(b""), tmp_path / "unpacked")
-    await delete([tmp_path / "unpacked"])
+        await unpack_layer(tmp_path / "layer", digest(b""), tmp_path / "unpacked")
+    await delete_directories([tmp_path / "unpacked"])
     assert [path.name for path in tmp_path.iterdir()] == ["layer"]

@@ -73,8 +73,10 @@ async def hosts(real_node, tmp_path):
                 machine = Machine(f"node-{number}", tmp_path / f"node-{number}", within=between.router)
                 stack.push_async_callback(machine.close)
                 await machine.start()
-                node_ips = await between.connect(machine, number - 1)
-                network = PodNetwork(machine, lambda cidrs, node_ips=node_ips: between.route(cidrs, node_ips))
+                node_ips = await between.connect_node(machine, number - 1)
+                network = PodNetwork(
+                    machine, lambda cidrs, node_ips=node_ips: between.route_pod_cidrs(cidrs, node_ips)
+                )
                 network.set_pod_cidr(f"10.244.{number}.0/24,fd00:{number}::/64")
                 machines.append(machine)
                 networks.append(network)

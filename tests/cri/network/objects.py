@@ -2,7 +2,7 @@
 
 import msgspec
 
-from kube.api.defaults import defaulter
+from kube.api.defaults import get_defaulter
 from kube.api.types.core_v1 import Namespace, Pod
 from kube.api.types.networking_v1 import NetworkPolicy
 
@@ -38,4 +38,4 @@ def policy(name, selected=None, within="default", **spec):
     """``selected`` has the labels of the pods, or None for all pods of the namespace."""
     selector = {"matchLabels": selected} if selected else {}
     body = {"metadata": {"name": name, "namespace": within}, "spec": {"podSelector": selector, **spec}}
-    return defaulter(NetworkPolicy)(msgspec.convert(body, NetworkPolicy))
+    return get_defaulter(NetworkPolicy)(msgspec.convert(body, NetworkPolicy))

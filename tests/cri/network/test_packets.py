@@ -5,7 +5,17 @@ from ipaddress import ip_address
 
 import pytest
 
-from kube.cri.network.packets import ICMP, ICMP6, REQUEST, UDP, Address, Packet, answer, echo, parse
+from kube.cri.network.packets import (
+    ICMP,
+    ICMP6,
+    REQUEST,
+    UDP,
+    Address,
+    Packet,
+    build_echo_message,
+    build_reply_packet,
+    parse_packet,
+)
 
 
 def words(data):
@@ -29,7 +39,7 @@ def words(data):
 def test_an_answer_has_valid_checksums(protocol, pod, server, size):
     payload = bytes(number % 251 for number in range(size))
     request = Packet(protocol, Address(pod, 4321), Address(server, 53 if protocol == UDP else 0), b"")
-    sent = answer(request, payload, 7)
+    sent = build_reply_packet(request, payload, 7)
     start = 40 if ":" in pod else 20
     addresses = ip_address(server).packed + ip_address(pod).packed
     assert sent[start - len(addresses) : start] == addresses
@@ -39,14 +49,16 @@ def test_an_answer_has_valid_checksums(protocol, pod, server, size):
     covered = b"" if protocol == ICMP else addresses + struct.pack("!2I", len(body), protocol)
     assert words(covered + body) == 0xFFFF
     if protocol == UDP:
-        assert parse(sent) == Packet(UDP, request.destination, request.source, payload)
+        assert parse_packet(sent) == Packet(UDP, request.destination, request.source, payload)
 
 
 def test_echo_requests_are_read_and_other_packets_ignored():
-    ping = echo(REQUEST[ICMP], 99, b"\0\1data")
+    ping = build_echo_message(REQUEST[ICMP], 99, b"\0\1data")
     head = bytes.fromhex("4500 0022 0000 0000 4001 0000 0af40002 c0000201".replace(" ", ""))
-    assert parse(head + ping) == Packet(ICMP, Address("10.244.0.2", 99), Address("192.0.2.1", 0), b"\0\1data")
-    assert parse(head[:6] + b"\x20\x00" + head[8:] + ping) is None, "the first fragment"
-    assert parse(head[:9] + bytes([6]) + head[10:] + ping) is None, "TCP"
-    assert parse(head + b"\0" + ping[1:]) is None, "an echo reply"
-    assert parse(head + ping[:4]) is None
+    assert parse_packet(head + ping) == Packet(
+        ICMP, Address("10.244.0.2", 99), Address("192.0.2.1", 0), b"\0\1data"
+    )
+    assert parse_packet(head[:6] + b"\x20\x00" + head[8:] + ping) is None, "the first fragment"
+    assert parse_packet(head[:9] + bytes([6]) + head[10:] + ping) is None, "TCP"
+    assert parse_packet(head + b"\0" + ping[1:]) is None, "an echo reply"
+    assert parse_packet(head + ping[:4]) is None

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from kube.cri.interface import PortMapping, RuntimeServiceError
-from kube.cri.network.packets import ICMP, ICMP6, REQUEST, echo
+from kube.cri.network.packets import ICMP, ICMP6, REQUEST, build_echo_message
 
 RECEIVE_ERRORS = {socket.AF_INET: (socket.IPPROTO_IP, 11), socket.AF_INET6: (socket.IPPROTO_IPV6, 25)}
 """Linux' option with which UDP and ICMP sockets report that a host can't be reached."""
@@ -75,8 +75,8 @@ async def test_a_new_process_goes_on_with_the_pods_of_the_last_one(hosts):
     await machine.run("ip", "netns", "add", "unfinished")
     again = PodNetwork(machine)
     again.set_pod_cidr("10.244.1.0/24,fd00:1::/64")
-    assert await again.addresses("c") == ("10.244.1.4", "fd00:1::4")
-    assert await again.addresses("a") == ()
+    assert await again.get_sandbox_ips("c") == ("10.244.1.4", "fd00:1::4")
+    assert await again.get_sandbox_ips("a") == ()
     assert await again.attach("d") == ("10.244.1.5", "fd00:1::5")
     assert sorted(await names(machine, "ls", "/run/netns")) == ["b", "c", "d"]
     for name in ("b", "c", "c", "d"):
@@ -137,7 +137,7 @@ async def test_unused_addresses_of_the_cluster_are_unreachable(hosts):
                 family, kind, protocol, namespace=f"/run/netns/{sandbox}"
             ) as client:
                 client.setsockopt(*RECEIVE_ERRORS[family], 1)
-                message = echo(REQUEST[ping], 7, b"\0\1hello")
+                message = build_echo_message(REQUEST[ping], 7, b"\0\1hello")
                 with pytest.raises(OSError) as refused:
                     await asyncio.to_thread(exchange, client, (address, port), message)
             assert refused.value.errno in {errno.EHOSTUNREACH, errno.ENETUNREACH}, (sandbox, address)

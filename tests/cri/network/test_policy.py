@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from kube.cri.network.nftables import EMPTY, changes
+from kube.cri.network.nftables import EMPTY, update_table_script
 from kube.cri.network.policy import PolicyTable
 from tests.cri.network.objects import namespace, pod, policy
 
@@ -19,7 +19,7 @@ def rules(*objects, families=("ip",)):
         {"NetworkPolicy": table.set_policy, "Pod": table.set_pod, "Namespace": table.set_namespace}[
             each.kind
         ](each)
-    made = table.table()
+    made = table.build_table()
     name = f"{objects[0].metadata.namespace}/{objects[0].metadata.name}"
     return [
         re.sub(r"@(\S+)", lambda found: "{" + ", ".join(made.sets[found[1]].elements) + "}", rule)
@@ -92,11 +92,11 @@ def test_a_pod_is_isolated_by_the_policies_that_select_it():
     table = PolicyTable("node-1")
     table.set_pod(pod("web", "10.0.0.2", app="web"))
     table.set_pod(pod("far", "10.0.0.9", node="node-2", app="web"))
-    assert not table.table().sets["ingress-ip"].elements
+    assert not table.build_table().sets["ingress-ip"].elements
     table.set_policy(policy("one", {"app": "web"}, ingress=[FROM_CLIENT]))
     table.set_policy(policy("two", egress=[{}]))
     table.set_policy(policy("elsewhere", within="other"))
-    made = table.table()
+    made = table.build_table()
     assert made.sets["ingress-ip"].elements == {"10.0.0.2": "goto ingress-pod/default/web"}
     jumps = ("jump ingress/default/one", "jump ingress/default/two")
     assert made.chains["ingress-pod/default/web"].rules == ("ip saddr 10.0.0.2 accept", *jumps, "drop")
@@ -108,13 +108,13 @@ def test_a_new_sandbox_is_isolated_before_its_address_is_in_the_status():
     table.set_policy(policy("all"))
     old, new = pod("web-0", "10.0.0.2", uid="old"), pod("web-0", uid="new")
     table.set_pod(old)
-    table.isolate(new, ("10.0.0.3",))
+    table.set_sandbox_ips(new, ("10.0.0.3",))
     table.set_pod(old)
     table.remove_pod(old)
     table.set_pod(new)
-    assert set(table.table().sets["ingress-ip"].elements) == {"10.0.0.3"}
+    assert set(table.build_table().sets["ingress-ip"].elements) == {"10.0.0.3"}
     table.remove_pod(new)
-    assert not table.table().sets["ingress-ip"].elements
+    assert not table.build_table().sets["ingress-ip"].elements
 
 
 def random_change(chance, objects):
@@ -162,9 +162,10 @@ def test_changes_one_by_one_give_the_same_rules_as_all_at_once(seed):
         fresh = PolicyTable("node-1")
         for (kind, _, _), each in objects.items():
             getattr(fresh, f"set_{kind}")(each)
-        after = table.table()
-        assert content(after) == content(fresh.table()), f"seed {seed}"
+        after = table.build_table()
+        assert content(after) == content(fresh.build_table()), f"seed {seed}"
         assert (
-            bool(changes("inet t", before, after)) is (content(before) != content(after)) or before is EMPTY
+            bool(update_table_script("inet t", before, after)) is (content(before) != content(after))
+            or before is EMPTY
         )
         before = after

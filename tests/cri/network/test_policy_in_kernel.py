@@ -2,7 +2,7 @@
 
 import asyncio
 
-from kube.cri.network.nftables import changes, replacement
+from kube.cri.network.nftables import replace_table_script, update_table_script
 from kube.cri.network.policy import PolicyTable
 from tests.cri.network.objects import namespace, pod, policy
 
@@ -42,13 +42,13 @@ async def test_policies_decide_who_connects(hosts):
         ips[name], places[name] = await network.attach(name), (machine, name)
         labels = CLIENTS.get(name, {"server": name})
         table.set_pod(pod(name, *ips[name], within=within, node=node, ports=[("web", 80)], **labels))
-    await one.run("nft", "-f", "-", stdin=replacement(TABLE, table.table()).encode())
-    before = table.table()
+    await one.run("nft", "-f", "-", stdin=replace_table_script(TABLE, table.build_table()).encode())
+    before = table.build_table()
     for name, (spec, _) in CASES.items():
         await hosts.serve(places[name], 80)
         if spec is not None:
             table.set_policy(policy(name, {"server": name}, **spec))
-    await one.run("nft", "-f", "-", stdin=changes(TABLE, before, table.table()).encode())
+    await one.run("nft", "-f", "-", stdin=update_table_script(TABLE, before, table.build_table()).encode())
 
     async def clients(server, address):
         asked = {name: hosts.ask(places[name], address, 80) for name in CLIENTS}

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.cri.images.image_root import ImageConfig, ImageRoot
 from kube.cri.interface import ContainerConfig, DNSConfig, PodSandboxConfig, RuntimeServiceError
@@ -76,7 +76,7 @@ class Rig:
         from kube.cri.oci.runtime import OciRuntime
 
         network = PodNetwork(self.machine)
-        self.runtime = OciRuntime(self.machine, self.images, network, SystemClock(), Chance.system())
+        self.runtime = OciRuntime(self.machine, self.images, network, SystemClock(), SeededRandom.system())
         self.runtime.set_pod_cidr("10.0.0.0/24")
         await self.runtime.start(is_new=is_new)
         self.runtime.listen(self.events.append)

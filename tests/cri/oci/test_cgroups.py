@@ -6,7 +6,7 @@ from kube.cri.images.image_root import ImageConfig
 from kube.cri.interface import ContainerConfig
 from kube.cri.linux import LinuxContainerResources, LinuxContainerUser
 from kube.cri.oci import cgroups
-from kube.cri.oci.spec import Place, runtime_spec
+from kube.cri.oci.spec import HostContext, build_runtime_spec
 from kube.cri.stats import CpuUsage, DiskIo, PsiData, PsiStats, SwapUsage
 from kube.kubelet.containers.cgroups import Cgroups
 
@@ -44,7 +44,7 @@ def test_both_versions_say_the_same(tmp_path, monkeypatch, files):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(f"{content}\n")
     monkeypatch.setattr("kube.cri.host.cgroups.ROOT", tmp_path)
-    assert cgroups.oom_kills("/pod/c") == 1
+    assert cgroups.count_oom_kills("/pod/c") == 1
     assert cgroups.cpu_usage("/pod/c", 1.0) == CpuUsage(1.0, 2_500_000_000, None, 9, 3, 4_000_000)
     usage = cgroups.memory_usage("/pod/c", 1.0)
     assert (usage.working_set_bytes, usage.available_bytes, usage.rss_bytes) == (5000, 5000, 3000)
@@ -61,7 +61,7 @@ def test_groups_of_version_2_say_how_long_their_processes_have_waited(tmp_path, 
     )
     monkeypatch.setattr("kube.cri.host.cgroups.ROOT", tmp_path)
     expected = PsiStats(full=PsiData(2, 0.0, 0.0, 0.0), some=PsiData(7, 1.5, 0.2, 0.0))
-    assert cgroups.pressure_of("/c") == {"io": expected}
+    assert cgroups.read_cgroup_pressure("/c") == {"io": expected}
 
 
 def test_without_a_limit_nothing_is_available(tmp_path, monkeypatch):
@@ -94,8 +94,8 @@ def test_a_pods_group_of_version_2(tmp_path, shares, weight):
 
 
 def test_a_container_of_version_2_has_a_namespace_for_its_groups_and_dies_as_a_whole():
-    place = Place(hostname="h", rootfs="r", namespaces={}, cgroup="/c", is_unified=True)
+    place = HostContext(hostname="h", rootfs="r", namespaces={}, cgroup="/c", is_unified=True)
     config = ContainerConfig("c", "i", "i", command=("true",))
-    linux = runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place)["linux"]
+    linux = build_runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place)["linux"]
     assert {"type": "cgroup"} in linux["namespaces"]
     assert linux["resources"]["unified"] == {"memory.oom.group": "1"}

@@ -14,16 +14,16 @@ from kube.cri.linux import (
 )
 from kube.cri.oci.spec import (
     CAPABILITIES,
-    Place,
+    HostContext,
+    build_resources_spec,
+    build_runtime_spec,
     container_capabilities,
-    resources_spec,
-    runtime_spec,
     stop_signal,
 )
-from kube.cri.oci.users import container_user
+from kube.cri.oci.users import resolve_container_user
 
 IMAGE = ImageConfig(entrypoint=("run",), cmd=("fast",), env=("A=1", "B=2"), working_dir="/srv")
-PLACE = Place(hostname="web-0", rootfs="rootfs", namespaces={}, cgroup="/pod/c")
+PLACE = HostContext(hostname="web-0", rootfs="rootfs", namespaces={}, cgroup="/pod/c")
 PASSWD = "root:x:0:0::/:/bin/sh\nweb:x:1000:1001::/:/bin/sh\nbroken\n"
 GROUP = "root:x:0:\nweb:x:1001:\nmore:x:50:root,web\n"
 
@@ -31,7 +31,7 @@ GROUP = "root:x:0:\nweb:x:1001:\nmore:x:50:root,web\n"
 def spec(image=IMAGE, place=PLACE, context=None, **fields):
     linux = LinuxContainerConfig(security_context=context or LinuxContainerSecurityContext())
     config = ContainerConfig(name="c", image="i", image_ref="i", linux=linux, **fields)
-    return runtime_spec(config, image, LinuxContainerUser(0, 0), place)
+    return build_runtime_spec(config, image, LinuxContainerUser(0, 0), place)
 
 
 @pytest.mark.parametrize(
@@ -106,12 +106,12 @@ def test_mounts_of_the_container_replace_the_usual_ones_and_outer_folders_come_f
 
 def test_limits():
     limits = LinuxContainerResources(cpu_shares=2, memory_limit_in_bytes=5, unified={"memory.high": "4"})
-    assert resources_spec(limits) == {
+    assert build_resources_spec(limits) == {
         "cpu": {"shares": 2},
         "memory": {"limit": 5, "swap": 5},
         "unified": {"memory.high": "4"},
     }
-    assert resources_spec(LinuxContainerResources()) == {}
+    assert build_resources_spec(LinuxContainerResources()) == {}
 
 
 @pytest.mark.parametrize(
@@ -128,17 +128,17 @@ def test_limits():
     ],
 )
 def test_users_and_groups(context, image_user, expected):
-    user = container_user(LinuxContainerSecurityContext(**context), image_user, PASSWD, GROUP)
+    user = resolve_container_user(LinuxContainerSecurityContext(**context), image_user, PASSWD, GROUP)
     assert (user.uid, user.gid, user.supplemental_groups) == expected
 
 
 @pytest.mark.parametrize(("name", "part"), [("4294967296", "uid"), ("web:4294967296", "gid")])
 def test_a_number_that_would_wrap_around_to_root_is_refused(name, part):
     with pytest.raises(RuntimeServiceError, match=f"invalid USER value .*: {part} out of range"):
-        container_user(LinuxContainerSecurityContext(), name, PASSWD, GROUP)
+        resolve_container_user(LinuxContainerSecurityContext(), name, PASSWD, GROUP)
 
 
 @pytest.mark.parametrize("name", ["absent", "web:absent"])
 def test_a_user_or_group_that_the_image_lacks_is_refused(name):
     with pytest.raises(RuntimeServiceError, match=r"the image has no (user|group) absent"):
-        container_user(LinuxContainerSecurityContext(), name, PASSWD, GROUP)
+        resolve_container_user(LinuxContainerSecurityContext(), name, PASSWD, GROUP)

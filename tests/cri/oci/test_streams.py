@@ -38,7 +38,7 @@ class Client:
             self.output += data
         self._changed.set()
 
-    async def resized(self):
+    async def wait_for_resize(self):
         return self._sizes.pop() if self._sizes else None
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
-from kube.cri.oci.host_files import other_file_systems
-from kube.cri.process.containers import program_config
-from kube.cri.programs.references import is_reference
+from kube.cri.oci.host_files import find_data_mount_points
+from kube.cri.process.containers import build_program_config
+from kube.cri.programs.references import is_program_reference
 from kube.cri.programs.rules import ImageRule, find_rule, parse_short_rule
 
 MOUNTS = """\
@@ -33,12 +33,12 @@ def test_a_pod_names_only_programs_that_a_rule_allows():
     ]
     found = find_rule(rules, "host:///usr/bin/date")
     assert found is not None
-    assert found.words == ["/usr/bin/date"]
+    assert found.argv == ["/usr/bin/date"]
     found = find_rule(rules, f"python://{__name__}:answer")
     assert found is not None
     assert found.run is answer
     for image in ("host:///bin/date", "host:///usr/bin/../../bin/date", f"python://{__name__}:other"):
-        assert find_rule(rules, image) is None or not is_reference(image)
+        assert find_rule(rules, image) is None or not is_program_reference(image)
     assert find_rule([], "host:///usr/bin/date") is None
 
 
@@ -61,7 +61,7 @@ def test_a_coroutine_that_does_not_exist():
     ],
 )
 def test_references(image, is_readable):
-    assert is_reference(image) is is_readable
+    assert is_program_reference(image) is is_readable
 
 
 def test_rules_of_the_command_line():
@@ -81,7 +81,7 @@ def test_a_pod_decides_about_arguments_but_not_about_the_program():
         mounts=(Mount("/usr/bin", "/node/volume"), Mount("/etc/hosts", "/node/hosts")),
     )
     rule = ImageRule(image="hook", command="python hook.py", environment={"LEVEL": "debug"})
-    given = program_config(config, rule, {"PATH": "/bin", "CONFIG": "none"}, "/work")
+    given = build_program_config(config, rule, {"PATH": "/bin", "CONFIG": "none"}, "/work")
     assert given.command == ("python", "hook.py", "--cert=/node/volume/tls.crt", "-v")
     assert (given.args, given.working_dir) == ((), "/work")
     assert dict(given.envs) == {"PATH": "/bin", "CONFIG": "/node/volume/config", "LEVEL": "debug"}
@@ -89,4 +89,4 @@ def test_a_pod_decides_about_arguments_but_not_about_the_program():
 
 
 def test_containers_see_the_disks_of_the_host():
-    assert other_file_systems(MOUNTS) == ("/srv", "/mnt/with space")
+    assert find_data_mount_points(MOUNTS) == ("/srv", "/mnt/with space")

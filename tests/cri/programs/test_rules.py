@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.cri.programs.rewriting import Rewriting, is_safe
+from kube.cri.programs.rewriting import HostRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule, find_rule, parse_rules, parse_short_rule
 
 
@@ -28,11 +28,11 @@ def test_rules_in_a_file_and_on_the_command_line():
     rules = parse_rules(
         b"- image: a\n  command: run it\n  environment: {A: b}\n- {image: b, address: '127.0.0.1:80'}\n"
     )
-    assert [(rule.image, rule.words, rule.address) for rule in rules] == [
+    assert [(rule.image, rule.argv, rule.address) for rule in rules] == [
         ("a", ["run", "it"], ""),
         ("b", [], "127.0.0.1:80"),
     ]
-    assert parse_short_rule("localhost:5000/a=sh -c 'x = y'").words == ["sh", "-c", "x = y"]
+    assert parse_short_rule("localhost:5000/a=sh -c 'x = y'").argv == ["sh", "-c", "x = y"]
     assert parse_short_rule("a=localhost:9443").target == ("localhost", 9443)
 
 
@@ -62,9 +62,9 @@ def test_mistakes_in_a_file(data):
     ],
 )
 def test_arguments_on_the_host(argument, expected):
-    rewrite = Rewriting([8443], lambda port: port + 10_000, {"/tls": "/host/tls", "/tls/sub": "/host/sub"})
+    rewrite = HostRewriter([8443], lambda port: port + 10_000, {"/tls": "/host/tls", "/tls/sub": "/host/sub"})
     assert rewrite(argument) == expected
-    assert [rewrite.variable(name) for name in ("SERVE_8443", "SERVE_80", "A_B")] == [
+    assert [rewrite.rewrite_env_name(name) for name in ("SERVE_8443", "SERVE_80", "A_B")] == [
         "SERVE_18443",
         "SERVE_80",
         "A_B",
@@ -76,4 +76,4 @@ def test_arguments_on_the_host(argument, expected):
     [("GREETING", True), ("PORT", True), ("LD_PRELOAD", False), ("PYTHONPATH", False), ("PATH", False)],
 )
 def test_variables_that_pods_may_set(variable, safe):
-    assert is_safe(variable) is safe
+    assert is_safe_env_var(variable) is safe

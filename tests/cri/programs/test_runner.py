@@ -235,7 +235,7 @@ spec:
 
 @pytest.mark.kube_cluster(programs=[SHELL])
 async def test_a_token_is_replaced_before_it_expires(kube_cluster: Cluster, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(volume_manager, "RENEWED_AFTER", 0.0003)  # a second of an hour
+    monkeypatch.setattr(volume_manager, "TOKEN_RENEWAL_FRACTION", 0.0003)  # a second of an hour
     folder = "/var/run/secrets/kubernetes.io/serviceaccount"
     script = f"cp {folder}/token old; while cmp -s {folder}/token old; do sleep 0.05; done; rm old"
     await run(kube_cluster, [f"cd $(mktemp -d); {script}"])

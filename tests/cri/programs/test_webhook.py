@@ -14,7 +14,7 @@ from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 HOOK = [sys.executable, str(Path(__file__).with_name("hook.py"))]
 OBJECTS = """
@@ -70,8 +70,8 @@ async def apply(cluster: Cluster) -> None:
     """Create the webhook's objects, with a certificate for its Service."""
 
     now = time.time()
-    authority = CertificateAuthority.create(now, Chance(1))
-    pair = authority.server(now, ["hook.default.svc"])
+    authority = CertificateAuthority.create(now, SeededRandom(1))
+    pair = authority.issue_server_cert(now, ["hook.default.svc"])
     objects = OBJECTS.format(
         certificate=json.dumps(pair.certificate.decode()), key=json.dumps(pair.key.decode())
     )

@@ -9,21 +9,21 @@ from kube.cri.simulated.behaviour import (
     PREFIX,
     Behaviour,
     BehaviourError,
-    adapted,
-    behaviour_of,
-    check_keys,
     default_behaviour,
-    has_readiness,
+    has_readiness_annotation,
     pull_behaviour,
+    resolve_behaviour,
+    update_behaviour,
+    validate_annotation_keys,
 )
-from kube.cri.simulated.timelines import Phase, Timeline, constant
+from kube.cri.simulated.timelines import Phase, Timeline, constant_timeline
 
 PLAIN = Behaviour()
 
 
 def read(annotations, container="web", attempt=0):
     keyed = {f"{PREFIX}{key}": value for key, value in annotations.items()}
-    return behaviour_of(keyed, container, attempt, PLAIN, random.Random(1))
+    return resolve_behaviour(keyed, container, attempt, PLAIN, random.Random(1))
 
 
 def pulls(annotations):
@@ -41,10 +41,10 @@ def pulls(annotations):
         ({"run-time": "1s,2s"}, {"run_time": 1.0}),
         ({"exit-code": "3"}, {"exit_code": 3}),
         ({"stop-delay": "500ms", "stop-exit-code": "0"}, {"stop_delay": 0.5, "stop_exit_code": 0}),
-        ({"readiness": "false"}, {"readiness": constant(False)}),
+        ({"readiness": "false"}, {"readiness": constant_timeline(False)}),
         ({"liveness": "true for 1m, false"}, {"liveness": Timeline((Phase(True, 60), Phase(False)))}),
         ({"exit-code": "SIGKILL, 0"}, {"exit_code": 137}),
-        ({"memory-usage": "64Mi"}, {"memory_usage": constant(64 << 20)}),
+        ({"memory-usage": "64Mi"}, {"memory_usage": constant_timeline(64 << 20)}),
         ({"readiness": "true"}, {}),
         ({"readiness-delay": "4s"}, {"ready_after": 4.0}),
         ({"liveness-fail-after": "7s"}, {"live_until": 7.0}),
@@ -104,7 +104,7 @@ def test_true_and_false_as_people_write_them(text, result):
 def test_random_values_with_a_seed_depend_only_on_it_and_on_the_container():
     def draw(seed, who, attempt=0):
         keyed = {f"{PREFIX}seed": seed, f"{PREFIX}run-time": "exponential(1m)"}
-        return behaviour_of(keyed, "web", attempt, PLAIN, random.Random(), who=who).run_time
+        return resolve_behaviour(keyed, "web", attempt, PLAIN, random.Random(), who=who).run_time
 
     assert draw("1", "a") == draw("1", "a")
     assert len({draw("1", "a"), draw("2", "a"), draw("1", "b"), draw("1", "a", 1)}) == 4
@@ -153,12 +153,14 @@ def test_the_annotation_of_one_container_is_named_whole_and_a_long_value_is_cut(
 )
 def test_an_unknown_key_is_an_error_that_names_the_nearest(key, message):
     with pytest.raises(BehaviourError) as raised:
-        check_keys({"team": "a", PREFIX + key: "1"}, ("web", "proxy"))
+        validate_annotation_keys({"team": "a", PREFIX + key: "1"}, ("web", "proxy"))
     assert message in str(raised.value)
 
 
 def test_every_known_key_is_fine():
-    check_keys({f"{PREFIX}run-time": "1", f"{PREFIX}readiness.web": "no", "other.io/x": ""}, ("web",))
+    validate_annotation_keys(
+        {f"{PREFIX}run-time": "1", f"{PREFIX}readiness.web": "no", "other.io/x": ""}, ("web",)
+    )
 
 
 @pytest.mark.parametrize(
@@ -191,18 +193,18 @@ def test_pulls(annotations, expected):
 
 
 def test_readiness_is_checked_only_if_an_annotation_sets_it():
-    assert has_readiness({f"{PREFIX}readiness-delay": "1s"}, "web")
-    assert has_readiness({f"{PREFIX}readiness.web": "false"}, "web")
-    assert not has_readiness({f"{PREFIX}readiness.web": "false"}, "other")
-    assert not has_readiness({"readiness": "false"}, "web")
+    assert has_readiness_annotation({f"{PREFIX}readiness-delay": "1s"}, "web")
+    assert has_readiness_annotation({f"{PREFIX}readiness.web": "false"}, "web")
+    assert not has_readiness_annotation({f"{PREFIX}readiness.web": "false"}, "other")
+    assert not has_readiness_annotation({"readiness": "false"}, "web")
 
 
 def test_other_annotations_change_only_their_own_values():
     before = {f"{PREFIX}run-time": "1s..1h", f"{PREFIX}exit-code": "3"}
     chance = random.Random(1)
-    old = behaviour_of(before, "web", 0, PLAIN, chance)
-    new = adapted(
+    old = resolve_behaviour(before, "web", 0, PLAIN, chance)
+    new = update_behaviour(
         old, PLAIN, before, {f"{PREFIX}run-time": "1s..1h"}, container="web", attempt=0, chance=chance
     )
     assert (new.run_time, new.exit_code) == (old.run_time, 0)
-    assert adapted(new, PLAIN, before, before, container="web", attempt=0, chance=chance) is new
+    assert update_behaviour(new, PLAIN, before, before, container="web", attempt=0, chance=chance) is new

@@ -11,9 +11,9 @@ from kube.cri.simulated.distributions import (
     Normal,
     Uniform,
     Weighted,
-    drawn,
-    duration,
-    parse,
+    parse_distribution,
+    parse_duration_range,
+    sample_value,
 )
 
 FORMS = [
@@ -28,8 +28,8 @@ FORMS = [
 
 @pytest.mark.parametrize(("text", "expected"), FORMS, ids=str)
 def test_texts_and_objects_mean_the_same(text, expected):
-    assert parse(text, duration) == expected
-    assert parse(str(expected), duration) == expected
+    assert parse_distribution(text, parse_duration_range) == expected
+    assert parse_distribution(str(expected), parse_duration_range) == expected
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def test_texts_and_objects_mean_the_same(text, expected):
 )  # fmt: skip
 def test_the_middle_of_many_values(distribution, middle):
     chance = random.Random(3)
-    values = [drawn(distribution, chance) for _ in range(4000)]
+    values = [sample_value(distribution, chance) for _ in range(4000)]
     assert min(values) >= 0
     assert median(values) == pytest.approx(middle, rel=0.1)
 
@@ -50,4 +50,4 @@ def test_the_middle_of_many_values(distribution, middle):
 )  # fmt: skip
 def test_what_is_no_distribution(text):
     with pytest.raises(ValueError):  # the callers write the message
-        parse(text, duration)
+        parse_distribution(text, parse_duration_range)

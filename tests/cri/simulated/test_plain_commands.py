@@ -4,7 +4,7 @@ from math import inf
 
 import pytest
 
-from kube.cri.simulated.plain_commands import Plan, plan
+from kube.cri.simulated.plain_commands import CommandEffects, simulate_command
 
 VARIABLES = (("NAME", "web"), ("EMPTY", ""))
 
@@ -16,26 +16,26 @@ def sh(script):
 @pytest.mark.parametrize(
     ("command", "expected"),
     [
-        (("sleep", "300"), Plan(300, 0, ())),
-        (("/bin/sleep", "1m", "5"), Plan(65, 0, ())),
-        (("sleep", "infinity"), Plan(inf, 0, ())),
-        (("pause",), Plan(inf, 0, ())),
-        (("/bin/false",), Plan(0, 1, ())),
-        (("echo", "a", "$NAME"), Plan(0, 0, ((0, "a $NAME"),))),
-        (sh("echo hello; sleep 5; echo $NAME; exit 3"), Plan(5, 3, ((0, "hello"), (5, "web")))),
-        (sh("\n  echo 'a; b'\n  # note\n  exit 42\n"), Plan(0, 42, ((0, "a; b"),))),
-        (sh("false && echo no; echo yes"), Plan(0, 0, ((0, "yes"),))),
-        (sh("echo a && false"), Plan(0, 1, ((0, "a"),))),
-        (sh("exit 1; sleep 9; echo b"), Plan(0, 1, ())),
-        (sh('echo "[${NAME}]" && :'), Plan(0, 0, ((0, "[web]"),))),
-        (sh("sleep 1s;"), Plan(1, 0, ())),
-        (sh("trap exit TERM; while true; do sleep 1; done"), Plan(inf, 0, ())),
-        (sh("nginx\nuntil false\ndo\n  date\ndone"), Plan(inf, 0, ())),
-        (sh("date > log & tail -f log"), Plan(inf, 0, ())),
+        (("sleep", "300"), CommandEffects(300, 0, ())),
+        (("/bin/sleep", "1m", "5"), CommandEffects(65, 0, ())),
+        (("sleep", "infinity"), CommandEffects(inf, 0, ())),
+        (("pause",), CommandEffects(inf, 0, ())),
+        (("/bin/false",), CommandEffects(0, 1, ())),
+        (("echo", "a", "$NAME"), CommandEffects(0, 0, ((0, "a $NAME"),))),
+        (sh("echo hello; sleep 5; echo $NAME; exit 3"), CommandEffects(5, 3, ((0, "hello"), (5, "web")))),
+        (sh("\n  echo 'a; b'\n  # note\n  exit 42\n"), CommandEffects(0, 42, ((0, "a; b"),))),
+        (sh("false && echo no; echo yes"), CommandEffects(0, 0, ((0, "yes"),))),
+        (sh("echo a && false"), CommandEffects(0, 1, ((0, "a"),))),
+        (sh("exit 1; sleep 9; echo b"), CommandEffects(0, 1, ())),
+        (sh('echo "[${NAME}]" && :'), CommandEffects(0, 0, ((0, "[web]"),))),
+        (sh("sleep 1s;"), CommandEffects(1, 0, ())),
+        (sh("trap exit TERM; while true; do sleep 1; done"), CommandEffects(inf, 0, ())),
+        (sh("nginx\nuntil false\ndo\n  date\ndone"), CommandEffects(inf, 0, ())),
+        (sh("date > log & tail -f log"), CommandEffects(inf, 0, ())),
     ],
 )
 def test_plain_commands(command, expected):
-    assert plan(command, VARIABLES) == expected
+    assert simulate_command(command, VARIABLES) == expected
 
 
 ODD = """
@@ -59,16 +59,16 @@ ONCE = """
 @pytest.mark.parametrize(
     ("script", "number", "expected"),
     [
-        (ODD, "3", Plan(0, 1, ())),
-        (ODD, "4", Plan(0, 0, ())),
-        (ONCE, "7", Plan(0, 42, (), ("/data/foo-7",))),
-        (ONCE, "8", Plan(0, 0, ())),
-        ("if [ $(( $NUMBER * 2 )) -gt 5 ]; then echo big; fi", "3", Plan(0, 0, ((0, "big"),))),
-        ('if [ "$NUMBER" = 3 ]; then sleep 5; fi', "4", Plan(0, 0, ())),
+        (ODD, "3", CommandEffects(0, 1, ())),
+        (ODD, "4", CommandEffects(0, 0, ())),
+        (ONCE, "7", CommandEffects(0, 42, (), ("/data/foo-7",))),
+        (ONCE, "8", CommandEffects(0, 0, ())),
+        ("if [ $(( $NUMBER * 2 )) -gt 5 ]; then echo big; fi", "3", CommandEffects(0, 0, ((0, "big"),))),
+        ('if [ "$NUMBER" = 3 ]; then sleep 5; fi', "4", CommandEffects(0, 0, ())),
     ],
 )
 def test_branches(script, number, expected):
-    assert plan(sh(script), (("NUMBER", number),), frozenset(("/data/foo-8",))) == expected
+    assert simulate_command(sh(script), (("NUMBER", number),), frozenset(("/data/foo-8",))) == expected
 
 
 @pytest.mark.parametrize(
@@ -97,4 +97,4 @@ def test_branches(script, number, expected):
     ],
 )
 def test_other_commands_have_no_effect(command):
-    assert plan(command, VARIABLES) is None
+    assert simulate_command(command, VARIABLES) is None

@@ -16,7 +16,7 @@ from kube.cri.interface import (
 )
 from kube.cri.linux import HOST_NETWORK
 from kube.cri.simulated.behaviour import PREFIX
-from kube.cri.simulated.images import MAX_IMAGES, full_name, image_of
+from kube.cri.simulated.images import MAX_IMAGES, build_fake_image, full_name
 from tests.cri.conftest import Rig
 
 
@@ -120,7 +120,7 @@ async def test_a_missing_container_cannot_be_started(rig: Rig):
 
 async def test_a_power_failure_sends_no_events(rig: Rig):
     await rig.container(await rig.sandbox(run_time="5s"))
-    rig.runtime.vanish()
+    rig.runtime.simulate_power_loss()
     await rig.advance(10)
     assert rig.events == []
     assert len(rig.runtime) == 0
@@ -152,12 +152,12 @@ async def test_a_node_forgets_the_images_that_were_asked_for_least_recently(rig:
 async def test_logs_are_the_annotations(rig: Rig):
     container = await rig.container(await rig.sandbox(logs="hello"))
     log = rig.streams.container_log(container)
-    assert [log.line(number).text for number in log.lines()] == [b"hello\n"]
+    assert [log.read_line(number).text for number in log.line_numbers()] == [b"hello\n"]
 
 
 def test_names_and_digests_follow_from_the_image_alone():
     assert full_name("nginx:1.27") == "docker.io/library/nginx:1.27"
-    assert image_of("nginx").id == image_of("nginx").id != image_of("nginx:1").id
+    assert build_fake_image("nginx").id == build_fake_image("nginx").id != build_fake_image("nginx:1").id
 
 
 async def test_containers_use_what_their_annotations_say(rig: Rig):

@@ -29,15 +29,15 @@ async def test_lines_over_time(rig: Rig, script, after, expected):
     await rig.advance(after)
     log = rig.streams.container_log(container)
     assert read(log) == expected.split()
-    assert [log.line(number).time for number in log.lines()] == sorted(
-        log.line(number).time for number in log.lines()
+    assert [log.read_line(number).time for number in log.line_numbers()] == sorted(
+        log.read_line(number).time for number in log.line_numbers()
     )
 
 
 async def test_old_lines_go(rig: Rig):
     container = await rig.container(await rig.sandbox(logs="a", log_interval="1ms", log_repeat="forever"))
     await rig.advance(3600)
-    lines = rig.streams.container_log(container).lines()
+    lines = rig.streams.container_log(container).line_numbers()
     assert len(lines) == MAX_LINES
     assert lines.stop == 3_600_001
 
@@ -45,7 +45,7 @@ async def test_old_lines_go(rig: Rig):
 async def test_a_reader_waits_for_the_next_line_or_the_end(rig: Rig):
     container = await rig.container(await rig.sandbox(logs="a\nb", log_interval="1s"))
     log = rig.streams.container_log(container)
-    second, third = asyncio.ensure_future(log.wait(1)), asyncio.ensure_future(log.wait(2))
+    second, third = asyncio.ensure_future(log.wait_for_line(1)), asyncio.ensure_future(log.wait_for_line(2))
     await rig.advance(0.9)
     assert not second.done()
     await rig.advance(0.2)

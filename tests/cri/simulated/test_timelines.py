@@ -4,11 +4,11 @@ from math import inf
 
 import pytest
 
-from kube.cri.simulated.annotation_values import units
-from kube.cri.simulated.timelines import Phase, Timeline, parse
+from kube.cri.simulated.annotation_values import parse_whole_quantity
+from kube.cri.simulated.timelines import Phase, Timeline, parse_timeline
 
-RAMP = parse("10 for 10s, 10..30 for 10s, 5", units)
-SQUARE = parse("1 for 2s, 3 for 1s, repeat", units)
+RAMP = parse_timeline("10 for 10s, 10..30 for 10s, 5", parse_whole_quantity)
+SQUARE = parse_timeline("1 for 2s, 3 for 1s, repeat", parse_whole_quantity)
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ SQUARE = parse("1 for 2s, 3 for 1s, repeat", units)
         (SQUARE, 2.5, 3, 3.5),
         (SQUARE, 3, 1, 5),
         (SQUARE, 3001, 1, 5001),
-        (parse("1..3 for 2s", units), 4, 3, 10),
+        (parse_timeline("1..3 for 2s", parse_whole_quantity), 4, 3, 10),
     ],
 )
 def test_values_and_their_sums(timeline, age, value, total):
@@ -32,13 +32,13 @@ def test_values_and_their_sums(timeline, age, value, total):
 
 @pytest.mark.parametrize(("limit", "age"), [(9, 0), (10, 10), (20, 15), (30, inf)])
 def test_when_a_value_exceeds_a_limit(limit, age):
-    assert RAMP.first_above(limit) == age
+    assert RAMP.first_time_above(limit) == age
 
 
 def test_phases_have_the_form_of_texts():
-    assert parse(f"{Phase('64Mi', 30)}, {Phase('64Mi', 60, to='1Gi')}, repeat", units) == Timeline(
-        (Phase(64 << 20, 30), Phase(64 << 20, 60, to=1 << 30)), repeats=True
-    )
+    assert parse_timeline(
+        f"{Phase('64Mi', 30)}, {Phase('64Mi', 60, to='1Gi')}, repeat", parse_whole_quantity
+    ) == Timeline((Phase(64 << 20, 30), Phase(64 << 20, 60, to=1 << 30)), repeats=True)
 
 
 @pytest.mark.parametrize(
@@ -46,4 +46,4 @@ def test_phases_have_the_form_of_texts():
 )
 def test_what_is_no_timeline(text):
     with pytest.raises(ValueError):  # the callers write the message
-        parse(text, units)
+        parse_timeline(text, parse_whole_quantity)

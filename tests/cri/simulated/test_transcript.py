@@ -3,7 +3,7 @@
 import pytest
 
 from kube.cri.simulated.scripted_commands import run_command
-from kube.cri.simulated.transcript import parse
+from kube.cri.simulated.transcript import parse_transcript
 
 SCRIPT = """
 $ cat /etc/hostname
@@ -36,14 +36,14 @@ class Terminal:
         else:
             self.out += data
 
-    async def resized(self) -> None: ...
+    async def wait_for_resize(self) -> None: ...
 
 
 async def run(command, terminal, slept=None):
     async def sleep(seconds):
         slept.append(seconds)
 
-    return await run_command(parse(SCRIPT), command, terminal, sleep)
+    return await run_command(parse_transcript(SCRIPT), command, terminal, sleep)
 
 
 @pytest.mark.parametrize(
@@ -93,4 +93,4 @@ async def test_a_shell_reads_commands(typed, is_tty, out, code):
 @pytest.mark.parametrize("text", ["no command", "$ a\n[exit 256]", "$ a\n[exit]", "$ a\n[sleep soon]", '$ "'])
 def test_mistakes(text):
     with pytest.raises(ValueError):  # `behaviour` writes the message
-        parse(text)
+        parse_transcript(text)

@@ -8,16 +8,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube.etcd.backup.bolt.reader import DamagedError, Database
+from kube.etcd.backup.bolt.reader import CorruptFileError, Database
 from kube.etcd.backup.etcd_schema import (
+    AuthSummary,
     SchemaError,
-    Users,
-    buckets_of,
+    build_buckets,
+    parse_revision_key,
     read_state,
-    revision_of,
-    sort_in_steps,
+    sort_incrementally,
 )
-from kube.etcd.backup.key_values import encode_key_value, int_field
+from kube.etcd.backup.key_values import encode_int_field, encode_key_value
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.errors import CompactedError
@@ -43,7 +43,7 @@ def finished(making: Generator[None, None, T]) -> tuple[int, T]:
 
 
 def buckets(state: StateSnapshot) -> Contents:
-    _, made = finished(buckets_of(Snapshot(300, 9, ConfState((3, 4), (5,)), state), state))
+    _, made = finished(build_buckets(Snapshot(300, 9, ConfState((3, 4), (5,)), state), state))
     found = {bucket.name: dict(bucket.items()) for bucket in made}
     sizes = {bucket.name: list(bucket.sizes()) for bucket in made}
     assert sizes == {
@@ -105,8 +105,8 @@ def test_what_was_is_what_is_again(requests: list[Any], restored_after: int) -> 
         assert again.hash_kv(revision) == made.hash_kv(revision)
     first = max(kv.compact_revision, 0)
     assert list(new.changes_from(first)) == list(kv.changes_from(first))
-    assert [new.get_before(change) for change in new.changes_from(first)] == [
-        kv.get_before(change) for change in kv.changes_from(first)
+    assert [new.get_previous_version(change) for change in new.changes_from(first)] == [
+        kv.get_previous_version(change) for change in kv.changes_from(first)
     ]
     assert sorted(again.lessor.snapshot(), key=lambda each: each.id) == sorted(
         made.lessor.snapshot(), key=lambda each: each.id
@@ -136,7 +136,7 @@ def test_the_buckets_are_those_of_etcd() -> None:
         made.apply(request)
     while made.kv.prune(100):
         pass
-    made.members = made.members.of(
+    made.members = made.members.from_members(
         [
             MemberInfo(0x650DCB0BC9D7479, "default", ("http://h:1",), ("http://h:2",)),
             MemberInfo(9, peer_urls=("http://i:1",), is_learner=True),
@@ -232,7 +232,7 @@ def test_unknown_entries_of_a_newer_etcd_are_ignored() -> None:
 
 
 def test_a_restored_lease_has_its_whole_ttl() -> None:
-    entry = int_field(1, 5) + int_field(2, 60) + int_field(3, 17)
+    entry = encode_int_field(1, 5) + encode_int_field(2, 60) + encode_int_field(3, 17)
     found = state_of({b"key": {}, b"meta": {}, b"lease": {(5).to_bytes(8, "big"): entry}})
     assert found.leases == (LeaseSnapshot(5, 60),)
 
@@ -244,7 +244,7 @@ def test_a_key_of_a_lease_that_is_not_there_stays_for_good() -> None:
         revision(3): key_value(b"a", 2, 3, 2, 5),
         revision(4): key_value(b"b", 4, 4, 1, 6),
     }
-    lease = int_field(1, 5) + int_field(2, 60)
+    lease = encode_int_field(1, 5) + encode_int_field(2, 60)
     found = state_of({b"key": keys, b"meta": {}, b"lease": {(5).to_bytes(8, "big"): lease}})
     assert [each.lease for each in found.kv.changes] == [6, 5, 0]
     made = StateMachine.restore(found, lambda: 0.0)
@@ -252,7 +252,7 @@ def test_a_key_of_a_lease_that_is_not_there_stays_for_good() -> None:
 
 
 def test_users_are_counted() -> None:
-    def users(auth: dict[bytes, bytes]) -> Users:
+    def users(auth: dict[bytes, bytes]) -> AuthSummary:
         contents: Contents = {
             b"key": {},
             b"meta": {},
@@ -262,9 +262,9 @@ def test_users_are_counted() -> None:
         }
         return read_state(Database(memoryview(written(contents)))).users
 
-    assert users({b"authEnabled": b"\x01"}) == Users(enabled=True, users=2, roles=1)
-    assert users({b"authEnabled": b"\0"}) == Users(enabled=False, users=2, roles=1)
-    assert users({}) == Users(enabled=False, users=2, roles=1)
+    assert users({b"authEnabled": b"\x01"}) == AuthSummary(enabled=True, users=2, roles=1)
+    assert users({b"authEnabled": b"\0"}) == AuthSummary(enabled=False, users=2, roles=1)
+    assert users({}) == AuthSummary(enabled=False, users=2, roles=1)
 
 
 LEASE = (5).to_bytes(8, "big")
@@ -286,12 +286,15 @@ WRONG: dict[str, tuple[Contents, str]] = {
         "the revision of a deletion",
     ),
     "another lease": (
-        {b"lease": {LEASE: int_field(1, 6) + int_field(2, 1)}},
+        {b"lease": {LEASE: encode_int_field(1, 6) + encode_int_field(2, 1)}},
         "0000000000000005 has the ID 6 and a TTL of 1",
     ),
-    "a lease without time": ({b"lease": {LEASE: int_field(1, 5)}}, "TTL of 0"),
+    "a lease without time": ({b"lease": {LEASE: encode_int_field(1, 5)}}, "TTL of 0"),
     "a lease that is no message": ({b"lease": {LEASE: b"\xff"}}, "can't be read"),
-    "an unknown alarm": ({b"alarm": {int_field(1, 5) + int_field(2, 9): b""}}, "alarm .* can't be read"),
+    "an unknown alarm": (
+        {b"alarm": {encode_int_field(1, 5) + encode_int_field(2, 9): b""}},
+        "alarm .* can't be read",
+    ),
 }
 
 
@@ -304,7 +307,7 @@ def test_data_that_etcd_never_writes_is_refused(contents: Contents, reason: str)
 
 @pytest.mark.parametrize("key", [revision(7), revision(7, 3), revision(7, tombstone=True)])
 def test_a_revision_is_read_from_its_key(key: bytes) -> None:
-    assert revision_of(key) == (7, len(key) == 18)
+    assert parse_revision_key(key) == (7, len(key) == 18)
 
 
 @settings(max_examples=200, deadline=None)
@@ -321,7 +324,7 @@ def test_a_damaged_database_is_refused_or_read(changes: list[tuple[int, bytes]])
         data[place : place + len(value)] = value
     try:
         found = read_state(Database(memoryview(data)))
-    except (DamagedError, SchemaError):
+    except (CorruptFileError, SchemaError):
         return
     StateMachine.restore(found.state, lambda: 0.0)
 
@@ -330,7 +333,7 @@ def test_a_damaged_database_is_refused_or_read(changes: list[tuple[int, bytes]])
 def test_sorting_goes_in_steps(count: int) -> None:
     items = list(range(count))
     random.Random(count).shuffle(items)
-    steps, found = finished(sort_in_steps(items, lambda each: -each))
+    steps, found = finished(sort_incrementally(items, lambda each: -each))
     assert found == sorted(items, reverse=True)
     assert steps >= count // 2048
 

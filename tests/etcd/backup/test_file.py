@@ -7,17 +7,17 @@ from pathlib import Path
 import pytest
 from msgspec import structs
 
-from kube.etcd.backup.etcd_schema import EtcdState, Users
+from kube.etcd.backup.etcd_schema import AuthSummary, EtcdState
 from kube.etcd.backup.file import (
     BLOCK_BYTES,
-    PIECE_BYTES,
+    CHUNK_BYTES,
     BackupError,
     BackupStatus,
-    backup_bytes,
     backup_status,
     encode_backup,
     read_backup,
-    state_of,
+    read_backup_size,
+    replay_storage,
 )
 from kube.store.administration import Alarm, AlarmType
 from kube.store.apply import StateMachine, StateSnapshot
@@ -66,7 +66,7 @@ def test_a_backup_contains_everything(backup: Path) -> None:
         assert again.hash_kv(revision) == made.hash_kv(revision)
     assert again.lessor.snapshot() == made.lessor.snapshot()
     assert again.alarms == made.alarms
-    assert read_backup(backup).contents.users == Users(enabled=False, users=0, roles=0)
+    assert read_backup(backup).contents.users == AuthSummary(enabled=False, users=0, roles=0)
 
 
 def test_an_empty_store_has_a_backup_too(tmp_path: Path) -> None:
@@ -78,7 +78,7 @@ def test_an_empty_store_has_a_backup_too(tmp_path: Path) -> None:
 
 def test_it_is_as_etcds_clients_expect_it() -> None:
     pieces = list(encode_backup(snapshot(machine())))
-    assert max(map(len, pieces)) <= PIECE_BYTES
+    assert max(map(len, pieces)) <= CHUNK_BYTES
     whole = b"".join(pieces)
     assert len(whole) % BLOCK_BYTES == 32
     assert hashlib.sha256(whole[:-32]).digest() == whole[-32:]
@@ -86,7 +86,7 @@ def test_it_is_as_etcds_clients_expect_it() -> None:
 
 def test_its_first_piece_has_the_total_size(whole: bytes) -> None:
     first = next(piece for piece in encode_backup(snapshot(machine())) if piece)
-    assert backup_bytes(first) == len(whole)
+    assert read_backup_size(first) == len(whole)
 
 
 def test_it_is_made_in_small_steps() -> None:
@@ -217,7 +217,7 @@ def test_a_members_state_is_its_snapshot_and_all_of_its_log() -> None:
     for each in requests:
         if not isinstance(each, ConfChange | None):
             made.apply(each)  # a request with a missing lease is refused again, as it was the first time
-    found = state_of(storage)
+    found = replay_storage(storage)
     assert (found.index, found.term, found.conf) == (306, 10, ConfState((3, 4)))
     assert isinstance(found.data, StateSnapshot)
     again = StateMachine.restore(found.data, lambda: 0.0)

@@ -4,17 +4,17 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube.base.wire.protowire import WireError, signed
+from kube.base.wire.protowire import WireError, to_signed
 from kube.etcd.backup.key_values import (
-    bytes_of,
     decode_fields,
     decode_key_value,
+    encode_int_field,
     encode_key_value,
-    int_field,
-    int_of,
-    key_value_bytes,
+    encoded_key_value_size,
+    get_bytes_field,
+    get_int_field,
     varint,
-    varint_bytes,
+    varint_size,
 )
 from kube.store.kv import KeyValue
 
@@ -39,7 +39,7 @@ def test_a_key_value_is_as_protobuf_writes_it(kv: KeyValue) -> None:
         lease=kv.lease,
     ).SerializeToString(deterministic=True)
     assert encode_key_value(kv) == theirs
-    assert key_value_bytes(kv) == len(theirs)
+    assert encoded_key_value_size(kv) == len(theirs)
     assert decode_key_value(theirs) == kv
 
 
@@ -51,15 +51,15 @@ def test_an_alarm_is_as_protobuf_writes_it(member: int, kind: int) -> None:
     from kube.etcd.protobuf import messages
 
     theirs = messages.AlarmMember(memberID=member, alarm=kind).SerializeToString(deterministic=True)
-    assert int_field(1, member) + int_field(2, kind) == theirs
+    assert encode_int_field(1, member) + encode_int_field(2, kind) == theirs
     fields = decode_fields(theirs)
-    assert (int_of(fields, 1), int_of(fields, 2)) == (member, kind)
+    assert (get_int_field(fields, 1), get_int_field(fields, 2)) == (member, kind)
 
 
 @given(INT64)
 def test_a_varint_has_the_size_that_was_promised(number: int) -> None:
-    assert len(varint(number)) == varint_bytes(number)
-    assert signed(int_of(decode_fields(b"\x08" + varint(number)), 1)) == number
+    assert len(varint(number)) == varint_size(number)
+    assert to_signed(get_int_field(decode_fields(b"\x08" + varint(number)), 1)) == number
 
 
 def test_unknown_fields_are_ignored_and_the_last_value_of_a_field_counts() -> None:
@@ -99,5 +99,7 @@ def test_any_bytes_are_read_or_refused(data: bytes) -> None:
     except WireError:
         return
     assert all(
-        isinstance(bytes_of({1: value}, 1), bytes) for value in fields.values() if not isinstance(value, int)
+        isinstance(get_bytes_field({1: value}, 1), bytes)
+        for value in fields.values()
+        if not isinstance(value, int)
     )

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kube.etcd.backup.file import BackupError, encode_backup, read_backup
-from kube.etcd.backup.restore import bumped, restored, restored_cluster_id
+from kube.etcd.backup.restore import build_restored_snapshot, bump_revision, restored_cluster_id
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.errors import CompactedError
@@ -17,7 +17,7 @@ from tests.etcd.backup.test_file import machine, snapshot
 def test_a_restored_store_has_new_members_and_all_other_data() -> None:
     made = machine()
     members = (MemberInfo(8, peer_urls=("http://h:1",)),)
-    fresh = restored(made.snapshot(), ConfState((8,)), members=members)
+    fresh = build_restored_snapshot(made.snapshot(), ConfState((8,)), members=members)
     assert (fresh.index, fresh.term, fresh.conf) == (1, 1, ConfState((8,)))
     assert isinstance(fresh.data, StateSnapshot)
     assert fresh.data.members == members
@@ -41,7 +41,7 @@ def test_a_raised_revision_has_the_same_keys_and_no_history(tmp_path: Path) -> N
     path.write_bytes(b"".join(encode_backup(snapshot(machine()))))
     backup = read_backup(path)
     before = KVStore.restore(backup.contents.state.kv)
-    raised = bumped(backup, 1000)
+    raised = bump_revision(backup, 1000)
     after = KVStore.restore(raised.contents.state.kv)
     assert after.revision == after.compact_revision == before.revision + 1000
     assert after.range(b"\0", b"\0") == before.range(b"\0", b"\0")
@@ -50,4 +50,4 @@ def test_a_raised_revision_has_the_same_keys_and_no_history(tmp_path: Path) -> N
     with pytest.raises(CompactedError):
         after.check_revision(before.revision)
     with pytest.raises(BackupError, match="cannot be raised by"):
-        bumped(backup, 1 << 63)
+        bump_revision(backup, 1 << 63)

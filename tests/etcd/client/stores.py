@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.server.server import EtcdServer
@@ -30,7 +30,7 @@ async def member() -> AsyncIterator[tuple[LocalStore, str]]:
     async with AsyncExitStack() as parts:
         store = LocalStore(StoreConfig(), clock, random.Random(1))
         parts.push_async_callback(store.aclose)
-        system = ActorSystem(clock=clock, chance=Chance(1))
+        system = ActorSystem(clock=clock, chance=SeededRandom(1))
         parts.push_async_callback(system.stop)
         await start_members(system, store)
         server = await parts.enter_async_context(EtcdServer(store, clock))

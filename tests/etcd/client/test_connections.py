@@ -9,7 +9,7 @@ import pytest
 
 from kube.base.clock import SystemClock
 from kube.etcd.client.config import Etcd3Config
-from kube.etcd.client.errors import AnotherStoreError, UnreachableError
+from kube.etcd.client.errors import StoreReplacedError, UnreachableError
 from kube.store.errors import CompactedError, RequestTimeoutError, StoppedError, StoreError
 from kube.store.kv import Event, WatchBatch
 from tests.etcd.administrator import Administrator
@@ -304,13 +304,13 @@ async def test_an_etcd_that_was_replaced_is_not_taken_for_the_one_before(server:
         if how == "another cluster":
             server.add_flags("--initial-cluster-token", "other")
         server.start()
-        with pytest.raises(AnotherStoreError, match=r"replaced or restored.*restart to continue"):
+        with pytest.raises(StoreReplacedError, match=r"replaced or restored.*restart to continue"):
             await store.range(b"k", b"l")
         for watch in (live, future):
             async with asyncio.timeout(5):
-                with pytest.raises(AnotherStoreError):
+                with pytest.raises(StoreReplacedError):
                     await watch.next()
-        with pytest.raises(AnotherStoreError):
+        with pytest.raises(StoreReplacedError):
             await store.put(b"k", b"w")
     async with connected(server.endpoint) as store:
         assert (await store.range(b"k", b"l")).count == 0

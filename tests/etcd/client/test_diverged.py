@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from kube.api.resources import Objects
+from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage.codec import Codec
@@ -18,7 +18,7 @@ from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.lease_manager import LeaseManager
 from kube.base.clock import SystemClock
 from kube.etcd.client.config import Etcd3Config
-from kube.etcd.client.errors import AnotherStoreError
+from kube.etcd.client.errors import StoreReplacedError
 from kube.store.kv import Store, WatchBatch
 from tests.etcd.administrator import Administrator
 from tests.etcd.client.stores import member
@@ -32,7 +32,7 @@ def node(uid: str) -> Node:
 
 
 def storage_of(store: Store) -> Etcd3Storage:
-    return Etcd3Storage(store, PREFIX, Codec(Objects(Node)), LeaseManager(store, SystemClock()))
+    return Etcd3Storage(store, PREFIX, Codec(ObjectHandler(Node)), LeaseManager(store, SystemClock()))
 
 
 @pytest.mark.parametrize("first", ["whole", "empty"])
@@ -46,7 +46,7 @@ async def test_once_all_have_been_asked_it_is_over(first: str) -> None:
         assert whole.cluster_id == empty.cluster_id
         for number in range(10):
             await whole.put(b"/registry/other/%d" % number, b"")
-        await whole.put(KEY, Codec(Objects(Node)).encode(node("held")))
+        await whole.put(KEY, Codec(ObjectHandler(Node)).encode(node("held")))
         addresses = (whole_address, empty_address)
         client = Administrator(
             Etcd3Config(endpoints=addresses if first == "whole" else addresses[::-1]), SystemClock()
@@ -56,18 +56,18 @@ async def test_once_all_have_been_asked_it_is_over(first: str) -> None:
         events: list[WatchBatch] = []
         await client.watch(PREFIX, PREFIX[:-1] + b"0", sink=events.append)
 
-        ended: AnotherStoreError | None = None
+        ended: StoreReplacedError | None = None
         for _ in range(2 * len(addresses)):
             try:
                 await storage.create(KEY, node("refused"))
             except KeyExistsError:
                 continue
-            except AnotherStoreError as error:
+            except StoreReplacedError as error:
                 ended = error
         assert ended is not None
         assert "its revision is" in str(ended)
         assert events[-1].error is ended
         for _ in addresses:
-            with pytest.raises(AnotherStoreError):
+            with pytest.raises(StoreReplacedError):
                 await storage.get(KEY)
         assert (await storage_of(whole).get(KEY)).object.metadata.uid == "held"

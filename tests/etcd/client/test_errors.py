@@ -6,13 +6,13 @@ import pytest
 
 from kube.etcd.client.errors import (
     AccessDeniedError,
-    Asked,
     ConnectionLostError,
+    RequestContext,
     StaleTokenError,
     UnexpectedError,
     UnreachableError,
-    from_rpc,
-    from_words,
+    error_from_message,
+    error_from_rpc,
 )
 from kube.store import errors
 
@@ -33,36 +33,38 @@ def everything() -> list[type[errors.StoreError]]:
 
 @pytest.mark.parametrize("kind", everything(), ids=lambda kind: kind.__name__)
 def test_every_error_is_recognized_by_its_message(kind: type[errors.StoreError]) -> None:
-    assert type(from_words(kind.message)) is kind
+    assert type(error_from_message(kind.message)) is kind
 
 
 def test_errors_contain_the_arguments_of_the_request() -> None:
-    asked = Asked(b"k", revision=7, lease=3, ttl=9, member=5, current_revision=6, compact_revision=8)
-    compacted = from_words(errors.CompactedError.message, asked)
+    asked = RequestContext(b"k", revision=7, lease=3, ttl=9, member=5, current_revision=6, compact_revision=8)
+    compacted = error_from_message(errors.CompactedError.message, asked)
     assert isinstance(compacted, errors.CompactedError)
     assert (compacted.revision, compacted.compact_revision) == (7, 8)
-    future = from_words(errors.FutureRevisionError.message, asked)
+    future = error_from_message(errors.FutureRevisionError.message, asked)
     assert isinstance(future, errors.FutureRevisionError)
     assert (future.revision, future.current_revision) == (7, 6)
-    lease = from_words(errors.LeaseNotFoundError.message, asked)
+    lease = error_from_message(errors.LeaseNotFoundError.message, asked)
     assert isinstance(lease, errors.LeaseNotFoundError)
     assert lease.lease == 3
-    member = from_words(errors.MemberNotFoundError.message, asked)
+    member = error_from_message(errors.MemberNotFoundError.message, asked)
     assert isinstance(member, errors.MemberNotFoundError)
     assert member.member == 5
 
 
 def test_a_write_to_a_full_key_space_may_have_been_applied() -> None:
     """etcd applies a write that reaches the quota, and still answers that there is no space."""
-    error = from_rpc("RESOURCE_EXHAUSTED", errors.NoSpaceError.message, Asked(b"k"), "127.0.0.1:1")
+    error = error_from_rpc(
+        "RESOURCE_EXHAUSTED", errors.NoSpaceError.message, RequestContext(b"k"), "127.0.0.1:1"
+    )
     assert isinstance(error, errors.NoSpaceError)
     assert error.maybe_applied
 
 
 def test_messages_with_further_details() -> None:
-    disk = from_words(str(errors.DiskFullError("/data")))
+    disk = error_from_message(str(errors.DiskFullError("/data")))
     assert type(disk) is errors.NoSpaceError
-    corrupt = from_words(str(errors.CorruptError("hashes differ")))
+    corrupt = error_from_message(str(errors.CorruptError("hashes differ")))
     assert isinstance(corrupt, errors.CorruptError)
     assert corrupt.detail == "hashes differ"
 
@@ -117,7 +119,7 @@ CODES: list[Any] = [
 
 @pytest.mark.parametrize(("code", "detail", "kind", "maybe"), CODES)
 def test_status_codes(code: str, detail: str, kind: type[errors.StoreError], maybe: bool) -> None:
-    error = from_rpc(code, detail, Asked(), "host:1")
+    error = error_from_rpc(code, detail, RequestContext(), "host:1")
     assert type(error) is kind
     assert error.maybe_applied is maybe
     assert str(error)

@@ -47,7 +47,7 @@ class Receiver:
 
     def _ask(self, subscription: FeedSubscription) -> None:
         assert subscription.feed is not None
-        subscription.feed.progress(subscription, self._target)
+        subscription.feed.request_progress(subscription, self._target)
 
     def ask(self, target: int) -> None:
         self._target = target
@@ -116,7 +116,7 @@ def test_every_watch_gets_its_part_of_history(
             while not joined:
                 first = receiver.subscription.next_revision
                 last = data.draw(st.integers(first, len(history)))
-                joined = feed.history(receiver.subscription, piece(history, first, last), last)
+                joined = feed.deliver_history(receiver.subscription, piece(history, first, last), last)
             if asks and start > feed.position + 1:
                 assert not receiver.batches
             elif asks:
@@ -142,10 +142,10 @@ def test_progress_waits_for_the_requested_revision() -> None:
     receiver.ask(7)
     feed.receive([event(b"b", 6)], 6)
     assert len(receiver.batches) == 1
-    assert feed.waiting() == [receiver.subscription]
+    assert feed.awaiting_progress() == [receiver.subscription]
     feed.receive([event(b"b", 7)], 7)
     assert receiver.batches[-1].revision == 7
-    assert feed.waiting() == []
+    assert feed.awaiting_progress() == []
 
 
 def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> None:
@@ -153,10 +153,10 @@ def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> N
     feed, receiver = Feed(5), Receiver(b"a", b"", 5)
     assert not feed.add(receiver.subscription)
     receiver.ask(5)
-    assert feed.history(receiver.subscription, [event(b"b", 6)], 6)
+    assert feed.deliver_history(receiver.subscription, [event(b"b", 6)], 6)
     feed.receive([event(b"b", 6)], 6)
     assert [(batch.events, batch.revision) for batch in receiver.batches] == [((), 6)]
-    assert feed.waiting() == []
+    assert feed.awaiting_progress() == []
 
 
 def test_recent_events_are_bounded_by_number_and_by_size() -> None:
@@ -199,4 +199,4 @@ def test_the_end_is_reported_once() -> None:
     receiver.ask(0)
     [batch] = receiver.batches
     assert isinstance(batch.error, StoppedError)
-    assert feed.history(receiver.subscription, [event(b"a", 1)], 1)
+    assert feed.deliver_history(receiver.subscription, [event(b"a", 1)], 1)

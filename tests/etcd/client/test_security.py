@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.etcd.client.config import Etcd3Config, EtcdURLError, parse_url
 from kube.etcd.client.errors import AccessDeniedError, UnreachableError
@@ -20,10 +20,10 @@ def make_pki(directory: Path, seed: int) -> Path:
     """Creates a certificate authority, and certificates for a server and a client."""
     directory.mkdir()
     now = SystemClock().now()
-    authority = CertificateAuthority.create(now, Chance(seed))
+    authority = CertificateAuthority.create(now, SeededRandom(seed))
     authority.pair.write(directory, "ca")
-    authority.server(now).write(directory, "server")
-    authority.client("kube-apiserver-etcd-client", (), now).write(directory, "client")
+    authority.issue_server_cert(now).write(directory, "server")
+    authority.issue_client_cert("kube-apiserver-etcd-client", (), now).write(directory, "client")
     return directory
 
 

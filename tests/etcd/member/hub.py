@@ -10,11 +10,11 @@ from typing import Any
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import StallGuard, SystemClock
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import Standalone, memory_storage
-from kube.etcd.peer.network import PeerDisconnected, Talk
+from kube.etcd.member.standalone import StandaloneFrontend, memory_storage
+from kube.etcd.peer.network import NonRaftMessage, PeerDisconnected
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.membership import MemberTable
@@ -34,7 +34,7 @@ class Hub:
         self.inboxes: dict[int, Callable[[Any], bool]] = {}
         self.cut: set[int] = set()
         self.lost: Callable[[Any], bool] = lambda _: False
-        self.said: list[Talk] = []
+        self.said: list[NonRaftMessage] = []
 
     def reaches(self, from_: int, to: int) -> bool:
         return to in self.inboxes and not {from_, to} & self.cut
@@ -83,14 +83,14 @@ class HubNetwork:
             elif not reaches:
                 inbox(PeerUnreachable(message.to))
 
-    def say(self, message: Talk) -> bool:
+    def send_message(self, message: NonRaftMessage) -> bool:
         self._hub.said.append(message)
         if not self._hub.reaches(self._member, message.to):
             return False
         self._hub.deliver(message)
         return True
 
-    def use(self, table: MemberTable) -> None:
+    def set_members(self, table: MemberTable) -> None:
         self.table = table
 
     def active_since(self, peer: int) -> float | None:
@@ -101,7 +101,7 @@ class World:
     def __init__(self) -> None:
         self.hub = Hub()
         self.guard = StallGuard(SystemClock())
-        self.system = ActorSystem(clock=self.guard, chance=Chance(1))
+        self.system = ActorSystem(clock=self.guard, chance=SeededRandom(1))
         self.stores: dict[int, StandaloneStore] = {}
         self.refs: dict[int, Ref[Any]] = {}
         self.removed: list[int] = []
@@ -117,7 +117,7 @@ class World:
     ) -> StandaloneStore:
         config = StoreConfig(tick=0.01, **options)
         network = HubNetwork(self.hub, member)
-        front = Standalone(
+        front = StandaloneFrontend(
             config,
             self.guard,
             random.Random(seed or member),
@@ -140,7 +140,7 @@ class World:
         old = self.stores.pop(member)
         await self.system.stop_actor(self.refs[member])
         await old.aclose()
-        return await self.start(MemberTable(), member, seed=seed, storage=old.front._here.storage)
+        return await self.start(MemberTable(), member, seed=seed, storage=old.front._local_replica.storage)
 
     async def leader(self, *without: int) -> StandaloneStore:
         """The member that all members except ``without`` know as the leader, including itself."""
@@ -163,6 +163,6 @@ class World:
 
 
 def members(count: int) -> MemberTable:
-    return MemberTable.of(
+    return MemberTable.from_members(
         MemberInfo(number, f"m{number}", (f"http://127.0.0.1:{number}",)) for number in range(1, count + 1)
     )

@@ -10,14 +10,14 @@ import pytest
 
 from kube.base.clock import SystemClock
 from kube.etcd.member.bootstrap import (
-    Asker,
     BootstrapError,
     InitialCluster,
+    MemberTableClient,
     NewMember,
-    agree,
-    begin_existing,
-    begin_new,
-    check_new,
+    announce_incarnation,
+    bootstrap_new_cluster,
+    check_not_bootstrapped,
+    join_existing_cluster,
 )
 from kube.etcd.peer.handshake import Channel, Hello
 from kube.etcd.peer.tcp import TCPNetwork
@@ -44,13 +44,13 @@ LIST = "a=http://h:1,b=http://h:2,c=http://h:3"
 
 
 def test_all_members_of_a_new_store_agree_on_everything_except_their_own_id() -> None:
-    begun = [begin_new(initial(name, LIST)) for name in "abc"]
+    begun = [bootstrap_new_cluster(initial(name, LIST)) for name in "abc"]
     assert len({new.cluster_id for new in begun}) == 1
     assert len({new.member for new in begun}) == 3
     snapshots = [new.snapshot for new in begun]
     assert snapshots[0] == snapshots[1] == snapshots[2]
     assert snapshots[0].conf.voters == tuple(sorted(new.member for new in begun))
-    assert begin_new(initial("a", LIST, token="u")).cluster_id != begun[0].cluster_id
+    assert bootstrap_new_cluster(initial("a", LIST, token="u")).cluster_id != begun[0].cluster_id
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_all_members_of_a_new_store_agree_on_everything_except_their_own_id() ->
 )
 def test_a_list_that_does_not_fit_is_refused(name: str, options: dict[str, str], reason: str) -> None:
     with pytest.raises(AddressError, match=reason):
-        begin_new(initial(name, LIST, **options))
+        bootstrap_new_cluster(initial(name, LIST, **options))
 
 
 class Peer:
@@ -86,7 +86,7 @@ async def peers() -> AsyncIterator[list[Peer]]:
     for peer in made:
         (peer.url,) = await peer.network.listen(("http://127.0.0.1:0",))
     for peer in made:
-        peer.network.use(MemberTable.of(each.info for each in made))
+        peer.network.set_members(MemberTable.from_members(each.info for each in made))
     yield made
     for peer in made:
         await peer.network.aclose()
@@ -110,11 +110,11 @@ async def begin(
         waiting(url)
 
     async with asyncio.timeout(10):
-        await agree(
+        await announce_incarnation(
             NewMember(cluster, peers[number].member, Snapshot()),
             "name",
             [peer.info for peer in peers if peer is not peers[number]],
-            Asker(None, SystemClock()),
+            MemberTableClient(None, SystemClock()),
             clock=SystemClock(),
             rng=random.Random(seed),
             waiting=wait,
@@ -139,7 +139,7 @@ async def test_a_caller_that_only_asks_does_not_count_as_a_member(peers: list[Pe
     remembered.
     """
     for member in (3, 4):
-        await Asker(None, SystemClock()).ask(
+        await MemberTableClient(None, SystemClock()).fetch_members(
             peers[0].url, Hello(0, member, 0, Channel.MEMBERS, incarnation=5, applied=9)
         )
     assert not peers[0].network._incarnations
@@ -151,7 +151,7 @@ async def test_two_that_restart_together_are_refused_by_the_third(peers: list[Pe
     again = [peers[0], Peer(2, fresh=True), Peer(3, fresh=True)]
     for peer in again[1:]:
         (peer.url,) = await peer.network.listen(("http://127.0.0.1:0",))
-        peer.network.use(MemberTable.of(each.info for each in again))
+        peer.network.set_members(MemberTable.from_members(each.info for each in again))
     results = await asyncio.gather(begin(again, 1, seed=8), begin(again, 2, seed=9), return_exceptions=True)
     assert [type(result) for result in results] == [BootstrapError, BootstrapError]
     for peer in again[1:]:
@@ -161,7 +161,7 @@ async def test_two_that_restart_together_are_refused_by_the_third(peers: list[Pe
 async def test_a_member_that_continued_from_its_disk_confirms_no_incarnation(peers: list[Peer]) -> None:
     restarted = Peer(2, fresh=False)
     (restarted.url,) = await restarted.network.listen(("http://127.0.0.1:0",))
-    restarted.network.use(MemberTable.of(peer.info for peer in peers))
+    restarted.network.set_members(MemberTable.from_members(peer.info for peer in peers))
     with pytest.raises(BootstrapError, match="was started before"):
         await begin([peers[0], restarted, peers[2]], 0, seed=1)
     await restarted.network.aclose()
@@ -173,7 +173,7 @@ async def test_missing_members_are_waited_for(peers: list[Peer]) -> None:
     beginning = asyncio.ensure_future(begin(peers, 0, seed=1, waiting=lambda _: told.set()))
     await told.wait()
     later = Peer(3, fresh=True)
-    later.network.use(MemberTable.of(peer.info for peer in peers))
+    later.network.set_members(MemberTable.from_members(peer.info for peer in peers))
     (later.url,) = await later.network.listen((peers[2].url,))
     assert await beginning == [peers[2].url]
     await later.network.aclose()
@@ -185,31 +185,31 @@ async def test_another_cluster_at_a_peer_url_is_reported(peers: list[Peer]) -> N
 
 
 async def test_a_new_member_asks_for_its_id(peers: list[Peer]) -> None:
-    asker = Asker(None, SystemClock())
+    asker = MemberTableClient(None, SystemClock())
     text = f"one={peers[0].url},two={peers[1].url},three={peers[2].url}"
-    new = await begin_existing(initial("two", text), asker)
+    new = await join_existing_cluster(initial("two", text), asker)
     assert (new.cluster_id, new.member, new.snapshot) == (CLUSTER, 2, Snapshot())
     with pytest.raises(BootstrapError, match="etcdctl member add four"):
-        await begin_existing(initial("four", f"{text},four=http://127.0.0.1:4"), asker)
+        await join_existing_cluster(initial("four", f"{text},four=http://127.0.0.1:4"), asker)
     with pytest.raises(BootstrapError, match="answers, and only the running members know"):
-        await begin_existing(initial("x", "x=http://127.0.0.1:1,y=http://127.0.0.1:2"), asker)
+        await join_existing_cluster(initial("x", "x=http://127.0.0.1:1,y=http://127.0.0.1:2"), asker)
     with pytest.raises(AddressError, match="has no other member"):
-        await begin_existing(initial("x", "x=http://127.0.0.1:1"), asker)
+        await join_existing_cluster(initial("x", "x=http://127.0.0.1:1"), asker)
 
 
 async def test_a_member_that_has_published_its_name_is_not_started_as_new_again(peers: list[Peer]) -> None:
-    asker = Asker(None, SystemClock())
-    table = MemberTable.of(peer.info for peer in peers).published(2, "two", ())
+    asker = MemberTableClient(None, SystemClock())
+    table = MemberTable.from_members(peer.info for peer in peers).with_published_attributes(2, "two", ())
     for peer in peers:
-        peer.network.use(table)
+        peer.network.set_members(table)
     text = f"one={peers[0].url},two={peers[1].url}"
     with pytest.raises(
         BootstrapError, match=r"member two \(2\) was started before, and its data is not here"
     ):
-        await begin_existing(initial("two", text), asker)
+        await join_existing_cluster(initial("two", text), asker)
     with pytest.raises(BootstrapError, match="was started before"):
-        await check_new(NewMember(CLUSTER, 2, Snapshot()), initial("two", text), asker)
-    await check_new(NewMember(CLUSTER, 1, Snapshot()), initial("one", text), asker)
+        await check_not_bootstrapped(NewMember(CLUSTER, 2, Snapshot()), initial("two", text), asker)
+    await check_not_bootstrapped(NewMember(CLUSTER, 1, Snapshot()), initial("one", text), asker)
     with pytest.raises(BootstrapError, match="was started before"):  # a restored store has another ID
-        await check_new(NewMember(0xBAD, 2, Snapshot()), initial("two", text), asker)
-    await check_new(NewMember(0xBAD, 1, Snapshot()), initial("one", text), asker)
+        await check_not_bootstrapped(NewMember(0xBAD, 2, Snapshot()), initial("two", text), asker)
+    await check_not_bootstrapped(NewMember(0xBAD, 1, Snapshot()), initial("one", text), asker)

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from kube.etcd.member.forwarding import MAX_FORWARD_BYTES, Forwarding
-from kube.etcd.peer.messages import Forward, Forwarded, error_data
+from kube.etcd.member.forwarding import MAX_FORWARD_BYTES, ProposalForwarder
+from kube.etcd.peer.messages import Forward, Forwarded, serialize_error
 from kube.store.errors import NoSpaceError, RequestTimeoutError
 from kube.store.kv import Put
-from kube.store.proposals import Proposal, Proposals
+from kube.store.proposals import PendingProposals, Proposal
 from kube.store.raft.messages import ConfChange
 from kube.store.requests import Request
 
@@ -24,8 +24,8 @@ class World:
         self.said: list[Forward] = []
         self.reachable = True
         self.retried: list[Proposal] = []
-        self.proposals = Proposals(self.retried.append)
-        self.forwarding = Forwarding(OWN, self.say, self.proposals, self._retry, 0)
+        self.proposals = PendingProposals(self.retried.append)
+        self.forwarding = ProposalForwarder(OWN, self.say, self.proposals, self._retry, 0)
 
     def say(self, message: Any) -> bool:
         if self.reachable:
@@ -44,7 +44,7 @@ class World:
         return list(proposals)
 
     def answer(self, number: int, first: int, *, applied: tuple[int, int] = (0, TERM), **more: Any) -> None:
-        self.forwarding.answered(Forwarded(OWN, LEADER, number, first, **more), *applied)
+        self.forwarding.handle_response(Forwarded(OWN, LEADER, number, first, **more), *applied)
 
 
 @pytest.fixture
@@ -79,7 +79,7 @@ async def test_proposals_that_could_not_be_sent_are_tried_again(world: World) ->
 
 async def test_proposals_that_the_leader_did_not_accept_are_tried_again(world: World) -> None:
     sent = world.send(world.proposal(), world.proposal())
-    sent[1].answer(None)  # no caller waits for it any more
+    sent[1].set_result(None)  # no caller waits for it any more
     world.answer(1, 0)
     assert world.retried == sent[:1]
     assert sent[0].term == 0
@@ -87,16 +87,16 @@ async def test_proposals_that_the_leader_did_not_accept_are_tried_again(world: W
 
 async def test_a_refusal_is_the_answer(world: World) -> None:
     (sent,) = world.send(world.proposal())
-    world.answer(1, 0, error=error_data(NoSpaceError()))
+    world.answer(1, 0, error=serialize_error(NoSpaceError()))
     assert isinstance(await sent.future, NoSpaceError)
     assert world.retried == []
 
 
 async def test_the_end_of_the_connection_leaves_the_outcome_unknown(world: World) -> None:
     (sent,) = world.send(world.proposal())
-    world.forwarding.disconnected(3)
+    world.forwarding.on_peer_disconnected(3)
     assert not sent.future.done()
-    world.forwarding.disconnected(LEADER)
+    world.forwarding.on_peer_disconnected(LEADER)
     assert isinstance(await sent.future, RequestTimeoutError)
     world.answer(1, 7)
     assert world.proposals.pending == {}
@@ -127,7 +127,7 @@ async def test_a_late_answer_never_reaches_another_caller(
 
 async def test_an_answer_from_another_member_is_ignored(world: World) -> None:
     (sent,) = world.send(world.proposal())
-    world.forwarding.answered(Forwarded(OWN, 3, 1, 7), 0, TERM)
+    world.forwarding.handle_response(Forwarded(OWN, 3, 1, 7), 0, TERM)
     assert world.proposals.pending == {}
     world.answer(1, 9)
     assert world.proposals.pending == {(TERM, 9): sent}
@@ -135,9 +135,9 @@ async def test_an_answer_from_another_member_is_ignored(world: World) -> None:
 
 async def test_batches_without_waiting_callers_are_dropped(world: World) -> None:
     sent = world.send(world.proposal(), world.proposal())
-    sent[0].answer(None)
-    world.forwarding.sweep()
+    sent[0].set_result(None)
+    world.forwarding.drop_abandoned_batches()
     assert len(world.forwarding) == 1
     sent[1].future.cancel()
-    world.forwarding.sweep()
+    world.forwarding.drop_abandoned_batches()
     assert len(world.forwarding) == 0

@@ -21,7 +21,7 @@ class Questions:
         return True
 
     async def readers(self, count: int, sweeps: int = 4) -> list["asyncio.Future[Any]"]:
-        made = [asyncio.ensure_future(self.reads.confirmed(sweeps)) for _ in range(count)]
+        made = [asyncio.ensure_future(self.reads.wait_for_read_index(sweeps)) for _ in range(count)]
         await turns()
         return made
 
@@ -35,7 +35,7 @@ async def test_reads_of_one_turn_share_a_request() -> None:
     world = Questions()
     readers = await world.readers(50)
     assert world.asked == [101]
-    world.reads.answered(101, MEMBER)
+    world.reads.on_read_index_ready(101, MEMBER)
     assert await asyncio.gather(*readers) == [MEMBER] * 50
     assert len(world.reads) == 0
 
@@ -46,35 +46,35 @@ async def test_a_read_during_a_request_waits_for_the_next_one() -> None:
     first = await world.readers(1)
     later = await world.readers(2)
     assert world.asked == [101]
-    world.reads.answered(101, MEMBER)
+    world.reads.on_read_index_ready(101, MEMBER)
     await turns()
     assert first[0].done()
     assert not any(reader.done() for reader in later)
     assert world.asked == [101, 102]
-    world.reads.answered(102, MEMBER)
+    world.reads.on_read_index_ready(102, MEMBER)
     await asyncio.gather(*later)
 
 
 async def test_an_answer_to_an_abandoned_request_is_ignored() -> None:
     world = Questions()
     (reader,) = await world.readers(1)
-    world.reads.again()
+    world.reads.resend_request()
     assert world.asked == [101, 102]
-    world.reads.answered(101, MEMBER)
+    world.reads.on_read_index_ready(101, MEMBER)
     await turns()
     assert not reader.done()
-    world.reads.answered(102, MEMBER)
+    world.reads.on_read_index_ready(102, MEMBER)
     assert await reader is MEMBER
 
 
 async def test_a_lost_request_is_sent_again() -> None:
     world = Questions()
     (reader,) = await world.readers(1)
-    world.reads.sweep(NoLeaderError)
+    world.reads.check_timeouts(NoLeaderError)
     assert world.asked == [101]  # the request may have been sent just before
-    world.reads.sweep(NoLeaderError)
+    world.reads.check_timeouts(NoLeaderError)
     assert world.asked == [101, 102]
-    world.reads.answered(102, MEMBER)
+    world.reads.on_read_index_ready(102, MEMBER)
     assert await reader is MEMBER
 
 
@@ -82,11 +82,11 @@ async def test_a_read_that_waits_too_long_fails_and_the_others_continue() -> Non
     world = Questions()
     (impatient,) = await world.readers(1, sweeps=1)
     (patient,) = await world.readers(1, sweeps=9)
-    world.reads.sweep(RequestTimeoutError)
+    world.reads.check_timeouts(RequestTimeoutError)
     with pytest.raises(RequestTimeoutError):
         await impatient
     assert world.asked == [101, 102]
-    world.reads.answered(102, MEMBER)
+    world.reads.on_read_index_ready(102, MEMBER)
     assert await patient is MEMBER
 
 
@@ -95,16 +95,16 @@ async def test_a_cancelled_read_leaves_nothing_behind() -> None:
     (reader,) = await world.readers(1)
     reader.cancel()
     await turns()
-    world.reads.sweep(NoLeaderError)
+    world.reads.check_timeouts(NoLeaderError)
     assert len(world.reads) == 0
     (other,) = await world.readers(1)
-    world.reads.answered(world.asked[-1], MEMBER)
+    world.reads.on_read_index_ready(world.asked[-1], MEMBER)
     assert await other is MEMBER
 
 
 async def test_all_waiting_reads_fail_at_the_end() -> None:
     world = Questions()
     readers = [*(await world.readers(2)), *(await world.readers(2))]
-    world.reads.fail(StoppedError)
+    world.reads.fail_all(StoppedError)
     results = await asyncio.gather(*readers, return_exceptions=True)
     assert [type(result) for result in results] == [StoppedError] * 4

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.etcd.member.bootstrap import BootstrapError, initial_snapshot
-from kube.etcd.member.place import check_place, stored_table
+from kube.etcd.member.place import check_member_identity, load_member_table
 from kube.store.administration import MemberInfo
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType, Entry, HardState
@@ -15,7 +15,7 @@ A, B, C = ("http://h:1",), ("http://h:2",), ("http://h:3",)
 
 def table(*names: str) -> MemberTable:
     members = zip((1, 2, 3), names, (A, B, C), strict=True)
-    return MemberTable.of(MemberInfo(id_, name=name, peer_urls=urls) for id_, name, urls in members)
+    return MemberTable.from_members(MemberInfo(id_, name=name, peer_urls=urls) for id_, name, urls in members)
 
 
 @pytest.mark.parametrize(
@@ -38,13 +38,13 @@ def test_the_flags_of_another_member_are_refused(
     known: MemberTable, name: str, urls: tuple[str, ...], refused: bool
 ) -> None:
     if not refused:
-        check_place(known, 3, name, urls)
+        check_member_identity(known, 3, name, urls)
         return
     with pytest.raises(
         BootstrapError,
         match=r"\(3\), and b at http://h:2 is a different member \(2\): name the --data-dir of b",
     ):
-        check_place(known, 3, name, urls)
+        check_member_identity(known, 3, name, urls)
 
 
 def test_the_table_is_what_the_committed_log_has_made_of_the_snapshots() -> None:
@@ -59,7 +59,7 @@ def test_the_table_is_what_the_committed_log_has_made_of_the_snapshots() -> None
         Entry(1, at + 3, MemberAttributes(1, "not committed", ())),
     ]
     storage.save(HardState(1, 0, at + 2), entries, must_sync=True)
-    found = stored_table(storage)
+    found = load_member_table(storage)
     assert [(each.name, each.peer_urls) for each in found.members] == [
         ("", A),
         ("", ("http://h:22",)),

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from kube.etcd.member.questions import Questions
-from kube.etcd.peer.messages import Answer, LeaseRenew, Question, error_data
+from kube.etcd.member.questions import PeerRequestClient
+from kube.etcd.peer.messages import Answer, LeaseRenew, Question, serialize_error
 from kube.store.errors import LeaseNotFoundError, RequestTimeoutError, StoppedError
 
 ME, LEADER, OTHER = 1, 2, 3
@@ -31,8 +31,8 @@ class Asked:
 
     def __init__(self, seconds: float = 10.0) -> None:
         self.network = Network()
-        self.questions = Questions(ME, self.network.say, 100)
-        self.task = asyncio.ensure_future(self.questions.ask(LEADER, LeaseRenew(7), seconds))
+        self.questions = PeerRequestClient(ME, self.network.say, 100)
+        self.task = asyncio.ensure_future(self.questions.request(LEADER, LeaseRenew(7), seconds))
 
     async def number(self) -> int:
         await asyncio.sleep(0)
@@ -43,14 +43,14 @@ class Asked:
 
 async def test_the_answer_is_the_result() -> None:
     asked = Asked()
-    asked.questions.answered(Answer(ME, LEADER, await asked.number(), 60))
+    asked.questions.handle_response(Answer(ME, LEADER, await asked.number(), 60))
     assert await asked.task == 60
 
 
 async def test_an_error_may_be_the_answer() -> None:
     asked = Asked()
-    error = error_data(LeaseNotFoundError(7))
-    asked.questions.answered(Answer(ME, LEADER, await asked.number(), error=error))
+    error = serialize_error(LeaseNotFoundError(7))
+    asked.questions.handle_response(Answer(ME, LEADER, await asked.number(), error=error))
     with pytest.raises(LeaseNotFoundError):
         await asked.task
 
@@ -62,19 +62,19 @@ async def test_other_answers_are_ignored(wrong: str) -> None:
     answer = (
         Answer(ME, OTHER, number, 1) if wrong == "of another member" else Answer(ME, LEADER, number + 1, 1)
     )
-    asked.questions.answered(answer)
-    asked.questions.disconnected(OTHER)
+    asked.questions.handle_response(answer)
+    asked.questions.on_peer_disconnected(OTHER)
     await asyncio.sleep(0)
     assert not asked.task.done()
-    asked.questions.answered(Answer(ME, LEADER, number, 60))
-    asked.questions.answered(Answer(ME, LEADER, number, 61))  # a second answer is ignored, too
+    asked.questions.handle_response(Answer(ME, LEADER, number, 60))
+    asked.questions.handle_response(Answer(ME, LEADER, number, 61))  # a second answer is ignored, too
     assert await asked.task == 60
 
 
 async def test_the_answer_may_be_lost_with_its_connection() -> None:
     asked = Asked()
     await asked.number()
-    asked.questions.disconnected(LEADER)
+    asked.questions.on_peer_disconnected(LEADER)
     with pytest.raises(RequestTimeoutError):
         await asked.task
 
@@ -82,7 +82,7 @@ async def test_the_answer_may_be_lost_with_its_connection() -> None:
 async def test_all_waiting_callers_are_told_about_the_end() -> None:
     asked = Asked()
     await asked.number()
-    asked.questions.fail(StoppedError)
+    asked.questions.fail_all(StoppedError)
     with pytest.raises(StoppedError):
         await asked.task
 
@@ -91,7 +91,7 @@ async def test_a_member_without_a_connection_is_not_asked() -> None:
     network = Network()
     network.connected = False
     with pytest.raises(RequestTimeoutError):
-        await Questions(ME, network.say, 100).ask(LEADER, LeaseRenew(7), 10.0)
+        await PeerRequestClient(ME, network.say, 100).request(LEADER, LeaseRenew(7), 10.0)
 
 
 @pytest.mark.parametrize("how", ["no answer in time", "nobody waits any more"])
@@ -106,4 +106,6 @@ async def test_an_abandoned_request_is_forgotten(how: str) -> None:
         with pytest.raises(asyncio.CancelledError):
             await asked.task
     assert not asked.questions._waiting
-    asked.questions.answered(Answer(ME, LEADER, number, 60))  # this answer comes too late and is ignored
+    asked.questions.handle_response(
+        Answer(ME, LEADER, number, 60)
+    )  # this answer comes too late and is ignored

@@ -109,7 +109,7 @@ async def test_a_single_member_works_alone(one: World) -> None:
     assert (await store.range(b"k")).count == 1
     assert one.hub.said == []
     assert store.cluster_id == CLUSTER
-    assert store.front.confirmed() is not None
+    assert store.front.get_read_member_nowait() is not None
 
 
 async def test_a_serializable_read_sends_no_message(three: World) -> None:
@@ -299,7 +299,7 @@ async def test_a_watch_at_a_follower_goes_on_over_leaders_and_over_a_snapshot(th
     serving = other.front.serving
     assert serving is not None
     serving._compact_log()
-    other.front._here.storage.compact(serving.applied_index)
+    other.front._local_replica.storage.compact(serving.applied_index)
     three.hub.cut.clear()
     await until(lambda: len([event for batch in batches for event in batch.events]) == 50)
     revisions = [event.kv.mod_revision for batch in batches for event in batch.events]
@@ -350,7 +350,7 @@ async def test_leadership_stays_if_all_disks_are_full(three: World, monkeypatch:
     await until(lambda: stores[0].front._member.raft.term > term)
     for _ in range(100):
         for store in stores:
-            store.front._swept()
+            store.front._after_sweep()
         await asyncio.sleep(0)
     assert stores[0].front._member.raft.term - term <= len(stores)
 
@@ -377,7 +377,7 @@ async def test_a_learner_joins_is_promoted_and_leads(three: World) -> None:
     await until(lambda: new.front.applied_index >= leader.front.applied_index)
     assert (await new.status()).is_learner
     assert (await new.range(b"k")).count == 1
-    await new.front.publish("new", ("http://127.0.0.1:90",))
+    await new.front.publish_attributes("new", ("http://127.0.0.1:90",))
     await follower.promote_member(added.id)
     await leader.move_leader(added.id)
     assert await three.leader() is new
@@ -394,7 +394,7 @@ async def test_a_promotion_takes_effect_even_if_its_answer_is_lost(three: World)
     added = await leader.add_member(("http://127.0.0.1:9",), learner=True)
     new = await joined(three, added.id)
     await until(lambda: new.front.applied_index >= leader.front.applied_index)
-    await new.front.publish("new", ())
+    await new.front.publish_attributes("new", ())
     answers: list[Answer] = []
 
     def lost(message: object) -> bool:
@@ -468,7 +468,7 @@ async def test_leadership_goes_only_to_a_voter_and_only_from_the_leader(three: W
     with pytest.raises(NotLeaderError) as raised:
         await follower.move_leader(follower.member_id)
     assert raised.value.leader == leader.member_id
-    await leader.front.hand_over(1.0)
+    await leader.front.hand_over_leadership(1.0)
     assert (await three.leader()) is not leader
 
 
@@ -478,7 +478,7 @@ async def test_a_member_continues_after_a_crash(three: World) -> None:
     crashed = follower.front._member
     crashed.handle = lambda _: (_ for _ in ()).throw(RuntimeError("a bug"))  # type: ignore[method-assign]
     await other.put(b"k", b"w")
-    await until(lambda: follower.front._here.member not in {crashed, None})
+    await until(lambda: follower.front._local_replica.member not in {crashed, None})
     assert (await follower.range(b"k")).kvs[0].value == b"w"
     await follower.put(b"k", b"x")
     assert (await other.range(b"k")).kvs[0].value == b"x"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kube.etcd.peer.handshake import Admission, Channel, Hello, Reason
+from kube.etcd.peer.handshake import AdmissionPolicy, Channel, Hello, RejectionReason
 
-HERE = Admission(cluster=0xC, member=2, members=(1, 2, 3), removed=(9,), applied=10)
+HERE = AdmissionPolicy(cluster=0xC, member=2, members=(1, 2, 3), removed=(9,), applied=10)
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,7 @@ HERE = Admission(cluster=0xC, member=2, members=(1, 2, 3), removed=(9,), applied
     ],
 )
 def test_accepted_handshakes(hello: Hello) -> None:
-    assert HERE.refusal(hello) is None
+    assert HERE.check_hello(hello) is None
 
 
 @pytest.mark.parametrize(
@@ -32,47 +32,53 @@ def test_accepted_handshakes(hello: Hello) -> None:
     [
         pytest.param(
             Hello(0xD, 1, 2, Channel.MESSAGES),
-            Reason.CLUSTER,
+            RejectionReason.CLUSTER,
             "its cluster id is d, the one here is c",
             id="another cluster's",
         ),
         pytest.param(
-            Hello(0, 1, 2, Channel.MESSAGES), Reason.CLUSTER, "is 0", id="no cluster's, for messages"
+            Hello(0, 1, 2, Channel.MESSAGES), RejectionReason.CLUSTER, "is 0", id="no cluster's, for messages"
         ),
         pytest.param(
-            Hello(0xD, 1, 0, Channel.MEMBERS), Reason.CLUSTER, "is d", id="another cluster's, who asks"
+            Hello(0xD, 1, 0, Channel.MEMBERS),
+            RejectionReason.CLUSTER,
+            "is d",
+            id="another cluster's, who asks",
         ),
         pytest.param(
-            Hello(0xC, 9, 2, Channel.MESSAGES), Reason.REMOVED, "member 9 was removed", id="a removed one"
+            Hello(0xC, 9, 2, Channel.MESSAGES),
+            RejectionReason.REMOVED,
+            "member 9 was removed",
+            id="a removed one",
         ),
         pytest.param(
             Hello(0xC, 9, 2, Channel.MESSAGES, applied=99),
-            Reason.REMOVED,
+            RejectionReason.REMOVED,
             "member 9 was removed",
             id="a removed one whose log is ahead",
         ),
         pytest.param(
             Hello(0xC, 1, 3, Channel.MESSAGES),
-            Reason.MEMBER,
+            RejectionReason.MEMBER,
             "it looks for member 3, this is 2",
             id="one that looks for another",
         ),
         pytest.param(
             Hello(0xC, 7, 2, Channel.MESSAGES, applied=10),
-            Reason.UNKNOWN,
+            RejectionReason.UNKNOWN,
             "member 7 does not belong to the cluster",
             id="a stranger that is not ahead",
         ),
         pytest.param(
             Hello(0xC, 7, 0, Channel.MEMBERS),
-            Reason.UNKNOWN,
+            RejectionReason.UNKNOWN,
             "member 7 does not belong",
             id="a stranger who asks",
         ),
     ],
 )
-def test_refused_handshakes_and_their_reasons(hello: Hello, reason: Reason, detail: str) -> None:
-    refusal = HERE.refusal(hello)
+def test_refused_handshakes_and_their_reasons(hello: Hello, reason: RejectionReason, detail: str) -> None:
+    refusal = HERE.check_hello(hello)
     assert refusal is not None
     assert refusal.reason is reason
     assert detail in refusal.detail

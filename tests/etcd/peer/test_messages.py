@@ -17,8 +17,8 @@ from kube.etcd.peer.messages import (
     PromoteMember,
     Question,
     decode_messages,
-    error_data,
-    error_of,
+    deserialize_error,
+    serialize_error,
 )
 from kube.store import errors
 from kube.store.administration import MemberInfo
@@ -92,9 +92,9 @@ def test_entries_for_several_members_are_encoded_once() -> None:
     entries = (Entry(1, 1, Put(b"k", bytes(1000)), 1065),)
     encoder = Encoder()
     encoder.encode([AppendEntries(2, 1, 1, 0, 0, entries, 0)])
-    known = encoder._encoded(entries)
+    known = encoder._encode_entries_cached(entries)
     payloads = encoder.encode([AppendEntries(3, 1, 1, 0, 0, entries, 0)])
-    assert encoder._encoded(entries) is known
+    assert encoder._encode_entries_cached(entries) is known
     assert decoded(payloads) == (AppendEntries(3, 1, 1, 0, 0, entries, 0),)
 
 
@@ -146,19 +146,19 @@ def test_entries_that_do_not_follow_each_other_are_refused(entries: tuple[Entry,
     ids=lambda error: type(error).__name__,
 )
 def test_an_error_comes_back_with_its_data(error: StoreError) -> None:
-    back = error_of(error_data(error))
+    back = deserialize_error(serialize_error(error))
     assert type(back) is type(error)
     assert vars(back) == vars(error)
 
 
 def test_an_error_that_is_not_for_answers_leaves_the_outcome_unknown() -> None:
-    assert isinstance(error_of(error_data(errors.EmptyKeyError())), errors.RequestTimeoutError)
+    assert isinstance(deserialize_error(serialize_error(errors.EmptyKeyError())), errors.RequestTimeoutError)
 
 
 @pytest.mark.parametrize("data", [("ValueError", ()), ("LeaseNotFoundError", ()), ("__doc__", (1,))])
 def test_an_unknown_error_is_refused(data: tuple[str, tuple[int, ...]]) -> None:
     with pytest.raises(CodecError):
-        error_of(data)
+        deserialize_error(data)
     for message in (Forwarded(2, 1, 7, 0, data), Answer(2, 1, 7, None, data)):
         with pytest.raises(
             CodecError

@@ -14,14 +14,14 @@ import pytest
 
 from kube.base.clock import SystemClock
 from kube.etcd.peer import tcp
-from kube.etcd.peer.frames import MAX_STRANGERS_FRAME_BYTES, PREAMBLE, FrameKind, encode_frame
+from kube.etcd.peer.frames import MAX_HANDSHAKE_FRAME_BYTES, PREAMBLE, FrameKind, encode_frame
 from kube.etcd.peer.handshake import Channel, Hello
 from kube.etcd.peer.listener import ListenError, SnapshotHeader
 from kube.etcd.peer.messages import Forward
 from kube.etcd.peer.network import PeerDisconnected
 from kube.etcd.peer.tcp import TCPNetwork
 from kube.etcd.tls import TLSFiles
-from kube.etcd.urls import address_of
+from kube.etcd.urls import split_url
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateMachine
 from kube.store.codec import encode_snapshot
@@ -93,7 +93,7 @@ def meet(*nodes: Node, via: dict[tuple[int, int], str] | None = None, removed: t
             MemberInfo(other.id, peer_urls=((via or {}).get((node.id, other.id), other.url),))
             for other in nodes
         ]
-        node.network.use(MemberTable.of(members, removed))
+        node.network.set_members(MemberTable.from_members(members, removed))
 
 
 Nodes = Callable[..., Node]
@@ -156,7 +156,7 @@ async def test_all_kinds_of_messages_arrive_in_order(pair: tuple[Node, Node]) ->
     one, two = pair
     entries = tuple(Entry(1, index, Put(b"k", bytes(1000)), 1065) for index in range(1, 1001))
     one.network.send([beat(0), AppendEntries(2, 1, 1, 0, 0, entries, 0)])
-    assert one.network.say(Forward(2, 1, 5, 1, ((Put(b"a", b"b"), 66),)))
+    assert one.network.send_message(Forward(2, 1, 5, 1, ((Put(b"a", b"b"), 66),)))
     one.network.send([beat(1)])
     await until(lambda: len(two.got) == 4)
     assert two.got == [
@@ -169,10 +169,10 @@ async def test_all_kinds_of_messages_arrive_in_order(pair: tuple[Node, Node]) ->
 
 async def test_unsent_messages_are_reported_once_per_turn(node: Nodes) -> None:
     one = await node(1).listen()
-    one.network.use(MemberTable.of([MemberInfo(2, peer_urls=("http://127.0.0.1:1",))]))
+    one.network.set_members(MemberTable.from_members([MemberInfo(2, peer_urls=("http://127.0.0.1:1",))]))
     one.network.send([beat(1), beat(2), beat(3, to=9)])
     assert one.got == [PeerUnreachable(2), PeerUnreachable(9)]
-    assert not one.network.say(Forward(2, 1, 1, 1, ()))
+    assert not one.network.send_message(Forward(2, 1, 1, 1, ()))
 
 
 async def test_a_member_that_comes_later_or_again_is_connected(node: Nodes) -> None:
@@ -210,7 +210,7 @@ async def test_a_member_that_was_removed_is_told_so(
     pair: tuple[Node, Node], caplog: pytest.LogCaptureFixture
 ) -> None:
     one, two = pair
-    one.network.use(MemberTable.of([MemberInfo(1, peer_urls=(one.url,))], removed=[2]))
+    one.network.set_members(MemberTable.from_members([MemberInfo(1, peer_urls=(one.url,))], removed=[2]))
     await until(lambda: two.removed)
     assert "member 2 was removed from the cluster" in caplog.text
     assert one.network.active_since(2) is None
@@ -232,7 +232,7 @@ async def test_a_wrong_member_is_refused_without_disturbing_others(
 ) -> None:
     one, two = pair
     stranger = await node(3, **options).listen()
-    stranger.network.use(MemberTable.of([MemberInfo(2, peer_urls=(two.url,))]))
+    stranger.network.set_members(MemberTable.from_members([MemberInfo(2, peer_urls=(two.url,))]))
     await until(lambda: caplog.text.count(reason) == 2)  # the refusal is logged on both sides
     lines = [each.getMessage() for each in caplog.records if each.name.endswith("listener")]
     assert len(lines) == 1
@@ -245,7 +245,7 @@ async def test_a_wrong_member_is_refused_without_disturbing_others(
 
 async def test_a_member_that_joined_in_an_entry_yet_to_come_is_let_in_and_answered(node: Nodes) -> None:
     behind, leader = await node(2, applied=5).listen(), await node(3, applied=6).listen()
-    behind.network.use(MemberTable.of([MemberInfo(2, peer_urls=(behind.url,))]))
+    behind.network.set_members(MemberTable.from_members([MemberInfo(2, peer_urls=(behind.url,))]))
     meet(leader, behind)
     await connected(leader, behind)
     leader.network.send([beat(1, to=2, from_=3)])
@@ -260,7 +260,7 @@ GARBAGE = [
     pytest.param(PREAMBLE + encode_frame(FrameKind.HELLO, b"\xc1"), "malformed handshake", id="bad hello"),
     pytest.param(PREAMBLE + bytes(9), "has a wrong CRC", id="zeros"),
     pytest.param(
-        PREAMBLE + struct.pack("!IIB", MAX_STRANGERS_FRAME_BYTES + 1, 0, 1),
+        PREAMBLE + struct.pack("!IIB", MAX_HANDSHAKE_FRAME_BYTES + 1, 0, 1),
         "exceeds the limit",
         id="too large",
     ),
@@ -272,7 +272,7 @@ async def test_garbage_at_the_peer_port_is_closed_with_one_line(
     data: bytes, reason: str, pair: tuple[Node, Node], caplog: pytest.LogCaptureFixture
 ) -> None:
     one, two = pair
-    reader, writer = await asyncio.open_connection(*address_of(two.url)[1:])
+    reader, writer = await asyncio.open_connection(*split_url(two.url)[1:])
     writer.write(data)
     with contextlib.suppress(ConnectionError):
         await asyncio.wait_for(reader.read(), 5)
@@ -329,7 +329,7 @@ async def test_an_invalid_snapshot_ends_only_its_connection(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     one, two = pair
-    reader, writer = await asyncio.open_connection(*address_of(two.url)[1:])
+    reader, writer = await asyncio.open_connection(*split_url(two.url)[1:])
     writer.write(PREAMBLE + encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(HELLO)))
     writer.write(b"".join([encode_frame(*each) for each in sent]))
     with contextlib.closing(writer), contextlib.suppress(ConnectionError):
@@ -342,7 +342,7 @@ async def test_an_invalid_snapshot_ends_only_its_connection(
 
 async def test_one_connection_may_bring_several_snapshots(pair: tuple[Node, Node]) -> None:
     _, two = pair
-    _, writer = await asyncio.open_connection(*address_of(two.url)[1:])
+    _, writer = await asyncio.open_connection(*split_url(two.url)[1:])
     writer.write(PREAMBLE + encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(HELLO)))
     writer.write(b"".join([encode_frame(*each) for each in 2 * [HEADER, *PIECES, END]]))
     with contextlib.closing(writer):
@@ -364,7 +364,7 @@ async def test_a_connection_cut_without_a_word_is_noticed_by_both_and_made_anew(
     monkeypatch.setattr(tcp, "KEEP_ALIVE", 0.05)
     monkeypatch.setattr(tcp, "SILENCE", 0.3)
     one, two = await node(1).listen(), await node(2).listen()
-    async with Proxy(*address_of(two.url)[1:]) as proxy:
+    async with Proxy(*split_url(two.url)[1:]) as proxy:
         meet(one, two, via={(1, 2): proxy.url})
         await connected(one, two)
         proxy.stall()
@@ -382,7 +382,7 @@ async def test_a_connection_cut_without_a_word_is_noticed_by_both_and_made_anew(
 
 async def test_messages_for_a_peer_that_does_not_read_are_bounded(node: Nodes) -> None:
     one, two = await node(1).listen(), await node(2).listen()
-    async with Proxy(*address_of(two.url)[1:]) as proxy:
+    async with Proxy(*split_url(two.url)[1:]) as proxy:
         meet(one, two, via={(1, 2): proxy.url})
         await connected(one, two)
         proxy.stall()
@@ -393,7 +393,7 @@ async def test_messages_for_a_peer_that_does_not_read_are_bounded(node: Nodes) -
                 break
         connection = one.network._links[2]._connection
         assert connection is not None
-        assert connection.buffered < 40 << 20
+        assert connection.buffered_bytes < 40 << 20
         assert PeerUnreachable(2) in one.got
 
 
@@ -459,7 +459,7 @@ async def test_a_connection_to_a_member_that_stops_is_closed(
     node: Nodes, tmp_path: Path, turns: int, secure: bool
 ) -> None:
     one = await node(1, tls=Authority(tmp_path, "ca").member("one") if secure else None).listen()
-    with socket.create_connection(address_of(one.url)[1:]) as client:
+    with socket.create_connection(split_url(one.url)[1:]) as client:
         for _ in range(turns):
             await asyncio.sleep(0)
         await one.network.aclose()
@@ -470,7 +470,7 @@ async def test_a_connection_to_a_member_that_stops_is_closed(
 
 async def test_plain_text_at_a_tls_port_is_closed(node: Nodes, tmp_path: Path) -> None:
     one = await node(1, tls=Authority(tmp_path, "ca").member("one")).listen()
-    reader, writer = await asyncio.open_connection(*address_of(one.url)[1:])
+    reader, writer = await asyncio.open_connection(*split_url(one.url)[1:])
     writer.write(PREAMBLE)
     with contextlib.suppress(ConnectionError):
         await asyncio.wait_for(reader.read(), 5)
@@ -481,7 +481,7 @@ async def test_an_invalid_host_name_is_logged_and_tried_again(
     node: Nodes, caplog: pytest.LogCaptureFixture
 ) -> None:
     one, two = await node(1).listen(), await node(2).listen()
-    one.network.use(MemberTable.of([MemberInfo(2, peer_urls=("http://a..b:1", two.url))]))
-    two.network.use(MemberTable.of([MemberInfo(1, peer_urls=(one.url,))]))
+    one.network.set_members(MemberTable.from_members([MemberInfo(2, peer_urls=("http://a..b:1", two.url))]))
+    two.network.set_members(MemberTable.from_members([MemberInfo(1, peer_urls=(one.url,))]))
     await connected(one, two)
     assert "'a..b' is not a valid host" in caplog.text

@@ -332,7 +332,7 @@ def test_what_a_member_cannot_begin_with_is_one_line(
     flags: list[str], reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In this process, whose signals and logging stay as they are."""
-    monkeypatch.setattr(command, "end_at_ctrl_c", lambda: None)
+    monkeypatch.setattr(command, "exit_on_ctrl_c", lambda: None)
     monkeypatch.setattr("kube.base.logging.configure", lambda **_: None)
     done = CliRunner().invoke(command.member, flags)
     assert done.exit_code in {1, 2}

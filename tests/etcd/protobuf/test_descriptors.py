@@ -11,12 +11,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.etcd.protobuf import messages
-from kube.etcd.protobuf.descriptors import TABLES, describe, methods, package_of
+from kube.etcd.protobuf.descriptors import TABLES, methods_by_path, package_name, parse_file_descriptors
 from scripts import generate_etcd_messages as generator
 
 
 def described() -> dict[str, descriptor_pb2.FileDescriptorProto]:
-    return describe("".join((generator.FOLDER / table).read_text() for table in TABLES))
+    return parse_file_descriptors("".join((generator.FOLDER / table).read_text() for table in TABLES))
 
 
 def test_the_committed_files_equal_the_generators_output(capsys: pytest.CaptureFixture[str]) -> None:
@@ -26,7 +26,7 @@ def test_the_committed_files_equal_the_generators_output(capsys: pytest.CaptureF
 
 def test_an_invalid_row_is_refused() -> None:
     with pytest.raises(ValueError, match="invalid table row"):
-        describe("field\tetcdserverpb.Few")
+        parse_file_descriptors("field\tetcdserverpb.Few")
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def test_an_invalid_row_is_refused() -> None:
     ],
 )
 def test_methods_by_path(path: str, requests: bool, responses: bool) -> None:
-    method = methods()[path]
+    method = methods_by_path()[path]
     assert method.path == path
     assert (method.streams_requests, method.streams_responses) == (requests, responses)
 
@@ -100,4 +100,4 @@ def test_the_classes_are_not_in_the_default_pool() -> None:
     ],
 )
 def test_package_of(name: str, package: str) -> None:
-    assert package_of(name) == package
+    assert package_name(name) == package

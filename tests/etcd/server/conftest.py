@@ -17,10 +17,10 @@ import pytest
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import StallGuard, SystemClock
 from kube.etcd.protobuf import messages
-from kube.etcd.protobuf.descriptors import methods
+from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
@@ -53,7 +53,7 @@ async def serve() -> AsyncIterator[Serve]:
             parts.callback(guard.stop)
             local = LocalStore(StoreConfig(replicas=replicas, **store), guard, random.Random(1))
             parts.push_async_callback(local.aclose)
-            system = ActorSystem(clock=guard, chance=Chance(1))
+            system = ActorSystem(clock=guard, chance=SeededRandom(1))
             parts.push_async_callback(system.stop)
             await start_members(system, local)
             server = await parts.enter_async_context(EtcdServer(local, guard, config))
@@ -143,7 +143,7 @@ class Caller:
         responses.
         """
         path = method if method.startswith("/") else f"/etcdserverpb.{method}"
-        row = methods()[path]
+        row = methods_by_path()[path]
         kind = {
             (False, False): self.channel.unary_unary,
             (False, True): self.channel.unary_stream,

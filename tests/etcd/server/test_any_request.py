@@ -7,7 +7,7 @@ import grpc.aio
 import pytest
 
 from kube.etcd.protobuf import messages
-from kube.etcd.protobuf.descriptors import methods
+from kube.etcd.protobuf.descriptors import methods_by_path
 from tests.etcd.server.conftest import Caller, Serving, Watching
 
 CALLS = 1_000
@@ -56,7 +56,7 @@ async def test_any_request(serving: Serving, caller: Caller, seed: int) -> None:
     chance = random.Random(seed)
     unary = [
         row
-        for row in methods().values()
+        for row in methods_by_path().values()
         if not (row.streams_requests or row.streams_responses or row.path in WAITING)
     ]
     busy = [row for row in unary if row.service in {"etcdserverpb.KV", "etcdserverpb.Lease"}]

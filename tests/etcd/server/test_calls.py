@@ -10,7 +10,7 @@ import pytest
 
 from kube.base.tasks import TaskOwner
 from kube.etcd.protobuf import messages
-from kube.etcd.server.calls import Admission, Dispatcher, Endpoint
+from kube.etcd.server.calls import CallAdmission, Dispatcher, Endpoint
 from kube.etcd.server.http2 import frames
 from kube.etcd.server.http2.connection import Connection, Limits
 from kube.etcd.server.http2.hpack import encode
@@ -34,23 +34,23 @@ async def put_in_frames(value: bytes, size: int) -> tuple[bytes, int]:
     starts = range(0, len(body), size)
     async with TaskOwner("calls") as tasks:
         endpoint = Endpoint(PATH, messages.PutRequest, put, is_streaming=False)
-        dispatcher = Dispatcher({PATH: endpoint}, tasks, Admission(), max_message=1 << 21)
+        dispatcher = Dispatcher({PATH: endpoint}, tasks, CallAdmission(), max_message=1 << 21)
         connection = Connection(lambda: None, time.monotonic, Limits())
-        connection.opened = dispatcher.opened(connection)
+        connection.opened = dispatcher.make_stream_handler(connection)
         connection.start()
-        connection.receive(frames.PREFACE + frames.settings({}))
-        connection.receive(frames.frame(frames.HEADERS, frames.END_HEADERS, 1, HEADERS))
+        connection.receive(frames.PREFACE + frames.encode_settings({}))
+        connection.receive(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, 1, HEADERS))
         allocated = 0
         tracemalloc.start()
         try:
             for at in starts:
-                frame = frames.frame(frames.DATA, 0, 1, body[at : at + size])
+                frame = frames.encode_frame(frames.DATA, 0, 1, body[at : at + size])
                 tracemalloc.clear_traces()
                 connection.receive(frame)
                 allocated += tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
-        connection.receive(frames.frame(frames.DATA, frames.END_STREAM, 1))
+        connection.receive(frames.encode_frame(frames.DATA, frames.END_STREAM, 1))
         return await arrived, allocated
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from kube.etcd.protobuf import messages
-from kube.etcd.protobuf.descriptors import methods
-from kube.etcd.server.calls import Endpoint, Head
-from kube.etcd.server.leadership import Leadership
+from kube.etcd.protobuf.descriptors import methods_by_path
+from kube.etcd.server.calls import Endpoint, RequestHead
+from kube.etcd.server.leadership import LeadershipMonitor
 from kube.store.errors import LearnerError, NoLeaderError, StoppedError
 from kube.store.kv import StoreStatus
 from tests.clock import FakeClock
@@ -26,12 +26,14 @@ class Member:
 
 
 def endpoint(path: str) -> Endpoint:
-    return Endpoint(path, methods()[path].request, print, is_streaming=methods()[path].streams_requests)
+    return Endpoint(
+        path, methods_by_path()[path].request, print, is_streaming=methods_by_path()[path].streams_requests
+    )
 
 
-async def look(member: Member) -> Leadership:
-    leadership = Leadership(member, FakeClock())
-    await leadership._look()
+async def look(member: Member) -> LeadershipMonitor:
+    leadership = LeadershipMonitor(member, FakeClock())
+    await leadership._poll_status()
     return leadership
 
 
@@ -50,7 +52,7 @@ async def look(member: Member) -> Leadership:
 )
 async def test_what_a_learner_serves(path: str, request_: object, served: bool) -> None:
     leadership = await look(Member(learner=True))
-    head = Head(path, None, {})
+    head = RequestHead(path, None, {})
     assert leadership.needs_check(head)
     if served:
         await leadership.check(head, endpoint(path), request_)  # type: ignore[arg-type]  # a message, or none
@@ -64,15 +66,15 @@ async def test_a_promoted_learner_serves_all_calls_immediately() -> None:
     leadership = await look(member)
     member.learner = False
     path = "/etcdserverpb.KV/Put"
-    await leadership.check(Head(path, None, {}), endpoint(path), messages.PutRequest())
-    assert not leadership.needs_check(Head(path, None, {}))
+    await leadership.check(RequestHead(path, None, {}), endpoint(path), messages.PutRequest())
+    assert not leadership.needs_check(RequestHead(path, None, {}))
 
 
 async def test_a_voter_checks_only_calls_that_require_a_leader() -> None:
     leadership = await look(Member())
     path = "/etcdserverpb.KV/Put"
-    assert not leadership.needs_check(Head(path, None, {}))
-    asking = Head(path, None, {"hasleader": "true"})
+    assert not leadership.needs_check(RequestHead(path, None, {}))
+    asking = RequestHead(path, None, {"hasleader": "true"})
     assert leadership.needs_check(asking)
     await leadership.check(asking, endpoint(path), messages.PutRequest())
 
@@ -85,7 +87,7 @@ async def test_without_a_leader(member: Member, value: str, served: bool) -> Non
     leadership = await look(member)
     assert not leadership.healthy
     path = "/etcdserverpb.KV/Put"
-    head = Head(path, None, {"hasleader": value})
+    head = RequestHead(path, None, {"hasleader": value})
     if served:
         await leadership.check(head, endpoint(path), messages.PutRequest())
     else:
@@ -96,10 +98,10 @@ async def test_without_a_leader(member: Member, value: str, served: bool) -> Non
 async def test_a_change_of_leadership_is_noticed() -> None:
     member = Member()
     leadership = await look(member)
-    changed = leadership.changed()
-    await leadership._look()
+    changed = leadership.health_changed_future()
+    await leadership._poll_status()
     assert not changed.done()
     member.leader = 0
-    await leadership._look()
+    await leadership._poll_status()
     assert changed.done()
-    assert not leadership.changed().done()
+    assert not leadership.health_changed_future().done()

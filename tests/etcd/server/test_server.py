@@ -86,7 +86,11 @@ async def test_pages_over_http2(serving: Serving) -> None:
     reader, writer = await asyncio.open_connection(host, int(port))
     asked = [(b":method", b"GET"), (b":path", b"/livez?verbose"), (b":scheme", b"https")]
     flags = frames.END_HEADERS | frames.END_STREAM
-    writer.write(frames.PREFACE + frames.settings({}) + frames.frame(frames.HEADERS, flags, 1, encode(asked)))
+    writer.write(
+        frames.PREFACE
+        + frames.encode_settings({})
+        + frames.encode_frame(frames.HEADERS, flags, 1, encode(asked))
+    )
     body, ended = b"", False
     async with asyncio.timeout(10):
         while not ended:
@@ -207,10 +211,10 @@ async def test_a_silent_client_gets_a_ping_and_is_then_disconnected(serve: Serve
     serving = await serve(config=EtcdServerConfig(keepalive_interval=0.05, keepalive_timeout=0.05))
     host, port = serving.endpoint.split(":")
     reader, writer = await asyncio.open_connection(host, int(port))
-    writer.write(frames.PREFACE + frames.settings({}))
+    writer.write(frames.PREFACE + frames.encode_settings({}))
     async with asyncio.timeout(10):
         heard = await reader.read()
-    assert frames.frame(frames.PING, 0, 0, bytes(8)) in heard
+    assert frames.encode_frame(frames.PING, 0, 0, bytes(8)) in heard
     writer.close()
 
 
@@ -223,7 +227,7 @@ async def test_a_client_without_a_complete_request_is_disconnected(
     async with grpc.aio.insecure_channel(serving.endpoint) as channel:
         watching = Watching(Caller(channel))
         await watching.create(b"k")
-        monkeypatch.setattr(server, "GREETING_SECONDS", 0.05)  # grpc's thread may need longer for its own
+        monkeypatch.setattr(server, "PREFACE_TIMEOUT", 0.05)  # grpc's thread may need longer for its own
         reader, writer = await asyncio.open_connection(host, int(port))
         writer.write(said)
         async with asyncio.timeout(10):
@@ -293,11 +297,11 @@ async def test_memory_for_a_client_that_never_reads_is_bounded(serving: Serving)
     )
     request = messages.RangeRequest(key=b"k").SerializeToString()
     body = b"\0" + len(request).to_bytes(4, "big") + request
-    writer.write(frames.PREFACE + frames.settings({frames.Setting.INITIAL_WINDOW_SIZE: 2**31 - 1}))
-    writer.write(frames.window_update(0, 2**30))
+    writer.write(frames.PREFACE + frames.encode_settings({frames.Setting.INITIAL_WINDOW_SIZE: 2**31 - 1}))
+    writer.write(frames.encode_window_update(0, 2**30))
     for stream in range(1, 301, 2):
-        writer.write(frames.frame(frames.HEADERS, frames.END_HEADERS, stream, head))
-        writer.write(frames.frame(frames.DATA, frames.END_STREAM, stream, body))
+        writer.write(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream, head))
+        writer.write(frames.encode_frame(frames.DATA, frames.END_STREAM, stream, body))
     [protocol] = serving.server._connections
     await until(lambda: protocol._http2 is not None and protocol._http2._paused)
     for _ in range(100):  # turns of the event loop in which the calls that were already read could run

@@ -10,7 +10,7 @@ from kube.etcd.protobuf import messages
 from kube.etcd.server import calls, watch_service
 from kube.etcd.server.http2 import frames
 from kube.etcd.server.http2.hpack import encode
-from kube.etcd.server.watch_service import DUPLICATE_ID, EMPTY_RANGE, fragments, portions
+from kube.etcd.server.watch_service import DUPLICATE_ID, EMPTY_RANGE, encode_fragments, split_into_batches
 from kube.store.kv import Event, EventType, KeyValue, Put, Txn
 from tests.etcd.server.conftest import Caller, Serving, Watching
 from tests.store.waiting import until
@@ -399,10 +399,10 @@ async def test_requests_of_a_client_that_does_not_read_are_bounded(
     head = encode([(name.encode(), value.encode()) for name, value in fields.items()])
     request = messages.WatchRequest(create_request={"key": b"k", "range_end": b"a"}).SerializeToString()
     message = b"\0" + len(request).to_bytes(4, "big") + request
-    writer.write(frames.PREFACE + frames.settings({frames.Setting.INITIAL_WINDOW_SIZE: 0}))
-    writer.write(frames.frame(frames.HEADERS, frames.END_HEADERS, 1, head))
+    writer.write(frames.PREFACE + frames.encode_settings({frames.Setting.INITIAL_WINDOW_SIZE: 0}))
+    writer.write(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, 1, head))
     for _ in range(30):
-        writer.write(frames.frame(frames.DATA, 0, 1, message * 100))
+        writer.write(frames.encode_frame(frames.DATA, 0, 1, message * 100))
     await writer.drain()
     await until(lambda: bool(serving.server._dispatcher.streaming))
     [call] = serving.server._dispatcher.streaming
@@ -416,20 +416,20 @@ async def test_requests_of_a_client_that_does_not_read_are_bounded(
 
 def test_portions_keep_revisions_together() -> None:
     events = tuple(changed(revision) for revision in (1, 1, 1, 2, 3, 3, 4))
-    assert [[event.kv.mod_revision for event in each] for each in portions(events, 2)] == [
+    assert [[event.kv.mod_revision for event in each] for each in split_into_batches(events, 2)] == [
         [1, 1, 1],
         [2, 3, 3],
         [4],
     ]
-    assert portions(events, 7) == [events]
-    assert portions((), 7) == [()]
-    assert [len(each) for each in portions(events, 7, 400)] == [3, 3, 1]
-    assert [len(each) for each in portions(events, 7, 700)] == [4, 3]
+    assert split_into_batches(events, 7) == [events]
+    assert split_into_batches((), 7) == [()]
+    assert [len(each) for each in split_into_batches(events, 7, 400)] == [3, 3, 1]
+    assert [len(each) for each in split_into_batches(events, 7, 700)] == [4, 3]
 
 
 def test_fragments_are_whole_events() -> None:
     events = tuple(changed(revision) for revision in range(10))
-    pieces = fragments(events, 300, prev_kv=False)
+    pieces = encode_fragments(events, 300, prev_kv=False)
     assert all(len(piece) <= 300 for piece in pieces)
     back = [
         event.kv.mod_revision for piece in pieces for event in messages.WatchResponse.FromString(piece).events

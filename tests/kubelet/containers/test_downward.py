@@ -3,7 +3,11 @@
 import pytest
 
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceFieldSelector, ResourceRequirements
-from kube.kubelet.containers.downward import PodFacts, resource_value, with_pod_limits
+from kube.kubelet.containers.downward import (
+    PodRuntimeInfo,
+    apply_pod_level_limits,
+    resolve_resource_field_ref,
+)
 
 
 @pytest.mark.parametrize(
@@ -19,8 +23,8 @@ def test_limits(name, own, of_pod, in_variable, in_file):
     container = Container(name="c", resources=ResourceRequirements(limits={name: own} if own else {}))
     spec = PodSpec(containers=(container,), resources=ResourceRequirements(limits={name: of_pod}))
     facts, selector = (
-        PodFacts(Pod(spec=spec), (), "", {name: "8"}),
+        PodRuntimeInfo(Pod(spec=spec), (), "", {name: "8"}),
         ResourceFieldSelector(resource=f"limits.{name}"),
     )
-    assert resource_value(with_pod_limits(facts), selector, "c") == in_variable
-    assert resource_value(facts, selector, "c") == in_file
+    assert resolve_resource_field_ref(apply_pod_level_limits(facts), selector, "c") == in_variable
+    assert resolve_resource_field_ref(facts, selector, "c") == in_file

@@ -18,15 +18,15 @@ class Log:
     def __init__(self, later: int = 0) -> None:
         self.later = later
 
-    def lines(self):
+    def line_numbers(self):
         return range(len(self.texts) - self.later)
 
-    def line(self, number):
+    def read_line(self, number):
         return LogLine(START + number, self.texts[number])
 
-    async def wait(self, number):
+    async def wait_for_line(self, number):
         self.later = max(0, self.later - 1)
-        return number in self.lines()
+        return number in self.line_numbers()
 
 
 @pytest.mark.parametrize(

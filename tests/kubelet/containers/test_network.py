@@ -7,7 +7,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import DNSConfig
 from kube.kubelet.containers.network import (
     dns_config,
-    hostname,
+    hostname_and_domain,
     hosts_file,
     kernel_hostname,
     parse_resolv_conf,
@@ -73,6 +73,6 @@ def test_resolv_conf_is_read_as_resolvers_read_it() -> None:
 
 
 def test_long_names_are_cut_and_long_full_names_refused() -> None:
-    assert hostname(pod(hostname="a" * 62 + "-b"), DOMAIN)[0] == "a" * 62
+    assert hostname_and_domain(pod(hostname="a" * 62 + "-b"), DOMAIN)[0] == "a" * 62
     with pytest.raises(ValueError, match="is too long"):
         kernel_hostname(pod(hostname="a" * 40, subdomain="front", set_hostname_as_fqdn=True), DOMAIN)

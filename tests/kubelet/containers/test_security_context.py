@@ -17,8 +17,8 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.linux import NamespaceMode, ProfileType
 from kube.kubelet.containers.security_context import (
     container_security_context,
-    non_root_fault,
     user_namespace,
+    verify_run_as_non_root,
 )
 
 
@@ -67,7 +67,7 @@ def test_a_container_inherits_from_its_pod_what_it_does_not_set() -> None:
 )
 def test_run_as_non_root(user: int | None, uid: int | None, name: str, fault: str) -> None:
     given = pod(PodSecurityContext(run_as_non_root=True, run_as_user=user))
-    found = non_root_fault(given, given.spec.containers[0], uid, name)
+    found = verify_run_as_non_root(given, given.spec.containers[0], uid, name)
     assert found.startswith(fault)
     assert bool(found) is bool(fault)
 

@@ -2,7 +2,7 @@
 
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.kubelet.containers.service_environment import service_variables
+from kube.kubelet.containers.service_environment import build_service_env_vars
 
 
 def service(name: str, namespace: str, ip: str, *ports: ServicePort) -> Service:
@@ -20,7 +20,7 @@ SERVICES = (
 
 
 def test_the_services_of_the_namespace_and_the_master() -> None:
-    found = service_variables(SERVICES, "shop", links=True)
+    found = build_service_env_vars(SERVICES, "shop", links=True)
     assert {name: value for name, value in found.items() if name.startswith("MY_DB")} == {
         "MY_DB_SERVICE_HOST": "10.96.0.7",
         "MY_DB_SERVICE_PORT": "5432",
@@ -35,5 +35,5 @@ def test_the_services_of_the_namespace_and_the_master() -> None:
 
 
 def test_without_links_only_the_master() -> None:
-    found = service_variables(SERVICES, "shop", links=False)
+    found = build_service_env_vars(SERVICES, "shop", links=False)
     assert all(name.startswith("KUBERNETES_") for name in found)

@@ -22,7 +22,7 @@ from kube.api.types.core_v1 import (
     Toleration,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.kubelet.node.admission import Usage, admit
+from kube.kubelet.node.admission import Usage, check_admission
 
 NODE = Node(
     metadata=ObjectMeta(name="n", labels={"disk": "ssd", "cores": "8"}),
@@ -70,7 +70,7 @@ TABLE = {
 
 @pytest.mark.parametrize(("candidate", "usage", "expected"), TABLE.values(), ids=TABLE)
 def test_admission(candidate, usage, expected):
-    rejection = admit(candidate, NODE, usage)
+    rejection = check_admission(candidate, NODE, usage)
     if expected is None:
         assert rejection is None
     else:
@@ -84,16 +84,16 @@ def test_only_no_execute_taints_count():
         spec=NodeSpec(taints=(Taint(key="down", effect="NoExecute"),)),
         status=NODE.status,
     )
-    assert admit(pod(), NODE, Usage()) is None
-    assert admit(pod(), tainted, Usage()).reason == "TaintToleration"
-    assert admit(pod(tolerations=(Toleration(operator="Exists"),)), tainted, Usage()) is None
+    assert check_admission(pod(), NODE, Usage()) is None
+    assert check_admission(pod(), tainted, Usage()).reason == "TaintToleration"
+    assert check_admission(pod(tolerations=(Toleration(operator="Exists"),)), tainted, Usage()) is None
 
 
 def test_a_removed_pod_releases_its_resources():
     usage = full(HALF)
     usage.remove("half")
     usage.remove("half")
-    assert admit(pod(requests={"cpu": "2"}, port=8080), NODE, usage) is None
+    assert check_admission(pod(requests={"cpu": "2"}, port=8080), NODE, usage) is None
 
 
 def term(key, operator, *values):

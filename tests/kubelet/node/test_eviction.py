@@ -4,7 +4,13 @@ from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.kubelet.config import DEFAULT_EVICTION_HARD, EVICTION_ON_SHARED_DISKS
-from kube.kubelet.node.eviction import Observation, eviction_message, ranked, refuse_under_pressure, starved
+from kube.kubelet.node.eviction import (
+    Observation,
+    check_node_pressure,
+    eviction_message,
+    find_starved_resources,
+    rank_for_eviction,
+)
 
 MIB = 2**20
 
@@ -24,7 +30,7 @@ def test_thresholds_are_amounts_or_shares() -> None:
         "imagefs.available": Observation(149 * MIB, 1000 * MIB),
         "imagefs.inodesFree": Observation(49, 1000),
     }
-    found = starved(observed, DEFAULT_EVICTION_HARD)
+    found = find_starved_resources(observed, DEFAULT_EVICTION_HARD)
     assert [(each.resource, each.condition) for each in found] == [
         ("memory", "MemoryPressure"),
         ("ephemeral-storage", "DiskPressure"),
@@ -35,17 +41,25 @@ def test_thresholds_are_amounts_or_shares() -> None:
 def test_nodes_on_somebodys_machine_leave_a_nearly_full_disk_alone() -> None:
     thresholds = {**DEFAULT_EVICTION_HARD, **EVICTION_ON_SHARED_DISKS}
     disks = ("nodefs.available", "imagefs.available")
-    assert starved({disk: Observation(1025 * MIB, 10**6 * MIB) for disk in disks}, thresholds) == []
-    assert len(starved({disk: Observation(1023 * MIB, 10**6 * MIB) for disk in disks}, thresholds)) == 2
+    assert (
+        find_starved_resources({disk: Observation(1025 * MIB, 10**6 * MIB) for disk in disks}, thresholds)
+        == []
+    )
+    assert (
+        len(
+            find_starved_resources({disk: Observation(1023 * MIB, 10**6 * MIB) for disk in disks}, thresholds)
+        )
+        == 2
+    )
 
 
 def test_under_pressure_a_node_refuses_new_pods() -> None:
-    refusal = refuse_under_pressure(pod("a", "1Mi"), ["MemoryPressure", "DiskPressure"])
+    refusal = check_node_pressure(pod("a", "1Mi"), ["MemoryPressure", "DiskPressure"])
     assert refusal is not None
     assert refusal.message == "The node had condition: [DiskPressure MemoryPressure]. "
-    assert refuse_under_pressure(pod("a", "1Mi"), ["MemoryPressure"]) is None
-    assert refuse_under_pressure(Pod(), ["MemoryPressure"]) is not None
-    assert refuse_under_pressure(pod("a", priority=2_000_000_000), ["DiskPressure"]) is None
+    assert check_node_pressure(pod("a", "1Mi"), ["MemoryPressure"]) is None
+    assert check_node_pressure(Pod(), ["MemoryPressure"]) is not None
+    assert check_node_pressure(pod("a", priority=2_000_000_000), ["DiskPressure"]) is None
 
 
 def test_pods_above_their_request_go_first_then_those_of_low_priority() -> None:
@@ -56,12 +70,14 @@ def test_pods_above_their_request_go_first_then_those_of_low_priority() -> None:
         pod("greedy", "10Mi"),
     ]
     usage = {"modest": 150 * MIB, "important": 500 * MIB, "small": 20 * MIB, "greedy": 90 * MIB}
-    names = [each.metadata.name for each in ranked(pods, usage, "memory")]
+    names = [each.metadata.name for each in rank_for_eviction(pods, usage, "memory")]
     assert names == ["greedy", "small", "important", "modest"]
 
 
 def test_the_message_names_the_containers_that_use_too_much() -> None:
-    (found,) = starved({"memory.available": Observation(50 * MIB, 1000 * MIB)}, DEFAULT_EVICTION_HARD)
+    (found,) = find_starved_resources(
+        {"memory.available": Observation(50 * MIB, 1000 * MIB)}, DEFAULT_EVICTION_HARD
+    )
     assert eviction_message(found, pod("a", "10Mi"), {"main": 90 * MIB}) == (
         "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. "
         "Container main was using 90Mi, request is 10Mi, has larger consumption of memory. "

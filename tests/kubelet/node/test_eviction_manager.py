@@ -54,8 +54,8 @@ async def synchronized(disk, monkeypatch):
     async def usage(*_):
         return {"main": 1}
 
-    monkeypatch.setattr(EvictionManager, "_observe", lambda _: disk.observe())
-    monkeypatch.setattr(EvictionManager, "_usage", usage)
+    monkeypatch.setattr(EvictionManager, "_observe_signals", lambda _: disk.observe())
+    monkeypatch.setattr(EvictionManager, "_measure_pod_usage", usage)
     host = SimpleNamespace(pods=lambda: pods, evict=lambda pod, *_: evicted.append(pod.metadata.name))
     manager = EvictionManager(state, host, disk, free_images)
     await manager.synchronize()

@@ -9,7 +9,7 @@ from kube.cri.images.garbage_collection import DiskSpace
 from kube.cri.interface import ContainerState, ContainerStatus, Image, PodStatus, RuntimeServiceError
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
 from kube.kubelet.node import image_collection
-from kube.kubelet.node.image_collection import ImageCollection
+from kube.kubelet.node.image_collection import ImageGCManager
 from tests.clock import FakeClock
 
 
@@ -70,9 +70,9 @@ def node():
 
 async def test_unused_images_make_room(node, monkeypatch):
     monkeypatch.setattr(
-        image_collection, "_space", lambda _: DiskSpace(100, 15 if len(node.left) == 3 else 90)
+        image_collection, "_get_disk_space", lambda _: DiskSpace(100, 15 if len(node.left) == 3 else 90)
     )
-    ImageCollection(node, node).start()
+    ImageGCManager(node, node).start()
     await node.task
     assert len(node.left) == 3  # all are too new
     assert node.events == [("Node", "node-1", "FreeDiskSpaceFailed")]
@@ -82,7 +82,7 @@ async def test_unused_images_make_room(node, monkeypatch):
 
 async def test_repeated_failures_are_an_event(node):
     node.fails = True
-    ImageCollection(node, node).start()
+    ImageGCManager(node, node).start()
     await node.task
     assert node.events == []
     await node.pass_time()

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus
-from kube.kubelet.node.log_rotation import MAX_FILES, LogRotation
+from kube.kubelet.node.log_rotation import MAX_FILES, LogRotator
 
 
 class Runtime:
@@ -37,7 +37,7 @@ async def test_old_files_are_compressed_and_the_oldest_removed(tmp_path: Path) -
     now = 1_700_000_000.0
     state: Any = SimpleNamespace(runtime=Runtime(log), clock=SimpleNamespace(now=lambda: now))
     host: Any = None
-    rotation = LogRotation(state, host, max_size=10)
+    rotation = LogRotator(state, host, max_size=10)
     for number in range(8):
         now += 1
         log.write_text(f"line number {number}\n")

@@ -5,7 +5,7 @@ import pytest
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity, parse_quantity
-from kube.kubelet.node.preemption import NoVictimsError, victims
+from kube.kubelet.node.preemption import NoVictimsError, select_victims
 
 CRITICAL = 2_000_000_000
 
@@ -45,12 +45,12 @@ PODS = (
 )
 def test_the_smallest_pods_that_free_enough_go(lacking, chosen):
     amounts = {name: parse_quantity(Quantity(text)) for name, text in lacking.items()}
-    found = victims(pod("new", priority=CRITICAL), PODS, amounts)
+    found = select_victims(pod("new", priority=CRITICAL), PODS, amounts)
     assert sorted(each.metadata.name for each in found) == sorted(chosen)
 
 
 def test_critical_pods_stay_unless_their_priority_is_lower():
     lacking = {"cpu": parse_quantity(Quantity("4"))}
     with pytest.raises(NoVictimsError, match=r"\[\(res: cpu, q: 400\), \]"):
-        victims(pod("new", priority=CRITICAL), PODS, lacking)
-    assert PODS[-1] in victims(pod("new", priority=CRITICAL + 1), PODS, lacking)
+        select_victims(pod("new", priority=CRITICAL), PODS, lacking)
+    assert PODS[-1] in select_victims(pod("new", priority=CRITICAL + 1), PODS, lacking)

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.core_v1 import Pod, PodSecurityContext, PodSpec, Sysctl
-from kube.kubelet.node.sysctls import refuse_sysctls
+from kube.kubelet.node.sysctls import check_sysctls
 
 SAFE = "kernel.shm_rmid_forced"
 
@@ -27,11 +27,11 @@ SAFE = "kernel.shm_rmid_forced"
 )
 def test_safe_settings_and_those_that_the_node_allows(name, unsafe, spec, fault):
     context = PodSecurityContext(sysctls=(Sysctl(name=name, value="1"),))
-    refusal = refuse_sysctls(Pod(spec=PodSpec(security_context=context, **spec)), unsafe)
+    refusal = check_sysctls(Pod(spec=PodSpec(security_context=context, **spec)), unsafe)
     assert (refusal and refusal.message) == (f"forbidden sysctl: {fault}" if fault else None)
 
 
 @pytest.mark.parametrize("name", ["net.ipv4.tcp_notsent_lowat", "net.ipv4.tcp_slow_start_after_idle"])
 def test_tuning_of_tcp_is_safe(name):
     context = PodSecurityContext(sysctls=(Sysctl(name=name, value="1"),))
-    assert refuse_sysctls(Pod(spec=PodSpec(security_context=context)), ()) is None
+    assert check_sysctls(Pod(spec=PodSpec(security_context=context)), ()) is None

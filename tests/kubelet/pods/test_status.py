@@ -18,7 +18,7 @@ from kube.apimachinery.time import from_seconds
 from kube.cri.interface import ContainerState, ContainerStatus, PodSandboxStatus, SandboxState
 from kube.cri.interface import PodStatus as RuntimeStatus
 from kube.kubelet.containers.prober import ContainerProbes
-from kube.kubelet.pods.container_status import Facts
+from kube.kubelet.pods.container_status import PodStatusInputs
 from kube.kubelet.pods.status import generate_pod_status, rejected_status, terminated_status
 
 NOW = 1_700_000_000.0
@@ -55,7 +55,7 @@ def facts(*containers, ready=True, **more):
     sandbox = PodSandboxStatus("s", "u", 0, state, NOW, ("10.0.0.9",) if ready else ())
     more.setdefault("waiting", {})
     more.setdefault("probes", {})
-    return Facts(RuntimeStatus(sandbox, containers), "containerd", "192.168.0.1", **more)
+    return PodStatusInputs(RuntimeStatus(sandbox, containers), "containerd", "192.168.0.1", **more)
 
 
 RUNS = facts(known(ContainerState.RUNNING))

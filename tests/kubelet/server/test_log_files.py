@@ -1,6 +1,6 @@
 """The files that a kubelet shows below /logs/."""
 
-from kube.kubelet.server.log_files import log_file
+from kube.kubelet.server.log_files import read_log_path
 
 
 def test_folders_are_pages_of_links_and_files_are_text(tmp_path):
@@ -9,9 +9,9 @@ def test_folders_are_pages_of_links_and_files_are_text(tmp_path):
     (root / "default_<a b>_1/0.log").write_text("one\n")
     (tmp_path / "secret").write_text("not a log")
     (root / "link").symlink_to(tmp_path / "secret")
-    _, page = log_file(root, "")
+    _, page = read_log_path(root, "")
     link = '<a href="default_%3Ca%20b%3E_1/">default_&lt;a b&gt;_1/</a>'
     assert page.decode() == f'<!doctype html>\n<pre>\n{link}\n<a href="link">link</a>\n</pre>\n'
-    assert log_file(root, "default_<a b>_1/0.log") == ("text/plain; charset=utf-8", b"one\n")
+    assert read_log_path(root, "default_<a b>_1/0.log") == ("text/plain; charset=utf-8", b"one\n")
     for path in ("nothing", "../secret", "link", "/etc/hostname", "a\0", "a" * 300):
-        assert log_file(root, path) is None
+        assert read_log_path(root, path) is None

@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import (
 )
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.kubelet.server.streams import log_container
+from kube.kubelet.server.streams import container_id_for_logs
 
 NONE = ContainerState()
 RUNNING = ContainerState(running=ContainerStateRunning())
@@ -59,7 +59,7 @@ def pod(state, last=NONE):
 )
 def test_the_container_whose_log_is_read(state, last, previous, expected):
     try:
-        found = log_container(pod(state, last), "main", previous=previous)
+        found = container_id_for_logs(pod(state, last), "main", previous=previous)
     except ApiError as error:
         found = error.message
     assert found == expected
@@ -67,4 +67,4 @@ def test_the_container_whose_log_is_read(state, last, previous, expected):
 
 def test_a_container_without_status():
     with pytest.raises(ApiError, match='container "other" in pod "web" is not available'):
-        log_container(pod(RUNNING), "other", previous=False)
+        container_id_for_logs(pod(RUNNING), "other", previous=False)

@@ -7,7 +7,7 @@ import pytest
 
 from kube.actors.cluster.config import ClusterConfig
 from kube.apimachinery.config_files import ConfigFileError
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.cri.simulated.distributions import Exponential
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import NodeFailure
@@ -85,7 +85,7 @@ def test_mistakes_name_file_line_and_field(text, message, tmp_path, monkeypatch)
 
 
 def times(number=9, **fields):
-    return list(islice(NodeFailure(**fields).times(Chance(1)), number))
+    return list(islice(NodeFailure(**fields).times(SeededRandom(1)), number))
 
 
 def test_the_times_of_failures():
@@ -102,6 +102,6 @@ def test_the_times_of_failures():
 
 def test_a_failure_concerns_nodes_by_name_zone_and_labels():
     zone = {"topology.kubernetes.io/zone": "b", "disk": "ssd"}
-    assert NodeFailure(at=0, node="web-*", zone="b", labels={"disk": "ssd"}).concerns("web-1", zone)
-    assert not NodeFailure(at=0, node="web-*").concerns("db-1", zone)
-    assert not NodeFailure(at=0, zone="a").concerns("web-1", zone)
+    assert NodeFailure(at=0, node="web-*", zone="b", labels={"disk": "ssd"}).matches_node("web-1", zone)
+    assert not NodeFailure(at=0, node="web-*").matches_node("db-1", zone)
+    assert not NodeFailure(at=0, zone="a").matches_node("web-1", zone)

@@ -6,11 +6,11 @@ from msgspec.structs import fields
 from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
-from kube.cri.simulated.behaviour import KEYS, OF_PODS, PREFIX
+from kube.cri.simulated.behaviour import KEYS, POD_LEVEL_KEYS, PREFIX
 from kube.cri.simulated.distributions import Exponential, Weighted
 from kube.cri.simulated.scripts import Script
 from kube.cri.simulated.timelines import Phase
-from kube.kubelet.simulated.pod_rules import PodRule, scripted
+from kube.kubelet.simulated.pod_rules import PodRule, build_script_annotations
 
 SLOW = Script(run_time="5m")
 
@@ -29,11 +29,14 @@ def pod(annotations=None, owner=("ReplicaSet", "web-5d")) -> Pod:
 
 
 def script(*rules, seed=None, **more):
-    return {key.removeprefix(PREFIX): text for key, text in scripted(pod(**more), rules, seed).items()}
+    return {
+        key.removeprefix(PREFIX): text
+        for key, text in build_script_annotations(pod(**more), rules, seed).items()
+    }
 
 
 def test_a_script_has_a_field_for_each_annotation():
-    assert {field.encode_name for field in fields(Script)} == {*KEYS, *OF_PODS}
+    assert {field.encode_name for field in fields(Script)} == {*KEYS, *POD_LEVEL_KEYS}
 
 
 def test_typed_values_become_annotations():
@@ -107,5 +110,5 @@ def test_mistakes_name_the_field():
 def test_the_use_of_resources_that_kwoks_annotations_give_stays():
     metadata = ObjectMeta(name="web", annotations={"kwok.x-k8s.io/usage-cpu": "250m"})
     rule = PodRule(script=Script(cpu_usage=2, memory_usage="1Gi"))
-    found = scripted(Pod(metadata=metadata), (rule,), None)
+    found = build_script_annotations(Pod(metadata=metadata), (rule,), None)
     assert (found[f"{PREFIX}cpu-usage"], found[f"{PREFIX}memory-usage"]) == ("250m", "1Gi")

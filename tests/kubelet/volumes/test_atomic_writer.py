@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.kubelet.volumes.atomic_writer import File, Files, write
+from kube.kubelet.volumes.atomic_writer import File, Files, write_files
 
 NOW = 1_700_000_000.0
 
@@ -25,12 +25,12 @@ def shown(target: Path) -> dict[str, str]:
 
 
 def test_one_link_replaces_all_files(tmp_path: Path) -> None:
-    assert write(tmp_path, files(a="1", sub_b="2"), NOW)
+    assert write_files(tmp_path, files(a="1", sub_b="2"), NOW)
     assert shown(tmp_path) == {"a": "1", "sub/b": "2"}
     first = (tmp_path / "..data").readlink()
-    assert not write(tmp_path, files(a="1", sub_b="2"), NOW)
+    assert not write_files(tmp_path, files(a="1", sub_b="2"), NOW)
     assert (tmp_path / "..data").readlink() == first
-    assert write(tmp_path, files(a="3", c="4"), NOW)
+    assert write_files(tmp_path, files(a="3", c="4"), NOW)
     assert shown(tmp_path) == {"a": "3", "c": "4"}
     assert not (tmp_path / first).exists()
     assert (tmp_path / "a").stat().st_mode & 0o777 == 0o640
@@ -38,15 +38,15 @@ def test_one_link_replaces_all_files(tmp_path: Path) -> None:
 
 def test_paths_are_cleaned_and_missing_links_are_made(tmp_path: Path) -> None:
     wanted = {"./a": File(b"1", 0o644), "b//c/": File(b"2", 0o644)}
-    assert write(tmp_path, wanted, NOW)
+    assert write_files(tmp_path, wanted, NOW)
     (tmp_path / "a").unlink()
-    assert not write(tmp_path, wanted, NOW)
+    assert not write_files(tmp_path, wanted, NOW)
     assert shown(tmp_path) == {"a": "1", "b/c": "2"}
 
 
 def test_a_write_that_fails_leaves_nothing(tmp_path: Path) -> None:
     with pytest.raises(FileExistsError):
-        write(tmp_path, files(a="1", a_b="2"), NOW)
+        write_files(tmp_path, files(a="1", a_b="2"), NOW)
     assert not list(tmp_path.iterdir())
 
 
@@ -57,5 +57,5 @@ def test_a_write_that_fails_leaves_nothing(tmp_path: Path) -> None:
 )
 def test_a_path_that_leads_out_or_is_too_long_is_refused(tmp_path: Path, path: str) -> None:
     with pytest.raises(ValueError, match="invalid path"):
-        write(tmp_path, {path: File(b"", 0o644)}, NOW)
+        write_files(tmp_path, {path: File(b"", 0o644)}, NOW)
     assert not list(tmp_path.iterdir())

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.kubelet.volumes.env_file import MAX_SIZE, value_in
+from kube.kubelet.volumes.env_file import MAX_SIZE, lookup_env_value
 
 
 @pytest.mark.parametrize(
@@ -18,15 +18,15 @@ from kube.kubelet.volumes.env_file import MAX_SIZE, value_in
     ],
 )
 def test_values(content: bytes, value: str) -> None:
-    assert value_in(content, "A") == value
+    assert lookup_env_value(content, "A") == value
 
 
 @pytest.mark.parametrize("line", ["A", "A=", "A=1", 'A="1"', "='1'", "A ='1'", "A='1\n2", "A='1'2"])
 def test_a_mistake_names_its_line(line: str) -> None:
     with pytest.raises(ValueError, match="line 2 is not of the form"):
-        value_in(f"B='0'\n{line}".encode(), "A")
+        lookup_env_value(f"B='0'\n{line}".encode(), "A")
 
 
 def test_a_file_that_was_not_read_to_its_end_is_refused() -> None:
     with pytest.raises(ValueError, match="more than"):
-        value_in(bytes(MAX_SIZE + 1), "A")
+        lookup_env_value(bytes(MAX_SIZE + 1), "A")

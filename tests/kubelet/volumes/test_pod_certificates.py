@@ -13,7 +13,7 @@ from kube.api.types.certificates_v1 import PodCertificateRequest, PodCertificate
 from kube.api.types.core_v1 import Container, Node, Pod, PodCertificateProjection, PodSpec, ServiceAccount
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
 from kube.apimachinery.time import from_seconds
-from kube.kubelet.volumes.pod_certificates import POLL_SECONDS, PodCertificates
+from kube.kubelet.volumes.pod_certificates import POLL_SECONDS, PodCertificateManager
 
 NOW = datetime.now(UTC).replace(microsecond=0)
 DAY = timedelta(days=1)
@@ -49,7 +49,7 @@ async def test_a_certificate_is_issued_and_renewed(kube_cluster: Cluster):
     client, now = kube_cluster.client, NOW.timestamp()
     spec = PodSpec(containers=(Container(name="main", image="i"),), node_name="node-0")
     pod = await client.create(Pod(metadata=ObjectMeta(name="web", namespace="default"), spec=spec))
-    certificates = PodCertificates(client, lambda: now)
+    certificates = PodCertificateManager(client, lambda: now)
 
     async def answer(status=None) -> None:
         """The signer decides on the newest request."""
@@ -62,7 +62,7 @@ async def test_a_certificate_is_issued_and_renewed(kube_cluster: Cluster):
         await client.update_status(replace(open_[0], status=status or sign(open_[0])))
 
     async def credential():
-        return await certificates.credential(pod, "tls", 0, SOURCE)
+        return await certificates.get_credential(pod, "tls", 0, SOURCE)
 
     for _ in range(2):
         with pytest.raises(ValueError, match="credential bundle is not issued yet"):

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from kube import Cluster
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
-from kube.kubelet.volumes.plugins.claim import Claimed, claimed_folder
-from kube.kubelet.volumes.provisioned import ProvisionedVolumes, folder_name
+from kube.kubelet.volumes.plugins.claim import ResolvedVolume, resolve_pvc
+from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
 
 MANIFEST = """
 {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: soon}, provisioner: rancher.io/local-path}
@@ -44,9 +44,9 @@ async def test_data_stays_until_its_released_volume_is_deleted_by_its_policy(
         folder = tmp_path / ("var" if is_old else "own") / f"pvc-{claim.metadata.uid}_default_data"
         if is_old:
             folder.mkdir(parents=True)
-        found = await claimed_folder(client, "default", "data", no_program, volumes)
-    assert found == Claimed(folder, read_only=False, is_managed=is_old)
-    assert volumes.others([]) == ([] if is_old else [folder.name])
+        found = await resolve_pvc(client, "default", "data", no_program, volumes)
+    assert found == ResolvedVolume(folder, read_only=False, is_managed=is_old)
+    assert volumes.list_orphaned_directories([]) == ([] if is_old else [folder.name])
 
     def with_spec(volume: PersistentVolume, **changes) -> PersistentVolume:
         return replace(volume, spec=replace(volume.spec, **changes))
@@ -57,6 +57,8 @@ async def test_data_stays_until_its_released_volume_is_deleted_by_its_policy(
         await volumes.reclaim(kept)
         assert folder.exists()
     for path in ("/srv/pvc-1", "/var/local-path-provisioner/..", "/var/local-path-provisioner/pvc-1/../.."):
-        assert not folder_name(with_spec(released, host_path=replace(bound.spec.host_path, path=path)))
+        assert not provisioned_directory_name(
+            with_spec(released, host_path=replace(bound.spec.host_path, path=path))
+        )
     await volumes.reclaim(released)
     assert not folder.exists()

@@ -7,20 +7,20 @@ import pytest
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.proxier import NftablesProxier
 from kube.proxy.proxier import ProxierError
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from tests.cri.gate import refuse
 from tests.proxy.driver import IP, SETTINGS, Proxy, here
 from tests.proxy.objects import endpoint, endpoint_slice, service
 from tests.proxy.traffic import ask, connect
 
-IPV6_SETTINGS = Settings("IPv6", "fd00:2::/64", ("fd00::/112",), ("fd00:3::1",))
+IPV6_SETTINGS = ProxierSettings("IPv6", "fd00:2::/64", ("fd00::/112",), ("fd00:3::1",))
 
 
 @pytest.fixture
 async def proxy(node):
     proxier = NftablesProxier(node, SETTINGS)
     try:
-        await proxier.probe()
+        await proxier.check_kernel_support()
     except ProxierError as error:
         await proxier.aclose()
         refuse(f"no nftables: {error}")
@@ -85,14 +85,14 @@ async def test_ipv6_and_sctp_have_rules_of_every_kind(proxy, node) -> None:
     tracker.service_changed(None, made)
     tracker.endpoint_slice_changed(None, endpoint_slice(*endpoints, ports=ports, family="IPv6"))
     try:
-        await proxier.sync(tracker.changes(), IPV6_SETTINGS, 0.0)
+        await proxier.sync(tracker.pop_changes(), IPV6_SETTINGS, 0.0)
         rules = node.run("nft", "list", "table", "ip6", "kube-proxy")
         for kind in ("service", "local", "external", "firewall"):
             assert f"chain {kind}-default/web/sctp/" in rules
         assert "meta l4proto sctp dnat to [fd00:2::2]:8080" in rules
         tracker.service_changed(made, None)
         for now in (1.0, 2.0):
-            await proxier.sync(tracker.changes(), IPV6_SETTINGS, now)
+            await proxier.sync(tracker.pop_changes(), IPV6_SETTINGS, now)
         assert "default/web" not in node.run("nft", "list", "table", "ip6", "kube-proxy")
     finally:
         await proxier.clean_up()

@@ -6,16 +6,16 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from kube.cri.network.nftables import changes, replacement
+from kube.cri.network.nftables import replace_table_script, update_table_script
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.ruleset import Ruleset
-from kube.proxy.settings import Settings
+from kube.proxy.settings import ProxierSettings
 from tests.proxy.nftables.kernel import Kernel, Outcome, Packet
 from tests.proxy.objects import endpoint, endpoint_slice, service
 
 NAME = "ip kube-proxy"
 NODE_IP = "192.0.2.1"
-SETTINGS = Settings("IPv4", "10.244.0.0/24", ("10.96.0.0/12",), (NODE_IP,))
+SETTINGS = ProxierSettings("IPv4", "10.244.0.0/24", ("10.96.0.0/12",), (NODE_IP,))
 CLUSTER_IPS = ("10.96.0.1", "10.96.0.2", "10.96.0.3")
 EXTERNAL_IPS = ("203.0.113.1", "203.0.113.2")
 LOAD_BALANCERS = ("198.51.100.1", "198.51.100.2")
@@ -161,18 +161,18 @@ def packets(world):
 @pytest.mark.parametrize("seed", range(12))
 def test_the_rules_do_what_the_services_say_after_every_change(seed) -> None:
     world, kernel, ruleset = World(seed), Kernel({NODE_IP}), Ruleset(SETTINGS)
-    kernel.run(replacement(NAME, ruleset.table))
+    kernel.run(replace_table_script(NAME, ruleset.table))
     for now in range(15):
         world.change()
         before = ruleset.table
-        ruleset.update(world.tracker.changes(), now * 0.6)
-        kernel.run(changes(NAME, before, ruleset.table))
+        ruleset.update(world.tracker.pop_changes(), now * 0.6)
+        kernel.run(update_table_script(NAME, before, ruleset.table))
         for packet in packets(world):
             assert kernel.outcomes(packet) == world.expected(packet), packet
     fresh = Ruleset(SETTINGS)
     fresh.update(world.tracker.servers(), 0.0)
     other = Kernel({NODE_IP})
-    other.run(replacement(NAME, fresh.table))
+    other.run(replace_table_script(NAME, fresh.table))
     assert other.sets == kernel.sets
     assert other.chains == {name: rules for name, rules in kernel.chains.items() if rules}
 
@@ -183,8 +183,8 @@ def test_node_ports_can_be_open_at_some_addresses_only():
     tracker.endpoint_slice_changed(None, endpoint_slice(endpoint("10.244.0.2")))
     for ranges, verdict in (((), ("10.244.0.2", 8080)), ((f"{NODE_IP}/32",), "pass")):
         ruleset = Ruleset(replace(SETTINGS, node_port_cidrs=ranges))
-        ruleset.update(tracker.changes() or tracker.servers(), 0.0)
-        kernel.run(replacement(NAME, ruleset.table))
+        ruleset.update(tracker.pop_changes() or tracker.servers(), 0.0)
+        kernel.run(replace_table_script(NAME, ruleset.table))
         found = {ip: kernel.outcomes(Packet("192.0.2.9", ip, "tcp", 30080)) for ip in kernel.own_ips}
         assert found == {
             NODE_IP: {Outcome(("10.244.0.2", 8080), True)},

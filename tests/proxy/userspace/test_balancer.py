@@ -3,7 +3,7 @@ from random import Random
 import pytest
 
 from kube.proxy.service_port import ServicePort
-from kube.proxy.userspace.balancer import Balancer, Frontend, frontends
+from kube.proxy.userspace.balancer import Balancer, Frontend, build_frontends
 from kube.proxy.virtual_server import VirtualServer
 
 ENDPOINTS = (("10.0.0.1", 80), ("10.0.0.2", 80), ("10.0.0.3", 80))
@@ -34,7 +34,7 @@ def test_the_client_that_was_seen_longest_ago_is_forgotten_first() -> None:
     balancer = Balancer(Random(1), limit=2)
     balancer.affinity_seconds = 1000
     for client in ("first", "second", "first", "third"):
-        balancer.choose(client, ENDPOINTS, 0.0)
+        balancer.order_endpoints(client, ENDPOINTS, 0.0)
     assert list(balancer._clients) == ["first", "third"]
 
 
@@ -43,9 +43,9 @@ def test_only_addresses_with_endpoints_are_listened_on() -> None:
         "TCP", "10.96.0.1", 80, 30080, ("1.1.1.1",), ("2.2.2.2",), ("3.0.0.0/8",), 0, external_local=True
     )
     server = VirtualServer(port, cluster=ENDPOINTS)
-    assert frontends(server, ["10.0.0.1"]) == {("TCP", "10.96.0.1", 80): Frontend(ENDPOINTS)}
+    assert build_frontends(server, ["10.0.0.1"]) == {("TCP", "10.96.0.1", 80): Frontend(ENDPOINTS)}
     own = Frontend(ENDPOINTS[:1])
-    assert frontends(VirtualServer(port, ENDPOINTS, ENDPOINTS[:1]), ["10.0.0.1"]) == {
+    assert build_frontends(VirtualServer(port, ENDPOINTS, ENDPOINTS[:1]), ["10.0.0.1"]) == {
         ("TCP", "10.96.0.1", 80): Frontend(ENDPOINTS),
         ("TCP", "1.1.1.1", 80): own,
         ("TCP", "2.2.2.2", 80): Frontend(ENDPOINTS[:1], ("3.0.0.0/8",)),

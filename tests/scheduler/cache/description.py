@@ -2,14 +2,14 @@
 
 from typing import Any
 
-from kube.scheduler.cache.columns import Columns
+from kube.scheduler.cache.columns import NodeColumns
 
 
-def describe_row(columns: Columns, row: int) -> dict[str, Any]:
+def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
     """A free row has a description, too."""
     node = columns.nodes[row]
-    amounts = {name: columns.resources.cells(name) for name in columns.resources.names()}
-    labels = columns.labels.of(row)
+    amounts = {name: columns.resources.cell_views(name) for name in columns.resources.names()}
+    labels = columns.labels.labels_on_row(row)
 
     return {
         "resource version": node.metadata.resource_version if node is not None else "",
@@ -32,21 +32,23 @@ def describe_row(columns: Columns, row: int) -> dict[str, Any]:
         ],
         "labels": labels,
         "miscoded labels": {
-            key: value for key, value in columns.labels.coded(row).items() if labels.get(key) != value
+            key: value
+            for key, value in columns.labels.labels_from_columns(row).items()
+            if labels.get(key) != value
         },
-        "host ports": columns.ports.of(row),
-        "images": columns.images.of(row),
-        "pod groups": columns.groups.of(row),
-        "affinity terms": columns.affinity.on(row),
+        "host ports": columns.ports.counts_on_row(row),
+        "images": columns.images.names_on_row(row),
+        "pod groups": columns.groups.counts_on_row(row),
+        "affinity terms": columns.affinity.counts_on_row(row),
         "pods with volumes": set(columns.volumes.pods.get(row, ())),
     }
 
 
-def describe_all(columns: Columns) -> dict[str, Any]:
+def describe_all(columns: NodeColumns) -> dict[str, Any]:
     """The values that belong to all rows together."""
     return {
         "count": columns.count,
         "unschedulable nodes": columns.unschedulable_count,
-        "no taints": columns.taints.none,
+        "no taints": columns.taints.is_empty,
         "host ports": columns.ports.totals(),
     }

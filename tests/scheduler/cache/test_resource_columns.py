@@ -9,7 +9,7 @@ from scheduler_objects import node, pod
 
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.cache.resource_columns import FIRST_RESOURCES, ResourceColumns
-from kube.scheduler.scheduler import Bind, Failed, Scheduler
+from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
 
 OWN = "example.com/gpu"
 
@@ -27,7 +27,7 @@ def test_a_resource_of_few_nodes_has_no_columns():
     assert set(resources.common) == {*FIRST_RESOURCES, "example.com/all"}
     row = cache.columns.row_of["n7"]
     for rows in (slice(0, 100), np.arange(100)):
-        allocatable, requested = resources.of_rows(f"{OWN}-7", rows)
+        allocatable, requested = resources.amounts_for_rows(f"{OWN}-7", rows)
         assert (allocatable[row], requested[row]) == (2, 1)
         assert (allocatable.sum(), requested.sum()) == (2, 1)
 
@@ -45,15 +45,15 @@ def test_resources_go_with_their_last_node():
 def test_amounts_stay_when_a_resource_gets_columns():
     resources = ResourceColumns(64)
     resources.set_allocatable(5, (), {OWN: 4})
-    resources.request(OWN, 5, 3)
-    resources.request(OWN, 6, 1)
-    before = [resources.cells(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)]
-    assert resources.make_common(OWN)
-    assert not resources.make_common(OWN)
+    resources.add_requested(OWN, 5, 3)
+    resources.add_requested(OWN, 6, 1)
+    before = [resources.cell_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)]
+    assert resources.ensure_dense(OWN)
+    assert not resources.ensure_dense(OWN)
     resources.grow(128)
-    assert [resources.cells(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)] == before
+    assert [resources.cell_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)] == before
     resources.set_allocatable(5, (OWN,), {})
-    assert resources.cells(OWN)[0][5] == 0
+    assert resources.cell_views(OWN)[0][5] == 0
 
 
 @pytest.mark.parametrize("owners", [1, 60])
@@ -64,6 +64,6 @@ def test_a_pod_gets_the_free_node_with_its_resource(owners):
     for i in range(owners + 1):
         scheduler.pod_changed(None, pod(f"p{i}", {OWN: 1}), 0.0)
     decisions = [scheduler.schedule_one(0.0) for _ in range(owners + 1)]
-    assert all(isinstance(each, Bind) for each in decisions[:-1])
+    assert all(isinstance(each, BindInstruction) for each in decisions[:-1])
     assert {each.node_name for each in decisions[:-1]} == {f"n{i}" for i in range(owners)}
-    assert isinstance(decisions[-1], Failed)
+    assert isinstance(decisions[-1], FailureInstruction)

@@ -8,7 +8,7 @@ from scheduler_objects import node, pod, term
 from volume_objects import user
 
 from kube.apimachinery.config_files import ConfigurationError
-from kube.scheduler.config.load import load
+from kube.scheduler.config.load import load_scheduler_config
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS
 from kube.scheduler.framework.status import SUCCESS, unschedulable
 from kube.scheduler.scheduler import Scheduler
@@ -33,20 +33,20 @@ def names(plugins):
 
 
 def framework(source, plugins=None):
-    found = load(source, plugins or {})
+    found = load_scheduler_config(source, plugins or {})
     made = Scheduler(random.Random(1), profiles=found.profiles, registry=found.registry)
     return made.cycles["default-scheduler"].framework
 
 
 def test_an_empty_file_means_the_default_scheduler():
-    found = load(HEAD)
+    found = load_scheduler_config(HEAD)
     (only,) = found.profiles
     assert (only.scheduler_name, dict(only.plugins)) == ("default-scheduler", dict(DEFAULT_PLUGINS))
     assert (found.backoff, found.lease) == ((1.0, 10.0), ("kube-scheduler", "kube-system"))
 
 
 def test_the_fields_reach_the_scheduler():
-    found = load(
+    found = load_scheduler_config(
         file(
             podInitialBackoffSeconds=2,
             podMaxBackoffSeconds=20,
@@ -58,7 +58,7 @@ def test_the_fields_reach_the_scheduler():
     assert [each.scheduler_name for each in found.profiles] == ["a", "b"]
     assert (found.backoff, found.kubeconfig, found.lease[0]) == ((2.0, 20.0), "/k", "mine")
     assert found.leader_election.lease_duration == 60.0
-    assert load(file(leaderElection={"leaderElect": False})).leader_election is None
+    assert load_scheduler_config(file(leaderElection={"leaderElect": False})).leader_election is None
 
 
 class Own:
@@ -145,7 +145,7 @@ def test_a_plugin_gets_its_arguments():
 
     source = profile(multiPoint={"enabled": [{"name": "Sized"}]})
     source["profiles"][0]["pluginConfig"] = [{"name": "Sized", "args": {"size": 3}}]
-    found = load(source, {"Sized": Sized})
+    found = load_scheduler_config(source, {"Sized": Sized})
     made = Scheduler(random.Random(1), profiles=found.profiles, registry=found.registry)
     made.node_changed(None, node("n"), 0.0)
     made.pod_changed(None, pod(), 0.0)
@@ -155,7 +155,9 @@ def test_a_plugin_gets_its_arguments():
 def test_an_added_affinity_holds_for_all_pods():
     rule = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "a", "operator": "Exists"}]}]}
     added = {"requiredDuringSchedulingIgnoredDuringExecution": rule}
-    made = Scheduler(random.Random(1), profiles=load(args("NodeAffinity", addedAffinity=added)).profiles)
+    made = Scheduler(
+        random.Random(1), profiles=load_scheduler_config(args("NodeAffinity", addedAffinity=added)).profiles
+    )
     made.node_changed(None, node("n"), 0.0)
     made.node_changed(None, node("m", labels={"a": "1"}), 0.0)
     made.pod_changed(None, pod(), 0.0)
@@ -233,14 +235,16 @@ MISTAKES = {
 @pytest.mark.parametrize(("source", "says"), MISTAKES.values(), ids=MISTAKES)
 def test_mistakes_are_named(source, says):
     with pytest.raises(ConfigurationError, match=says):
-        load(source)
+        load_scheduler_config(source)
 
 
 def test_a_plugin_cannot_replace_a_built_in_one():
     with pytest.raises(ConfigurationError, match="a plugin named NodeName already exists"):
-        load(None, {"NodeName": Own})
+        load_scheduler_config(None, {"NodeName": Own})
 
 
 def test_arguments_of_an_unknown_plugin_have_no_effect():
-    (warning,) = load(args("NodeResourceFit", scoringStrategy={"type": "MostAllocated"})).warnings
+    (warning,) = load_scheduler_config(
+        args("NodeResourceFit", scoringStrategy={"type": "MostAllocated"})
+    ).warnings
     assert warning.endswith("NodeResourceFit, so this has no effect: did you mean NodeResourcesFit?")

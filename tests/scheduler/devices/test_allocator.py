@@ -27,10 +27,10 @@ from kube.api.types.resource_v1 import (
 )
 from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.allocator import Allocator
-from kube.scheduler.devices.pools import Pools
-from kube.scheduler.devices.requests import AllocationError, requests_of
-from kube.scheduler.devices.result import allocation
-from kube.scheduler.devices.selectors import SelectorError, Selectors
+from kube.scheduler.devices.pools import DevicePools
+from kube.scheduler.devices.requests import AllocationError, resolve_requests
+from kube.scheduler.devices.result import build_allocation_result
+from kube.scheduler.devices.selectors import SelectorError, SelectorEvaluator
 
 CLASSES = {
     each.metadata.name: each
@@ -42,18 +42,18 @@ class Machine:
     """One node, on which claims get devices one after the other."""
 
     def __init__(self, *slices, rules=()):
-        self.allocator = Allocator(Pools(slices), AllocatedDevices(), Selectors(), rules)
+        self.allocator = Allocator(DevicePools(slices), AllocatedDevices(), SelectorEvaluator(), rules)
 
     def give(self, *claims):
         """The names of the devices of each claim, with their requests; None if some are lacking."""
-        requests = [requests_of(claim, CLASSES.get) for claim in claims]
+        requests = [resolve_requests(claim, CLASSES.get) for claim in claims]
         found = self.allocator.allocate(node("n", labels={"zone": "a"}), claims, requests)
         if found is None:
             return None
         results = []
         for claim, of_claim, devices in zip(claims, requests, found, strict=True):
-            result = allocation(claim, of_claim, devices, "n", random.Random(1))
-            self.allocator.allocated.decide(claim.metadata.uid, result)
+            result = build_allocation_result(claim, of_claim, devices, "n", random.Random(1))
+            self.allocator.allocated.add_in_flight(claim.metadata.uid, result)
             results.append([(each.request, each.device) for each in result.devices.results])
         return results
 
@@ -111,7 +111,7 @@ def test_claims_take_devices_in_order_until_none_is_left():
     assert machine.give(device_claim("1", request())) == [[("one", "a")]]
     assert machine.give(device_claim("2", request(count=2))) == [[("one", "b"), ("one", "c")]]
     assert machine.give(device_claim("3", request())) is None
-    machine.allocator.allocated.forget("uid-1")
+    machine.allocator.allocated.release_in_flight("uid-1")
     assert machine.give(device_claim("3", request())) == [[("one", "a")]]
 
 
@@ -169,7 +169,7 @@ def test_partitions_share_the_counters_of_their_device():
     )
     assert machine.give(device_claim("1", request())) == [[("one", "whole")]]
     assert machine.give(device_claim("2", request())) is None
-    machine.allocator.allocated.forget("uid-1")
+    machine.allocator.allocated.release_in_flight("uid-1")
     assert machine.give(device_claim("2", request(count=2))) == [[("one", "a"), ("one", "b")]]
     assert machine.give(device_claim("3", request())) is None
 
@@ -186,8 +186,8 @@ def test_claims_share_the_capacity_of_a_device_that_allows_it():
     assert machine.give(wanting("1", "2Gi"))  # rounded up to 4Gi
     assert machine.give(wanting("2", "4Gi")) is not None
     assert machine.give(wanting("3", "")) is None
-    assert machine.allocator.allocated.taken((DRIVER, "n", "a")) == {"memory": 8 * 2**30 * 10**9}
-    machine.allocator.allocated.forget("uid-2")
+    assert machine.allocator.allocated.consumed_capacity((DRIVER, "n", "a")) == {"memory": 8 * 2**30 * 10**9}
+    machine.allocator.allocated.release_in_flight("uid-2")
     assert machine.give(wanting("3", ""), wanting("4", ""), wanting("5", ""), wanting("6", ""))
     assert machine.give(wanting("7", "")) is None
 
@@ -199,13 +199,15 @@ def test_a_pool_counts_when_all_its_slices_are_there():
     everything = request(count=0, allocation_mode="All")
     with pytest.raises(AllocationError, match="currently being updated"):
         machine.give(device_claim("1", everything))
-    machine.allocator.pools.note(None, resource_slice("m", device("b"), pool="p", count=2, all_nodes=True))
+    machine.allocator.pools.on_slice_changed(
+        None, resource_slice("m", device("b"), pool="p", count=2, all_nodes=True)
+    )
     assert machine.give(device_claim("1", everything)) == [[("one", "b"), ("one", "a")]]
     newer = replace(part, metadata=replace(part.metadata, name="z"))
     newer = replace(
         newer, spec=replace(newer.spec, pool=replace(newer.spec.pool, generation=2, resource_slice_count=1))
     )
-    machine.allocator.pools.note(None, newer)
+    machine.allocator.pools.on_slice_changed(None, newer)
     assert machine.give(device_claim("2", request())) is None  # the pool has one device now, which is taken
 
 
@@ -255,8 +257,8 @@ def test_a_negative_share_is_never_given():
 @pytest.mark.parametrize(("named", "stored"), [(("x", "y"), ("x", "y")), (("x", "y", "z"), ())])
 def test_a_configuration_is_stored_once_and_names_no_requests_if_it_is_for_all(named, stored):
     claim = device_claim("1", *map(request, "xyz"), config=(DeviceClaimConfiguration(requests=named),))
-    requests = requests_of(claim, CLASSES.get)
+    requests = resolve_requests(claim, CLASSES.get)
     machine = Machine(resource_slice("n", *map(device, "abc")))
     (devices,) = machine.allocator.allocate(node("n"), [claim], [requests])
-    config = allocation(claim, requests, devices, "n", random.Random(1)).devices.config
+    config = build_allocation_result(claim, requests, devices, "n", random.Random(1)).devices.config
     assert [each.requests for each in config] == [stored]

@@ -22,14 +22,14 @@ from kube.api.types.resource_v1 import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.scheduler.cache.cache import Cache
-from kube.scheduler.cache.columns import View
+from kube.scheduler.cache.columns import RowView
 from kube.scheduler.devices import change_log
 from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.allocator import Allocator
-from kube.scheduler.devices.answers import DeviceAnswers
-from kube.scheduler.devices.pools import Pools
+from kube.scheduler.devices.answers import AllocationCache
+from kube.scheduler.devices.pools import DevicePools
 from kube.scheduler.devices.requests import AllocationError
-from kube.scheduler.devices.selectors import Selectors
+from kube.scheduler.devices.selectors import SelectorEvaluator
 
 CLASS = device_class()
 SAME = DeviceConstraint(match_attribute=f"{DRIVER}/size")
@@ -68,13 +68,15 @@ class Devices:
     def __init__(self, seed):
         self.chance = random.Random(seed)
         self.cache, self.slices, self.claims = Cache(), {}, {}
-        self.pools, self.allocated = Pools(()), AllocatedDevices()
-        self.answers = DeviceAnswers(self.cache.columns, Allocator(self.pools, self.allocated, Selectors()))
+        self.pools, self.allocated = DevicePools(()), AllocatedDevices()
+        self.answers = AllocationCache(
+            self.cache.columns, Allocator(self.pools, self.allocated, SelectorEvaluator())
+        )
         for number in range(6):
             self.cache.put_node(node(f"n{number}", labels={"zone": "aab"[number % 3]}))
         for each in cards(2) if seed % 2 else ():
             self.slices[each.metadata.name] = each
-            self.pools.note(None, each)
+            self.pools.on_slice_changed(None, each)
 
     def change_a_slice(self):
         """Most have devices of one node, some of all. Two of one pool may be on different nodes."""
@@ -91,7 +93,7 @@ class Devices:
             new = resource_slice(name, *devices, pool=pool, count=count, **place)
             metadata = replace(new.metadata, resource_version=str(self.chance.random()))
             new = self.slices[name] = replace(new, metadata=metadata)
-        self.pools.note(old, new)
+        self.pools.on_slice_changed(old, new)
 
     def change_a_claim(self):
         uid = f"c{self.chance.randrange(5)}"
@@ -108,7 +110,7 @@ class Devices:
             new = replace(device_claim(uid, request()), status=ResourceClaimStatus(allocation=allocation))
             self.claims[uid] = new
         if old or new:
-            self.allocated.note(old, new)
+            self.allocated.on_claim_changed(old, new)
 
     def change_a_node(self):
         name = f"n{self.chance.randrange(8)}"
@@ -118,23 +120,25 @@ class Devices:
             self.cache.put_node(node(name, labels={"zone": self.chance.choice("ab")}))
 
     def lacking(self, claim):
-        view = View.everything(self.cache.columns)
-        found = self.answers.of([claim], lambda _: CLASS)
-        return self.answers.lacking([claim], found, view, np.ones(view.size, np.bool_)).tolist()
+        view = RowView.all_rows(self.cache.columns)
+        found = self.answers.get_results([claim], lambda _: CLASS)
+        return self.answers.rows_lacking_devices([claim], found, view, np.ones(view.size, np.bool_)).tolist()
 
     def memoize(self, claim):
-        found = self.answers.of([claim], lambda _: CLASS)
+        found = self.answers.get_results([claim], lambda _: CLASS)
         return [
-            None if lacks else [each.device.id for each in self.answers.on(row, [claim], found)[0]]
+            None
+            if lacks
+            else [each.device.id for each in self.answers.allocate_on_row(row, [claim], found)[0]]
             for row, lacks in enumerate(self.lacking(claim))
         ]
 
     def fresh(self, claim):
         allocated = AllocatedDevices()
         for each in self.claims.values():
-            allocated.note(None, each)
-        allocator = Allocator(Pools(self.slices.values()), allocated, Selectors())
-        requests = self.answers.of([claim], lambda _: CLASS).requests
+            allocated.on_claim_changed(None, each)
+        allocator = Allocator(DevicePools(self.slices.values()), allocated, SelectorEvaluator())
+        requests = self.answers.get_results([claim], lambda _: CLASS).requests
         found = [each and allocator.allocate(each, [claim], requests) for each in self.cache.columns.nodes]
         return [None if each is None else [chosen.device.id for chosen in each[0]] for each in found]
 
@@ -156,7 +160,7 @@ def test_they_follow_every_change(seed):
 def test_only_the_changed_node_is_asked_again():
     devices = Devices(2)
     for number in range(4):
-        devices.pools.note(None, resource_slice(f"n{number}", device("gpu-0")))
+        devices.pools.on_slice_changed(None, resource_slice(f"n{number}", device("gpu-0")))
     devices.lacking(WANTED[0])
     asked = []
     allocator = devices.answers._allocator
@@ -171,7 +175,7 @@ def test_only_the_changed_node_is_asked_again():
             ),
         },
     )()
-    devices.pools.note(None, resource_slice("more", device("gpu-1"), node_name="n2"))
+    devices.pools.on_slice_changed(None, resource_slice("more", device("gpu-1"), node_name="n2"))
     devices.lacking(WANTED[0])
     assert asked == ["n2"]
     asked.clear()
@@ -189,33 +193,35 @@ def test_a_pod_costs_what_it_can_use():
     devices = Devices(2)
     for number in range(40):
         for each in cards(1, f"card-{number:02}"):
-            devices.pools.note(None, each)
+            devices.pools.on_slice_changed(None, each)
     asked = []
     allocated = devices.answers._allocator.allocated
     has_owner = allocated.has_owner
     allocated.has_owner = lambda device: asked.append(device) or has_owner(device)
     for number in range(30):
         asked.clear()
-        found = devices.answers.of([WANTED[0]], lambda _: CLASS)
-        (chosen,) = devices.answers.on(0, [WANTED[0]], found)[0]
+        found = devices.answers.get_results([WANTED[0]], lambda _: CLASS)
+        (chosen,) = devices.answers.allocate_on_row(0, [WANTED[0]], found)[0]
         assert chosen.device.id[1:] == (f"card-{number:02}", "whole-0")
         assert len(asked) <= 4
         result = DeviceRequestAllocationResult(
             request="one", driver=DRIVER, pool=chosen.device.id[1], device="whole-0"
         )
-        allocated.decide(str(number), AllocationResult(devices=DeviceAllocationResult(results=(result,))))
+        allocated.add_in_flight(
+            str(number), AllocationResult(devices=DeviceAllocationResult(results=(result,)))
+        )
 
 
 def test_all_nodes_hear_of_a_faulty_pool_with_counters():
     devices = Devices(2)
     everything = device_claim("all", request(count=0, allocation_mode="All"))
     counters, parts = cards(1)
-    devices.pools.note(None, counters)
+    devices.pools.on_slice_changed(None, counters)
     with pytest.raises(AllocationError, match="is currently being updated"):
         devices.lacking(everything)
-    devices.pools.note(None, parts)
+    devices.pools.on_slice_changed(None, parts)
     assert devices.lacking(everything) == [True] * 6
-    devices.pools.note(counters, None)
+    devices.pools.on_slice_changed(counters, None)
     with pytest.raises(AllocationError):
         devices.lacking(everything)
 
@@ -223,10 +229,10 @@ def test_all_nodes_hear_of_a_faulty_pool_with_counters():
 def test_nothing_is_kept_of_nodes_that_are_gone():
     devices = Devices(2)
     offer = resource_slice("n0", device("gpu-0"))
-    devices.pools.note(None, offer)
+    devices.pools.on_slice_changed(None, offer)
     devices.memoize(WANTED[0])
     assert {*devices.pools._by_node, *devices.pools._known} == {f"n{number}" for number in range(6)}
-    devices.pools.note(offer, None)
+    devices.pools.on_slice_changed(offer, None)
     devices.cache.remove_node("n0")
     devices.memoize(WANTED[0])
     assert {*devices.pools._by_node, *devices.pools._known} == {f"n{number}" for number in range(1, 6)}
@@ -235,11 +241,11 @@ def test_nothing_is_kept_of_nodes_that_are_gone():
 def test_a_slice_that_is_reported_twice_counts_once():
     """The cache with which a plugin begins may have a slice whose arrival is reported later."""
     offer = resource_slice("n0", device("gpu-0"))
-    pools = Pools([offer])
-    pools.note(None, offer)
-    assert pools.node_of((DRIVER, "n0")) == "n0"
-    pools.note(offer, None)
-    assert pools.node_of((DRIVER, "n0")) == ""
+    pools = DevicePools([offer])
+    pools.on_slice_changed(None, offer)
+    assert pools.exclusive_node((DRIVER, "n0")) == "n0"
+    pools.on_slice_changed(offer, None)
+    assert pools.exclusive_node((DRIVER, "n0")) == ""
 
 
 def test_the_answer_for_a_deleted_node_is_not_that_for_the_next_one():
@@ -247,7 +253,7 @@ def test_the_answer_for_a_deleted_node_is_not_that_for_the_next_one():
     devices = Devices(2)
     old, new = (replace(node(name), metadata=ObjectMeta(name=name)) for name in ("old", "new"))
     devices.cache.put_node(old)
-    devices.pools.note(None, resource_slice("new", device("gpu-0")))
+    devices.pools.on_slice_changed(None, resource_slice("new", device("gpu-0")))
     assert devices.lacking(WANTED[0])[-1]
     devices.cache.remove_node("old")
     devices.cache.put_node(new)
@@ -255,9 +261,9 @@ def test_the_answer_for_a_deleted_node_is_not_that_for_the_next_one():
 
 
 def test_a_log_that_is_full_says_what_it_has_forgotten(monkeypatch):
-    monkeypatch.setattr(change_log, "MOST_THINGS", 2)
+    monkeypatch.setattr(change_log, "MAX_ENTRIES", 2)
     log = change_log.ChangeLog()
     for name in ("a", "b", "a", "c", "d"):
-        log.note(name)
-    assert [log.reaches(position) for position in range(5)] == [False, False, False, True, True]
-    assert list(log.since(3)) == ["d", "c"]
+        log.record(name)
+    assert [log.is_complete_since(position) for position in range(5)] == [False, False, False, True, True]
+    assert list(log.keys_changed_since(3)) == ["d", "c"]

@@ -9,7 +9,7 @@ from scheduler_objects import quantities
 
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.quantity import NANO, parse_quantity
-from kube.scheduler.devices.extended_resources import classes_of_resources, requests_for
+from kube.scheduler.devices.extended_resources import build_device_requests, classes_by_resource_name
 
 GPU = "example.com/gpu"
 
@@ -21,7 +21,7 @@ def container(name, count, **fields):
 
 def found(init, containers):
     pod = Pod(spec=PodSpec(init_containers=tuple(init), containers=tuple(containers)))
-    requests, mappings = requests_for(pod, {GPU: "gpu"})
+    requests, mappings = build_device_requests(pod, {GPU: "gpu"})
     assert all(each.exactly.device_class_name == "gpu" for each in requests)
     return (
         {each.name: each.exactly.count for each in requests},
@@ -97,7 +97,7 @@ def test_the_newest_class_provides_a_resource():
         made("b", "2026-01-02T00:00:00Z"),
         made("c", "2026-01-02T00:00:00Z"),
     )
-    assert classes_of_resources([new, old, other]) == {
+    assert classes_by_resource_name([new, old, other]) == {
         GPU: "b",
         "deviceclass.resource.kubernetes.io/a": "a",
         "deviceclass.resource.kubernetes.io/b": "b",

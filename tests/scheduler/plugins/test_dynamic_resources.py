@@ -28,9 +28,9 @@ from kube.apimachinery.errors import ConflictError, conflict
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.devices.extended_resources import planned_claim
+from kube.scheduler.devices.extended_resources import build_placeholder_claim
 from kube.scheduler.framework.status import unschedulable
-from kube.scheduler.scheduler import Bind, Scheduler
+from kube.scheduler.scheduler import BindInstruction, Scheduler
 
 
 class Place:
@@ -53,7 +53,7 @@ class Place:
         found = self.core.schedule_one(0.0)
         if found is None:
             return "gated"
-        if isinstance(found, Bind):
+        if isinstance(found, BindInstruction):
             return found.node_name
         return found.note.removeprefix("0/2 nodes are available: ").partition(", preemption")[0]
 
@@ -128,7 +128,7 @@ def test_a_pod_that_another_plugin_refuses_leaves_the_devices_to_its_group():
     place = Place(device_class(), GPU, CLAIM, device_claim("d", request()), GANG)
     assert place.place(**MEMBER) == "b"
     cycle, other = place.core.cycles["default-scheduler"], pod(**MEMBER)
-    found = cycle.evaluate_anew(PodInfo(other, cycle.cache.facts.of(other)))
+    found = cycle.evaluate_uncached(PodInfo(other, cycle.cache.facts.get_facts(other)))
     cycle.framework.run_unreserve(found.state, other, "b")
     assert place.place(**uses("d")).startswith("2 cannot allocate all claims.")
 
@@ -175,7 +175,7 @@ def test_an_extended_resource_may_be_a_device():
 
 def test_a_claim_of_an_earlier_attempt_is_deleted_first():
     each = pod(requests={"example.com/gpu": 1})
-    left = allocated(planned_claim(each, ()))
+    left = allocated(build_placeholder_claim(each, ()))
     place = Place(GPU, device_class(extended_resource_name="example.com/gpu"), left)
     place.core.pod_changed(None, each, 0.0)
     note = place.core.schedule_one(0.0).note
@@ -200,7 +200,7 @@ async def test_a_claim_that_cannot_be_released_keeps_no_other():
     claims = [allocated(device_claim(name, request()), each.metadata.uid) for name in ("c", "d")]
     place = Place(*claims, client=client, later=writes.append)
     place.core.pod_changed(None, each, 0.0)
-    place.core.bind_failed(place.core.schedule_one(0.0), unschedulable("late"), 0.0)
+    place.core.on_bind_failed(place.core.schedule_one(0.0), unschedulable("late"), 0.0)
     results = await asyncio.gather(*(write() for write in writes), return_exceptions=True)
     assert [type(result) for result in results] == [ConflictError, type(None)]
     assert client.released == [("d", [{"$patch": "delete", "uid": each.metadata.uid}])]

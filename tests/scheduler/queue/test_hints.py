@@ -18,8 +18,8 @@ from kube.scheduler.framework.events import (
     NODE_DELETE,
     ClusterEvent,
     Resource,
-    node_changes,
-    pod_changes,
+    classify_node_update,
+    classify_pod_update,
 )
 from kube.scheduler.scheduler import Scheduler
 
@@ -56,12 +56,12 @@ def placed(each=None, **labels):
 def changed(old, new):
     """The event for the change of a node, or of a placed pod."""
     if hasattr(new.spec, "taints"):
-        return ClusterEvent(Resource.NODE, node_changes(old, new)), old, new
-    return *pod_changes(Resource.ASSIGNED_POD, old, new), old, new
+        return ClusterEvent(Resource.NODE, classify_node_update(old, new)), old, new
+    return *classify_pod_update(Resource.ASSIGNED_POD, old, new), old, new
 
 
 def itself(old, new):
-    return *pod_changes(Resource.UNSCHEDULED_POD, old, new), old, new
+    return *classify_pod_update(Resource.UNSCHEDULED_POD, old, new), old, new
 
 
 def added(new):
@@ -116,4 +116,4 @@ ROWS = [
 def test_only_events_that_may_help_move_a_pod(plugin, waiting, change, moves):
     hints = Scheduler(random.Random(1)).queue.hints
     event, old, new = change
-    assert hints.helps(waiting, frozenset({plugin}), event, old, new) is moves
+    assert hints.should_requeue(waiting, frozenset({plugin}), event, old, new) is moves

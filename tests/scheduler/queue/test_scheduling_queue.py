@@ -17,8 +17,8 @@ from kube.scheduler.framework.events import (
 from kube.scheduler.framework.status import SUCCESS, unresolvable
 from kube.scheduler.plugins.queue_sort import PrioritySort
 from kube.scheduler.plugins.scheduling_gates import SchedulingGates
-from kube.scheduler.queue.queued_pod import Place
-from kube.scheduler.queue.scheduling_queue import MAX_EARLY, SchedulingQueue
+from kube.scheduler.queue.queued_pod import QueuePart
+from kube.scheduler.queue.scheduling_queue import MAX_EARLY_REJECTIONS, SchedulingQueue
 
 ROOM = frozenset({"Room"})
 HINTS = {
@@ -88,13 +88,13 @@ def test_an_idle_scheduler_takes_pods_that_back_off_but_not_those_that_failed_by
     queue.add(pod("error"), 0.0)
     queue.add_unschedulable(queue.pop(0.0), frozenset(), 0.0)
     queue.move_all(NODE_ADD, None, "rejected", 0.1)
-    assert queue.counts[Place.BACKOFF] == 2
+    assert queue.counts[QueuePart.BACKOFF] == 2
     assert drain(queue, 0.2) == ["rejected"]
     assert drain(queue, 1.0) == ["error"]
 
 
 def test_after_many_rejections_an_idle_scheduler_waits_for_the_next_event_or_the_end_of_the_back_off(queue):
-    count = 2 * MAX_EARLY
+    count = 2 * MAX_EARLY_REJECTIONS
     for number in range(count):
         queue.add(pod(f"{number}"), 0.0)
 
@@ -108,9 +108,9 @@ def test_after_many_rejections_an_idle_scheduler_waits_for_the_next_event_or_the
     assert reject_all(0.0) == count
     for _ in range(3):
         queue.move_all(ASSIGNED_POD_DELETE, None, None, 0.1)
-        assert reject_all(0.1) == MAX_EARLY
-    assert queue.counts[Place.BACKOFF] == MAX_EARLY
-    assert reject_all(20.0) == MAX_EARLY
+        assert reject_all(0.1) == MAX_EARLY_REJECTIONS
+    assert queue.counts[QueuePart.BACKOFF] == MAX_EARLY_REJECTIONS
+    assert reject_all(20.0) == MAX_EARLY_REJECTIONS
 
 
 def test_after_five_minutes_an_unschedulable_pod_is_tried_anyway(queue):
@@ -124,7 +124,7 @@ def test_after_five_minutes_an_unschedulable_pod_is_tried_anyway(queue):
 def test_a_gated_pod_moves_only_when_its_gates_are_gone(queue):
     gated = pod("gated", scheduling_gates=(PodSchedulingGate(name="wait"),))
     queue.add(gated, 0.0)
-    assert queue.counts[Place.GATED] == 1
+    assert queue.counts[QueuePart.GATED] == 1
     queue.move_all(NODE_ADD, None, "gated", 20.0)
     assert drain(queue, 400.0) == []
     event = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_GATES)
@@ -142,14 +142,14 @@ def test_a_gated_pod_hears_the_events_of_its_gate():
     )
     queue.add(pod("a"), 0.0)
     assert queue.move_all(NODE_ADD, None, None, 1.0) == 1
-    assert queue.counts[Place.GATED] == 1, "it was asked again in vain"
+    assert queue.counts[QueuePart.GATED] == 1, "it was asked again in vain"
     doors["open"] = True
     assert queue.move_all(ASSIGNED_POD_DELETE, None, None, 1.0) == 0
     assert queue.move_all(NODE_ADD, None, None, 1.0) == 1
     assert drain(queue, 1.0) == ["a"]
 
 
-@pytest.mark.parametrize(("pending", "place"), [(ROOM, Place.ACTIVE), (frozenset(), Place.BACKOFF)])
+@pytest.mark.parametrize(("pending", "place"), [(ROOM, QueuePart.ACTIVE), (frozenset(), QueuePart.BACKOFF)])
 def test_what_a_plugin_has_expected_ends_the_back_off(queue, pending, place):
     queue.add(pod("a"), 0.0)
     queued = queue.pop(0.0)
@@ -158,7 +158,7 @@ def test_what_a_plugin_has_expected_ends_the_back_off(queue, pending, place):
     assert queued.place is place
 
 
-@pytest.mark.parametrize(("name", "place"), [("a", Place.BACKOFF), ("b", Place.UNSCHEDULABLE)])
+@pytest.mark.parametrize(("name", "place"), [("a", QueuePart.BACKOFF), ("b", QueuePart.UNSCHEDULABLE)])
 def test_only_a_helpful_event_during_an_attempt_counts(queue, name, place):
     queue.add(pod("a"), 0.0)
     queued = queue.pop(0.0)
@@ -167,7 +167,7 @@ def test_only_a_helpful_event_during_an_attempt_counts(queue, name, place):
     assert queued.place is place
 
 
-@pytest.mark.parametrize(("size", "place"), [(100, Place.UNSCHEDULABLE), (100_000, Place.BACKOFF)])
+@pytest.mark.parametrize(("size", "place"), [(100, QueuePart.UNSCHEDULABLE), (100_000, QueuePart.BACKOFF)])
 def test_an_event_with_a_large_old_object_is_not_kept_and_counts_as_helpful(queue, size, place):
     queue.add(pod("a"), 0.0)
     queued = queue.pop(0.0)
@@ -219,7 +219,9 @@ class Model(RuleBasedStateMachine):
     def pop(self):
         self.queue.flush_backoff(self.now)
         active = [
-            q for uid in self.waiting if (q := self.queue.get(uid)) is not None and q.place is Place.ACTIVE
+            q
+            for uid in self.waiting
+            if (q := self.queue.get(uid)) is not None and q.place is QueuePart.ACTIVE
         ]
         queued = self.queue.pop(self.now)
         if active:
@@ -254,7 +256,7 @@ class Model(RuleBasedStateMachine):
         for queued in self.flying:
             uid = queued.pod.metadata.uid
             if self.queue.get(uid) is queued:
-                assert queued.place is Place.IN_FLIGHT
+                assert queued.place is QueuePart.IN_FLIGHT
 
 
 Model.TestCase.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.changes import Change, Sample, changes_of
-from kube.shake.core.records import Ref
+from kube.shake.core.changes import Change, Sample, generate_changes
+from kube.shake.core.records import ObjectRef
 
 STRING = {"type": "string"}
 NAMED = {"type": "object", "properties": {"name": STRING}, "required": ["name"]}
@@ -15,8 +15,8 @@ def changes(schema: dict[str, Any], value: Any) -> list[Change]:
     """Those of the field ``a``, which is required if it has a value."""
     spec = {"type": "object", "properties": {"a": schema}, "required": [] if value is None else ["a"]}
     manifest = {} if value is None else {"spec": {"a": value}}
-    return changes_of(
-        Sample(Ref("Thing", "", "x"), manifest, {"properties": {"spec": spec, "status": NAMED}})
+    return generate_changes(
+        Sample(ObjectRef("Thing", "", "x"), manifest, {"properties": {"spec": spec, "status": NAMED}})
     )
 
 

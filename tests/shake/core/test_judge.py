@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.judge import differences
-from kube.shake.core.masks import Masks
-from kube.shake.core.records import Ref, Run, Write
+from kube.shake.core.judge import find_differences
+from kube.shake.core.masks import FieldMasks
+from kube.shake.core.records import ObjectRef, RecordedRun, RecordedWrite
 
 RANGES = ("192.168.0.0/16", "fd00:1::/56")
 UIDS = [f"{digit * 8}-0000-4000-8000-{digit * 12}" for digit in "abc"]
@@ -15,19 +15,19 @@ UIDS = [f"{digit * 8}-0000-4000-8000-{digit * 12}" for digit in "abc"]
 
 def thing(
     name: str = "a", namespace: str = "default", kind: str = "Thing", **fields: Any
-) -> tuple[Ref, bytes]:
-    return Ref(kind, namespace, name), json.dumps(fields).encode()
+) -> tuple[ObjectRef, bytes]:
+    return ObjectRef(kind, namespace, name), json.dumps(fields).encode()
 
 
-def run(*objects: tuple[Ref, bytes], **more: Any) -> Run:
-    return Run(objects=frozenset(objects), **more)
+def run(*objects: tuple[ObjectRef, bytes], **more: Any) -> RecordedRun:
+    return RecordedRun(objects=frozenset(objects), **more)
 
 
-def judged(*runs: Run, ignore: tuple[str, ...] = ()) -> list[str]:
+def judged(*runs: RecordedRun, ignore: tuple[str, ...] = ()) -> list[str]:
     """The last run is the trial."""
     return [
         f"{each.what}: {each.detail}".removesuffix(": ")
-        for each in differences(runs[:-1], runs[-1], Masks(ignore, RANGES))
+        for each in find_differences(runs[:-1], runs[-1], FieldMasks(ignore, RANGES))
     ]
 
 
@@ -48,7 +48,7 @@ DELETING = {"deletionTimestamp": "2030-01-01T00:00:00Z", "finalizers": ["x"]}
         ([thing(size=1), thing(kind="Event"), thing(kind="Lease")], []),
     ],
 )
-def test_the_state_is_compared(trial: list[tuple[Ref, bytes]], expected: list[str]) -> None:
+def test_the_state_is_compared(trial: list[tuple[ObjectRef, bytes]], expected: list[str]) -> None:
     assert judged(run(thing(size=1)), run(thing(size=1)), run(*trial)) == expected
 
 
@@ -88,7 +88,7 @@ def test_a_random_value_must_be_there() -> None:
 
 
 def test_the_items_of_a_list_are_told_apart_by_their_type() -> None:
-    def conditions(ready: bool) -> Run:
+    def conditions(ready: bool) -> RecordedRun:
         return run(thing(conditions=[{"type": "Ready", "is": ready}, {"type": "Failed", "is": not ready}]))
 
     assert judged(conditions(True), conditions(True), conditions(False))[1] == (
@@ -97,7 +97,7 @@ def test_the_items_of_a_list_are_told_apart_by_their_type() -> None:
 
 
 def test_generated_names_are_counted_and_masked_in_values() -> None:
-    def pods(*suffixes: str) -> Run:
+    def pods(*suffixes: str) -> RecordedRun:
         return run(
             *(thing("web-*", host=f"web-{each}.local") for each in suffixes), suffixes=frozenset(suffixes)
         )
@@ -109,7 +109,7 @@ def test_generated_names_are_counted_and_masked_in_values() -> None:
 
 
 def test_names_and_namespaces_that_a_program_makes_up_are_learned() -> None:
-    def made_up(word: str, *more: tuple[Ref, bytes]) -> Run:
+    def made_up(word: str, *more: tuple[ObjectRef, bytes]) -> RecordedRun:
         spaces = (thing(each, "", "Namespace") for each in (word, "default"))
         return run(*spaces, thing("a", word), thing(word), thing("fixed"), *more)
 
@@ -131,16 +131,16 @@ def test_the_user_can_ignore_a_field(pattern: str) -> None:
 @pytest.mark.parametrize("pattern", ["", "Thing:", ":status", "Thing default/a"])
 def test_a_pattern_that_can_match_nothing_is_refused(pattern: str) -> None:
     with pytest.raises(ValueError, match="give a kind, a field or both"):
-        Masks([pattern])
+        FieldMasks([pattern])
 
 
 def test_deletions_count_even_if_the_end_is_the_same() -> None:
     ref, other = thing()[0], thing("surplus")[0]
     create, delete = (
-        Write(by="operator", verb="create", ref=ref, created=True),
-        Write(by="operator", verb="delete", ref=ref),
+        RecordedWrite(by="operator", verb="create", ref=ref, created=True),
+        RecordedWrite(by="operator", verb="delete", ref=ref),
     )
-    step = Write(by="test", verb="patch", ref=thing("owner")[0])
+    step = RecordedWrite(by="test", verb="patch", ref=thing("owner")[0])
     kept, cleaned = run(thing(), writes=(create,)), run(writes=(create, step, delete))
     assert judged(kept, kept, run(thing(), writes=(create, delete, create))) == [
         f"{A} was deleted and created again: without faults it is left alone"
@@ -149,17 +149,17 @@ def test_deletions_count_even_if_the_end_is_the_same() -> None:
         f"{A} was deleted by the operator: without faults it is left alone"
     ]
     surplus = (
-        Write(by="operator", verb="create", ref=other, created=True),
-        Write(by="operator", verb="delete", ref=other),
+        RecordedWrite(by="operator", verb="create", ref=other, created=True),
+        RecordedWrite(by="operator", verb="delete", ref=other),
     )
     assert judged(kept, kept, run(thing(), writes=(create, *surplus, step))) == []
 
 
 def test_a_child_that_is_created_for_a_deleted_owner_and_collected_again_is_no_difference() -> None:
-    create = Write(by="operator", verb="create", ref=thing()[0], created=True)
-    collect = Write(by="cluster", verb="delete", ref=thing()[0])
+    create = RecordedWrite(by="operator", verb="create", ref=thing()[0], created=True)
+    collect = RecordedWrite(by="cluster", verb="delete", ref=thing()[0])
 
-    def recreating(before: tuple[Write, ...], after: tuple[Write, ...]) -> Run:
+    def recreating(before: tuple[RecordedWrite, ...], after: tuple[RecordedWrite, ...]) -> RecordedRun:
         return run(thing(), writes=before + after, checkpoints=(run(writes=before),))
 
     usual = recreating((create, collect), (create,))
@@ -176,7 +176,7 @@ def test_a_trial_that_ends_early_is_compared_with_the_next_checkpoint() -> None:
 
 
 def test_a_history_of_conditions_is_not_compared() -> None:
-    def after(*types: str) -> Run:
+    def after(*types: str) -> RecordedRun:
         return run(thing(status={"conditions": [{"type": each} for each in types]}))
 
     assert judged(after("Ready"), after("Ready", "Error", "Ready")) == []

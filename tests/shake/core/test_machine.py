@@ -5,17 +5,17 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.shake.core.injection import Injection
-from kube.shake.core.machine import Command, Limits, Observation, Phase, RunFailedError, TrialMachine
-from kube.shake.core.names import Names
+from kube.shake.core.injection import FaultInjection
+from kube.shake.core.machine import Command, Limits, Observation, Phase, RunFailedError, TrialStateMachine
+from kube.shake.core.names import NameNormalizer
 from kube.shake.core.plan import Fault
-from kube.shake.core.records import Pace, Ref
+from kube.shake.core.records import ObjectRef, OperatorTiming
 
 LIMITS = Limits(quiet=1.0, patience=10.0, timeout=60.0)
 
 
 def wait(
-    machine: TrialMachine, *, is_busy: bool = False, changes: int = 0, **seen: Any
+    machine: TrialStateMachine, *, is_busy: bool = False, changes: int = 0, **seen: Any
 ) -> tuple[Command, int]:
     """The next command, and the seconds until it comes."""
     ticks = 0
@@ -25,9 +25,9 @@ def wait(
     return command, round(ticks * machine.tick_seconds)
 
 
-def in_test(fault: Fault | None = None, limits: Limits = LIMITS) -> tuple[TrialMachine, Injection]:
-    injection = Injection(fault, Names())
-    machine = TrialMachine(limits, injection)
+def in_test(fault: Fault | None = None, limits: Limits = LIMITS) -> tuple[TrialStateMachine, FaultInjection]:
+    injection = FaultInjection(fault, NameNormalizer())
+    machine = TrialStateMachine(limits, injection)
     assert wait(machine)[0] is Command.START_TEST
     return machine, injection
 
@@ -35,18 +35,18 @@ def in_test(fault: Fault | None = None, limits: Limits = LIMITS) -> tuple[TrialM
 def test_a_run_settles_at_each_checkpoint_and_at_its_end() -> None:
     machine, _ = in_test()
     assert wait(machine, is_at_checkpoint=True) == (Command.COMPARE, 1)
-    machine.compared(is_usual=True)
+    machine.record_comparison(is_usual=True)
     assert wait(machine) == (Command.CHECKPOINT, 0)
     assert wait(machine, test_ending="") == (Command.STOP_TEST, 0)
     assert wait(machine) == (Command.COMPARE, 1)
-    machine.compared(is_usual=False)
+    machine.record_comparison(is_usual=False)
     assert wait(machine) == (Command.FINISH, 9)
 
 
 def test_a_change_ends_the_doubt() -> None:
     machine, _ = in_test()
     wait(machine, is_at_checkpoint=True)
-    machine.compared(is_usual=False)
+    machine.record_comparison(is_usual=False)
     assert (wait(machine, changes=1), machine.phase) == ((Command.COMPARE, 1), Phase.SETTLING)
 
 
@@ -57,17 +57,19 @@ def test_time_almost_stands_still_while_a_program_is_busy() -> None:
 
 def test_a_killed_operator_is_started_again_and_waited_for() -> None:
     machine, injection = in_test(Fault("kill", "create Pod a"))
-    injection.kill()
+    injection.mark_killed()
     assert wait(machine, operator_ending="signal 9")[0] is Command.RESTART
     assert wait(machine, is_at_checkpoint=True, has_watches=False) == (Command.COMPARE, 10)
 
 
 def test_pauses_and_timers_are_waited_for() -> None:
-    machine, injection = in_test(Fault("kill", "create Pod a"), replace(LIMITS, pace=Pace(start=8, period=5)))
-    injection.kill()
+    machine, injection = in_test(
+        Fault("kill", "create Pod a"), replace(LIMITS, pace=OperatorTiming(start=8, period=5))
+    )
+    injection.mark_killed()
     assert wait(machine)[0] is Command.RESTART
     assert wait(machine, is_at_checkpoint=True) == (Command.COMPARE, 8 + 5 + 1)
-    machine.compared(is_usual=False, timers=100)
+    machine.record_comparison(is_usual=False, timers=100)
     assert wait(machine) == (Command.CHECKPOINT, 100 + 3 * 5 - 1)
 
 
@@ -80,15 +82,15 @@ def test_a_state_is_hidden_for_longer_than_it_usually_lasts(
     machine, injection = in_test(
         Fault("hide", "test create Pod a", is_brief), replace(LIMITS, lifetime=lifetime)
     )
-    injection.hold("Pod")
-    injection.hidden = Ref("Pod", "", "a")
+    injection.hold_events("Pod")
+    injection.hidden = ObjectRef("Pod", "", "a")
     assert wait(machine) == (Command.CATCH_UP, seconds)
 
 
 def test_a_test_that_fails_while_a_state_is_hidden_is_no_finding() -> None:
     machine, injection = in_test(Fault("hide", "test create Pod a"), replace(LIMITS, lifetime=30))
-    injection.hold("Pod")
-    injection.hidden = Ref("Pod", "", "a")
+    injection.hold_events("Pod")
+    injection.hidden = ObjectRef("Pod", "", "a")
     for _ in range(50):
         machine.advance(Observation())
         machine.tick(0, is_busy=False)

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.pace import PaceMeter, timer_seconds, without_hasty
-from kube.shake.core.records import Pace, Ref, Run
+from kube.shake.core.pace import PaceMeter, drop_premature_runs, pending_timer_seconds
+from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
 
-def measured(course: str, known: Pace | None = None) -> tuple[float, float]:
+def measured(course: str, known: OperatorTiming | None = None) -> tuple[float, float]:
     """A dot is an idle second, ``r`` a request, ``w`` the operator's change, ``c`` another, and ``!`` a stall of 9 s."""
     meter = PaceMeter(3.0, known)
     for step in course:
@@ -40,7 +40,7 @@ def test_pauses_are_measured(course: str, expected: tuple[int, int]) -> None:
 
 
 def test_a_pause_after_the_known_start_is_a_period() -> None:
-    assert measured("r....c....w", Pace(start=4)) == (0, 4)
+    assert measured("r....c....w", OperatorTiming(start=4)) == (0, 4)
 
 
 @pytest.mark.parametrize(
@@ -55,8 +55,8 @@ def test_a_pause_after_the_known_start_is_a_period() -> None:
 def test_runs_that_have_not_waited_long_enough_are_dropped(
     paces: list[tuple[int, int]], kept: list[int]
 ) -> None:
-    runs = [Run(pace=Pace(start=start, period=period)) for start, period in paces]
-    assert without_hasty(runs, 2.0) == [runs[at] for at in kept]
+    runs = [RecordedRun(pace=OperatorTiming(start=start, period=period)) for start, period in paces]
+    assert drop_premature_runs(runs, 2.0) == [runs[at] for at in kept]
 
 
 PLACED = {"nodeName": "n", "containers": [{"readinessProbe": {"initialDelaySeconds": 20}}]}
@@ -83,5 +83,8 @@ COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
 )
 def test_short_timers_are_found(kind: str, fields: dict[str, Any], seconds: int) -> None:
     assert (
-        timer_seconds([(Ref(kind, "", "a"), json.dumps({"apiVersion": "v1", **fields}).encode())]) == seconds
+        pending_timer_seconds(
+            [(ObjectRef(kind, "", "a"), json.dumps({"apiVersion": "v1", **fields}).encode())]
+        )
+        == seconds
     )

@@ -2,19 +2,19 @@
 
 from typing import Any
 
-from kube.shake.core.masks import Masks
-from kube.shake.core.names import Names
-from kube.shake.core.plan import Fault, Plan, plan, select
-from kube.shake.core.records import Read, Ref, Run, Write
+from kube.shake.core.masks import FieldMasks
+from kube.shake.core.names import NameNormalizer
+from kube.shake.core.plan import Fault, Plan, plan_faults, select_trials
+from kube.shake.core.records import ObjectRef, RecordedRead, RecordedRun, RecordedWrite
 
 
-def write(text: str, **more: Any) -> Write:
+def write(text: str, **more: Any) -> RecordedWrite:
     by, verb, kind, name = text.split()
-    return Write(by=by, verb=verb, ref=Ref(kind, "", name), created=verb == "create", **more)
+    return RecordedWrite(by=by, verb=verb, ref=ObjectRef(kind, "", name), created=verb == "create", **more)
 
 
-def planned(*runs: Run) -> tuple[list[str], dict[str, int]]:
-    made = plan(runs, Names(runs), Masks())
+def planned(*runs: RecordedRun) -> tuple[list[str], dict[str, int]]:
+    made = plan_faults(runs, NameNormalizer(runs), FieldMasks())
     return [str(fault) for fault in made.faults], made.left_out
 
 
@@ -26,7 +26,7 @@ def test_the_faults_that_find_most_bugs_come_first() -> None:
         write("test delete Site a"),
         write("operator delete Pod a-*"),
     )
-    faults, _ = planned(Run(writes=writes, watches=frozenset({"Site"}), accepts_stale_lists=True))
+    faults, _ = planned(RecordedRun(writes=writes, watches=frozenset({"Site"}), accepts_stale_lists=True))
     assert faults[:5] == [
         "kill:create Pod a-*",
         "lose-answer:create Pod a-*",
@@ -47,7 +47,9 @@ def test_trials_that_cannot_matter_are_counted() -> None:
         write("operator patch Site a"),
     )
     watches = frozenset({"Site", "Secret"})
-    faults, left_out = planned(Run(writes=writes, watches=watches), Run(writes=writes[:-1], watches=watches))
+    faults, left_out = planned(
+        RecordedRun(writes=writes, watches=watches), RecordedRun(writes=writes[:-1], watches=watches)
+    )
     assert sorted(faults) == [
         "fail:patch Site a",
         "hold:Site",
@@ -66,20 +68,20 @@ def test_trials_that_cannot_matter_are_counted() -> None:
 
 def test_each_trial_is_in_one_shard_whatever_the_order_of_the_plan() -> None:
     faults = tuple(Fault("kill", f"create Pod {number}") for number in range(40))
-    shards = [select(Plan(faults[:: (-1) ** number], {}), (), (number, 4)) for number in (1, 2, 3, 4)]
+    shards = [select_trials(Plan(faults[:: (-1) ** number], {}), (), (number, 4)) for number in (1, 2, 3, 4)]
     assert sorted(str(fault) for each in shards for fault in each.faults) == sorted(map(str, faults))
     assert all(0 < each.left_out["for other shards"] == 40 - len(each.faults) < 40 for each in shards)
 
 
 def test_a_read_fails_once_in_each_step_in_which_it_finds_something() -> None:
     reads = (
-        Read("list", Ref("Pod", "default", ""), has_found=False),
-        Read("get", Ref("Site", "", "a"), has_found=False),
-        Read("get", Ref("Site", "", "a"), has_found=True, step=1),
-        Read("list", Ref("Pod", "default", ""), has_found=False, step=2),
-        Read("get", Ref("Site", "", "a"), has_found=True, step=2),
+        RecordedRead("list", ObjectRef("Pod", "default", ""), has_found=False),
+        RecordedRead("get", ObjectRef("Site", "", "a"), has_found=False),
+        RecordedRead("get", ObjectRef("Site", "", "a"), has_found=True, step=1),
+        RecordedRead("list", ObjectRef("Pod", "default", ""), has_found=False, step=2),
+        RecordedRead("get", ObjectRef("Site", "", "a"), has_found=True, step=2),
     )
-    assert planned(Run(reads=reads))[0] == [
+    assert planned(RecordedRun(reads=reads))[0] == [
         "fail-read:get Site a",
         "timeout-read:get Site a",
         "fail-read:get Site a after step 2",

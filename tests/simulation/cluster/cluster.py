@@ -8,7 +8,7 @@ from kube.actors.runtime.cell import Cell
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.interface import node_user
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
@@ -28,7 +28,7 @@ class SimulatedCrashError(Exception):
 class SimulatedCluster(Cluster):
     """Takes the settings of ``Cluster``. Make it inside the loop that it runs on."""
 
-    def __init__(self, chance: Chance, trace: Trace, **settings: Any) -> None:
+    def __init__(self, chance: SeededRandom, trace: Trace, **settings: Any) -> None:
         self.wall_clock = LoopClock(EPOCH)
         super().__init__(**settings, clock=self.wall_clock)
         self.connections: dict[str, Connection] = {}
@@ -73,7 +73,7 @@ class SimulatedCluster(Cluster):
 
     def power_on(self, config: KubeletConfig) -> None:
         """Start a machine without containers. It takes over its Node if there is one."""
-        node = self.nodes[config.node_name] = self.node_parts(config).node(config)
+        node = self.nodes[config.node_name] = self.node_parts(config).create_node(config)
         node.spawn(self.system)
 
     async def power_off(self, name: str) -> None:
@@ -116,5 +116,5 @@ class SimulatedCluster(Cluster):
 
     def _cell(self, path: str) -> Cell | None:
         return next(
-            (cell for cell in self.system._cells() if cell.path == path), None
+            (cell for cell in self.system._walk_cells() if cell.path == path), None
         )  # the system's own view

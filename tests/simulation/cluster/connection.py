@@ -11,8 +11,8 @@ from msgspec import Struct
 
 from kube.apimachinery.errors import ApiError, expired
 from kube.apimachinery.watch import AnyWatchEvent
-from kube.apiserver.testbench.injection import Fault, LateWatch, inject
-from kube.base.chance import Chance
+from kube.apiserver.testbench.injection import DelayedWatch, Fault, inject
+from kube.base.chance import SeededRandom
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import ObjectList, Request, Transport, WatchHandle, WatchSink
 from tests.simulation.cluster.known_versions import KnownVersions
@@ -44,10 +44,10 @@ CALM: Final = Conditions()
 class Connection:
     """Implements ``kube.client.interface.Transport`` over another one."""
 
-    def __init__(self, inner: Transport, name: str, chance: Chance, trace: Trace) -> None:
+    def __init__(self, inner: Transport, name: str, chance: SeededRandom, trace: Trace) -> None:
         self.name = name
         self.conditions = CALM
-        self.watches: dict[LateWatch, str] = {}
+        self.watches: dict[DelayedWatch, str] = {}
         """The open watches with their resources."""
         self._broken: set[str] = set()
         """Resources whose watch has broken and has not been resumed."""
@@ -164,7 +164,7 @@ class Connection:
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         await self._pass(request)
-        watch: LateWatch = LateWatch(
+        watch: DelayedWatch = DelayedWatch(
             _Recording(self, sink),
             self.lag,
             is_cut=lambda: self.is_cut,

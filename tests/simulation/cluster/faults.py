@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.store.errors import StoreError
 from kube.store.local import LocalStore
 from tests.simulation.cluster.cluster import SimulatedCluster
@@ -28,7 +28,7 @@ CRASHES_A_MINUTE: Final = 4
 class Faults:
     """Causes one fault after the other, with a pause after each."""
 
-    def __init__(self, cluster: SimulatedCluster, chance: Chance, trace: Trace, *, calm: float) -> None:
+    def __init__(self, cluster: SimulatedCluster, chance: SeededRandom, trace: Trace, *, calm: float) -> None:
         """``calm``: the longest pause between two faults, in seconds."""
         self._cluster = cluster
         self._chance = chance

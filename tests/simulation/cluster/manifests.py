@@ -20,7 +20,7 @@ from kube.api.types.networking_v1 import ServiceCIDR
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.api.types.resource_v1 import DeviceClass, ResourceClaimTemplate, ResourceSlice
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 T = TypeVar("T")
 
@@ -38,7 +38,7 @@ _PRIORITIES: Final = ("", "", "", "", "system-cluster-critical")
 """Some pods preempt others."""
 
 
-def _template(chance: Chance, app: str, *, ends: bool = False, image: str = "app:1") -> dict[str, Any]:
+def _template(chance: SeededRandom, app: str, *, ends: bool = False, image: str = "app:1") -> dict[str, Any]:
     """With ``ends``, the template is for a Job."""
     annotations = {}
     if chance.random() < 0.5:
@@ -67,7 +67,7 @@ def _template(chance: Chance, app: str, *, ends: bool = False, image: str = "app
     return {"metadata": {"labels": {"app": app}, "annotations": annotations}, "spec": spec}
 
 
-def template(chance: Chance, app: str, **options: Any) -> PodTemplateSpec:
+def template(chance: SeededRandom, app: str, **options: Any) -> PodTemplateSpec:
     return msgspec.convert(_template(chance, app, **options), PodTemplateSpec)
 
 
@@ -81,7 +81,7 @@ def vast_pod(namespace: str, name: str, node: str) -> Pod:
     return make(Pod, namespace, name, {"containers": [container], "nodeName": node})
 
 
-def deployment(chance: Chance, namespace: str, name: str) -> Deployment:
+def deployment(chance: SeededRandom, namespace: str, name: str) -> Deployment:
     strategy: dict[str, Any] = {"type": "Recreate"}
     if chance.random() < 0.85:
         surge, unavailable = chance.choice(((1, 0), (0, 1), (2, 1), ("25%", "25%"), ("100%", 0)))
@@ -98,7 +98,7 @@ def deployment(chance: Chance, namespace: str, name: str) -> Deployment:
     return make(Deployment, namespace, name, spec)
 
 
-def autoscaler(chance: Chance, namespace: str, name: str) -> HorizontalPodAutoscaler:
+def autoscaler(chance: SeededRandom, namespace: str, name: str) -> HorizontalPodAutoscaler:
     """For the Deployment with the same name."""
     least = chance.choice((1, 2))
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
@@ -106,7 +106,7 @@ def autoscaler(chance: Chance, namespace: str, name: str) -> HorizontalPodAutosc
     return make(HorizontalPodAutoscaler, namespace, name, spec)
 
 
-def replication_controller(chance: Chance, namespace: str, name: str) -> ReplicationController:
+def replication_controller(chance: SeededRandom, namespace: str, name: str) -> ReplicationController:
     spec = {
         "replicas": chance.choice((1, 2, 3)),
         "selector": {"app": name},
@@ -115,7 +115,7 @@ def replication_controller(chance: Chance, namespace: str, name: str) -> Replica
     return make(ReplicationController, namespace, name, spec)
 
 
-def job(chance: Chance, namespace: str, name: str) -> Job:
+def job(chance: SeededRandom, namespace: str, name: str) -> Job:
     spec = {
         "ttlSecondsAfterFinished": chance.choice((None, None, 3)),
         "completions": chance.choice((1, 3, 6)),
@@ -127,7 +127,7 @@ def job(chance: Chance, namespace: str, name: str) -> Job:
     return make(Job, namespace, name, spec)
 
 
-def cron_job(chance: Chance, namespace: str, name: str) -> CronJob:
+def cron_job(chance: SeededRandom, namespace: str, name: str) -> CronJob:
     """A job at each full minute."""
     spec = {
         "schedule": "* * * * *",
@@ -138,12 +138,12 @@ def cron_job(chance: Chance, namespace: str, name: str) -> CronJob:
     return make(CronJob, namespace, name, spec)
 
 
-def daemon_set(chance: Chance, namespace: str, name: str) -> DaemonSet:
+def daemon_set(chance: SeededRandom, namespace: str, name: str) -> DaemonSet:
     spec = {"selector": {"matchLabels": {"app": name}}, "template": _template(chance, name)}
     return make(DaemonSet, namespace, name, spec)
 
 
-def stateful_set(chance: Chance, namespace: str, name: str) -> StatefulSet:
+def stateful_set(chance: SeededRandom, namespace: str, name: str) -> StatefulSet:
     """Half of the sets have a claim for each pod. The volume belongs to one node or to all."""
     spec: dict[str, Any] = {
         "replicas": chance.choice((1, 2, 3)),
@@ -160,13 +160,13 @@ def stateful_set(chance: Chance, namespace: str, name: str) -> StatefulSet:
     return make(StatefulSet, namespace, name, spec)
 
 
-def budget(chance: Chance, namespace: str, name: str) -> PodDisruptionBudget:
+def budget(chance: SeededRandom, namespace: str, name: str) -> PodDisruptionBudget:
     """For the pods of the workload with the same name."""
     limit = chance.choice(({"minAvailable": 1}, {"maxUnavailable": 1}, {"minAvailable": "50%"}))
     return make(PodDisruptionBudget, namespace, name, {"selector": {"matchLabels": {"app": name}}, **limit})
 
 
-def outside(chance: Chance, namespace: str, name: str) -> tuple[Service, Endpoints]:
+def outside(chance: SeededRandom, namespace: str, name: str) -> tuple[Service, Endpoints]:
     """A service for servers outside of the cluster."""
     ports = [{"port": 80}]
     addresses = [{"ip": f"192.0.2.{chance.choice((1, 2, 3))}"}]
@@ -205,7 +205,7 @@ def devices(namespace: str) -> tuple[DeviceClass, ResourceSlice, ResourceClaimTe
 
 
 def pod(
-    chance: Chance, namespace: str, name: str, *, app: str = "single", ends: bool = True, **spec: Any
+    chance: SeededRandom, namespace: str, name: str, *, app: str = "single", ends: bool = True, **spec: Any
 ) -> Pod:
     """``spec`` has further fields of the pod's."""
     made = _template(chance, app, ends=ends)
@@ -214,7 +214,7 @@ def pod(
     return msgspec.convert(made, Pod)
 
 
-def claiming_pod(chance: Chance, namespace: str, name: str, *, ends: bool = True, **spec: Any) -> Pod:
+def claiming_pod(chance: SeededRandom, namespace: str, name: str, *, ends: bool = True, **spec: Any) -> Pod:
     """The pod has a volume and a device of its own."""
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     claims = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]

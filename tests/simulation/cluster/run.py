@@ -10,12 +10,12 @@ from typing import Any, Final, Protocol
 from msgspec.structs import replace
 
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME
-from kube.actors.cluster.config import node_config
+from kube.actors.cluster.config import default_node_config
 from kube.api.resources import OPTIONAL_VERSIONS
 from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Pod
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.simulation import loop
 from tests.simulation.cluster.actions.activity import ADMINISTRATION, USUAL, WITH_CLAIMS
@@ -79,7 +79,7 @@ class _Run:
         self.log = log
         self.judged = judged
         self.complaints = complaints
-        self.chance = Chance(seed)
+        self.chance = SeededRandom(seed)
         self.plan = self.chance.fork("plan")
         self.settled = 0.0
 
@@ -96,7 +96,7 @@ class _Run:
             self.trace,
             seed=self.seed,
             nodes=[
-                replace(node_config(number, GRACE_PERIOD), capacity=CAPACITY)
+                replace(default_node_config(number, GRACE_PERIOD), capacity=CAPACITY)
                 for number in range(plan.choice((1, 2, 3, 3, 4)))
             ],
             replicas=plan.choice((1, 1, 3)),

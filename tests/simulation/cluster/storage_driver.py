@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.volumes import request
+from kube.api.helpers.volumes import requested_storage
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.api.types.storage_v1 import VolumeAttachment, VolumeAttachmentStatus
 from kube.apimachinery.errors import ApiError
@@ -49,7 +49,7 @@ class StorageDriver:
         for claim in (await self._client.list(PersistentVolumeClaim)).items:
             held = claim.status.capacity.get("storage", "0")
             is_ours = claim.spec.storage_class_name == "disk" and claim.status.phase == "Bound"
-            if not is_ours or request(claim) <= parse_quantity(held):
+            if not is_ours or requested_storage(claim) <= parse_quantity(held):
                 continue
             size = {"storage": claim.spec.resources.requests["storage"]}
             volume = await self._client.get(PersistentVolume, claim.spec.volume_name)

@@ -10,7 +10,7 @@ import pytest
 
 from kube.api.resources import builtin_table
 from kube.apimachinery.errors import ApiError
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, WatchSink
 from kube.simulation import loop
@@ -62,7 +62,7 @@ def simulated(test: Callable[[Connection, Server], Any]) -> None:
     async def main() -> None:
         server = Server()
         trace = Trace(asyncio.get_running_loop().time)
-        await test(Connection(server, "scheduler", Chance(1), trace), server)
+        await test(Connection(server, "scheduler", SeededRandom(1), trace), server)
 
     loop.run(main())
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kube.api.resources import builtin_table
 from kube.apimachinery.errors import ApiError, ignoring, is_already_exists
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.typed import PropagationPolicy, TypedClient
 from tests.simulation.cluster.cluster import SimulatedCluster
 from tests.simulation.trace import Trace
@@ -29,7 +29,7 @@ class Users:
     def __init__(
         self,
         cluster: SimulatedCluster,
-        chance: Chance,
+        chance: SeededRandom,
         trace: Trace,
         *,
         pause: float,
@@ -41,7 +41,7 @@ class Users:
         """
         self.cluster = cluster
         self.client = TypedClient(
-            cluster.loopback.admin(), resources=builtin_table(cluster.config.runtime_config)
+            cluster.loopback.admin_transport(), resources=builtin_table(cluster.config.runtime_config)
         )
         self.chance = chance
         self.trace = trace

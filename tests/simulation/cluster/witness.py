@@ -89,7 +89,7 @@ class Witness:
         table = builtin_table(dict.fromkeys(OPTIONAL_VERSIONS, True))
         self._codecs = {
             resource.prefix().encode(): Codec(resource.objects)
-            for resource in table.storages()
+            for resource in table.storage_resources()
             if resource.type in KINDS
         }
         self._stream: WatchStream | None = None

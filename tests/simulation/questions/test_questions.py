@@ -15,14 +15,14 @@ from kube.client.typed import TypedClient
 from kube.simulation import ClusterScript, LoopClock, NodeGroup, loop
 from kube.simulation.questions import live
 from kube.simulation.questions.answer import Answer
-from kube.simulation.questions.fewest_nodes import fewest_nodes
-from kube.simulation.questions.headroom import headroom
-from kube.simulation.questions.survival import survival
-from kube.simulation.scenario.inputs.files import from_text
-from kube.simulation.scenario.inputs.origin import Origin
-from kube.simulation.scenario.inputs.values import Ready
+from kube.simulation.questions.fewest_nodes import find_fewest_nodes
+from kube.simulation.questions.headroom import compute_headroom
+from kube.simulation.questions.survival import check_survival
+from kube.simulation.scenario.inputs.files import load_from_bytes
+from kube.simulation.scenario.inputs.origin import SourceCluster
+from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
+from kube.simulation.scenario.run import ScenarioRun, run_in_virtual_time
 from tests.simulation.scenario.objects import budget, pod_spec, workload
 
 pytestmark = pytest.mark.long
@@ -59,18 +59,27 @@ class Dumped:
                 for obj in objects:
                     await cluster.client.create(obj)
                     await asyncio.sleep(5)
-                return (await live.dump(TypedClient(cluster.loopback.admin(), resources=builtin_table())))[0]
+                return (
+                    await live.dump_cluster(
+                        TypedClient(cluster.loopback.admin_transport(), resources=builtin_table())
+                    )
+                )[0]
 
         (folder / "dump.json").write_bytes(loop.run(main()))
-        self.origin = Origin.of(Snapshot.load(folder / "dump.json"))
+        self.origin = SourceCluster.from_snapshot(Snapshot.load(folder / "dump.json"))
 
     def run(self, name: str, fields: Mapping[str, Any]) -> Result:
         text = json.dumps({"from": "dump.json", "duration": "2h", **fields}).encode()
-        loaded = from_text(text, Path(name), self.origin)
-        return in_virtual_time(ScenarioRun(loaded, ends_with_steps="duration" not in fields))
+        loaded = load_from_bytes(text, Path(name), self.origin)
+        return run_in_virtual_time(ScenarioRun(loaded, ends_with_steps="duration" not in fields))
 
     def survival(self, needed: str = "1") -> Answer:
-        return survival(self.origin.all(Node), self.origin.all(Pod), self.run, Ready(needed))
+        return check_survival(
+            self.origin.objects_of_kind(Node),
+            self.origin.objects_of_kind(Pod),
+            self.run,
+            ReadyThreshold(needed),
+        )
 
 
 def test_replicas_in_two_zones_survive_but_not_with_all_of_them(tmp_path: Path) -> None:
@@ -137,7 +146,7 @@ def test_what_could_not_be_tried_is_no_yes(
 )
 def test_how_many_more_fit(objects: list[Any], outcome: str, row: tuple[str, str], tmp_path: Path) -> None:
     dump = Dumped(tmp_path, *objects)
-    answer = headroom(dump.origin, dump.run, "deploy/web", {})
+    answer = compute_headroom(dump.origin, dump.run, "deploy/web", {})
     assert (answer.outcome, answer.rows[0][2:]) == (outcome, row)
 
 
@@ -153,5 +162,5 @@ def test_how_many_more_fit(objects: list[Any], outcome: str, row: tuple[str, str
 )
 def test_how_few_nodes_suffice(objects: list[Any], outcome: str, needed: str, tmp_path: Path) -> None:
     dump = Dumped(tmp_path, *objects)
-    answer = fewest_nodes(dump.origin.all(Node), dump.origin.all(Pod), dump.run)
+    answer = find_fewest_nodes(dump.origin.objects_of_kind(Node), dump.origin.objects_of_kind(Pod), dump.run)
     assert (answer.outcome, answer.rows[0][1:]) == (outcome, ("4", needed))

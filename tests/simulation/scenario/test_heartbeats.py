@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from kube import Cluster, KubeletConfig
-from kube.actors.cluster.config import node_config
+from kube.actors.cluster.config import default_node_config
 from kube.api.helpers.nodes import is_node_ready
 from kube.apiserver.local import LocalTransport
 from kube.simulation import LoopClock, loop
@@ -97,7 +97,9 @@ def test_the_result_is_that_with_every_heartbeat(
     path = tmp_path / "scenario.yaml"
     path.write_text(SCENARIO + more)
     result, few = simulated(path, seed, monkeypatch)
-    monkeypatch.setattr(run, "machines", lambda loaded: loaded.scenario.node_configs(node_config))
+    monkeypatch.setattr(
+        run, "virtual_kubelet_configs", lambda loaded: loaded.scenario.node_configs(default_node_config)
+    )
     expected, every = simulated(path, seed, monkeypatch)
     assert result == expected
     assert few["nodes"] > 0

@@ -14,7 +14,7 @@ from kube.apimachinery.config_files import ConfigFileError
 from kube.client import manifest
 from kube.kubelet.pods.probe_manager import ProbeManager
 from kube.simulation import LoopClock, loop
-from kube.simulation.scenario.inputs.references import COPY_LABEL, renamed
+from kube.simulation.scenario.inputs.references import COPY_LABEL, rename_objects
 from kube.simulation.scenario.reporting import verdict
 from tests.simulation.scenario.objects import DUMP, EXAMPLES, budget, of, play, workload
 
@@ -45,7 +45,7 @@ def test_a_dump_that_is_left_alone_stays_as_it_is(tmp_path: Path, monkeypatch: p
     passes, run = [], ProbeManager.run
     monkeypatch.setattr(ProbeManager, "run", lambda *arguments: passes.append(1) or run(*arguments))
     result = play(tmp_path, origin="dump.gz", duration="20m")
-    assert verdict.problems(result) == []
+    assert verdict.describe_problems(result) == []
     assert {each.name: each.ready for each in result.availability} == {
         "deployment/api": 3,
         "deployment/shop": 6,
@@ -191,7 +191,7 @@ items:
 
 def test_a_copy_renames_references_to_its_own_objects_and_nothing_else() -> None:
     table = builtin_table()
-    made = renamed(manifest.parse(APPLICATION, table), 7, table)
+    made = rename_objects(manifest.parse(APPLICATION, table), 7, table)
     _, settings, _, _, _, service, app, autoscaler = made
     assert {(obj.metadata.name, obj.metadata.namespace) for obj in made[1:]} == {("app-7", "app-7")}
     assert serializer.encode(app.spec).count(b'"app-7"') == 6

@@ -6,12 +6,12 @@ import msgspec
 import pytest
 
 from kube.apimachinery.config_files import ConfigFileError
-from kube.controllers.initializers import Settings, initializers
-from kube.controllers.names import enabled
-from kube.simulation.scenario.reporting.summary import figures, remarks
+from kube.controllers.initializers import ControllerSettings, controller_factories
+from kube.controllers.names import select_enabled_controllers
+from kube.simulation.scenario.reporting.summary import describe_other_problems, format_key_figures
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import simulate
-from kube.simulation.scenario.virtual_cluster import LEFT_OUT
+from kube.simulation.scenario.virtual_cluster import DISABLED_CONTROLLERS
 
 SCENARIO = """\
 duration: 12m
@@ -66,8 +66,10 @@ def test_the_pods_of_a_dead_zone_are_counted_as_not_ready(result: Result) -> Non
     assert web.longest_unready == pytest.approx(11 * 60 - 50, abs=15)
     charted = sum(result.pods["running, but not ready"]) * result.period
     assert web.unready_seconds == pytest.approx(charted, abs=1)
-    assert not any(each.startswith("web") for each in remarks(result))  # they have been replaced
-    assert ("pods were not ready", "4") in figures(result)
+    assert not any(
+        each.startswith("web") for each in describe_other_problems(result)
+    )  # they have been replaced
+    assert ("pods were not ready", "4") in format_key_figures(result)
 
 
 def test_what_the_nodes_show(result: Result) -> None:
@@ -150,8 +152,10 @@ workloads:
 
 
 def test_only_the_controllers_of_connections_to_services_are_left_out() -> None:
-    known = initializers(Settings(root_ca=""))
-    assert set(enabled(known, ("*",))) - set(enabled(known, ("*", *LEFT_OUT))) == {
+    known = controller_factories(ControllerSettings(root_ca=""))
+    assert set(select_enabled_controllers(known, ("*",))) - set(
+        select_enabled_controllers(known, ("*", *DISABLED_CONTROLLERS))
+    ) == {
         "endpoint",
         "endpointslice",
         "endpointslicemirroring",

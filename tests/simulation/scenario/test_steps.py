@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from kube.simulation.scenario.inputs.files import load
-from kube.simulation.scenario.measuring.pod_log import PodLog
+from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.reporting import verdict
-from kube.simulation.scenario.run import ScenarioRun, in_virtual_time
+from kube.simulation.scenario.run import ScenarioRun, run_in_virtual_time
 from tests.simulation.scenario.objects import budget, of, play, pod_spec, workload, write
 
 AUTOSCALER = {
@@ -48,8 +48,8 @@ def test_a_budget_paces_a_drain(tmp_path: Path) -> None:
 def test_a_blocked_drain_names_the_budget(names: list[str], message: str, tmp_path: Path) -> None:
     budgets = [budget(name, "web", minAvailable=2) for name in names]
     result = play(tmp_path, workload("web", 2), *budgets, steps=DRAIN, expect=[{"stepsComplete": True}])
-    assert message in next(verdict.step_remarks(result))
-    assert "1 step did not complete" in verdict.problems(result)
+    assert message in next(verdict.describe_steps(result))
+    assert "1 step did not complete" in verdict.describe_problems(result)
     assert result.expectations[0].outcome == "fails"
 
 
@@ -63,8 +63,8 @@ def test_a_drain_takes_single_replicas_down_and_leaves_daemons(tmp_path: Path) -
         steps=[{"at": "1m", "drain": "old-0"}],
         expect=[{"workload": "deployment/web", "maxDowntime": 0}],
     )
-    log = PodLog()
-    result = in_virtual_time(ScenarioRun(load(path), log=log))
+    log = PodTimeline()
+    result = run_in_virtual_time(ScenarioRun(load(path), log=log))
     ends = {each.name: (each.lowest, each.ready) for each in result.availability}
     assert ends == {"deployment/web": (0, 1), "daemonset/agent": (1, 2), "pod/bare": (0, 0)}
     assert result.expectations[0].outcome == "fails"
@@ -98,7 +98,7 @@ def test_an_autoscaler_settles_where_the_load_needs_it(tmp_path: Path) -> None:
         duration="8m",
     )
     web = of(result, "deployment/web")
-    assert (web.ready, max(web.desired_over_time), verdict.problems(result)) == (3, 3, [])
+    assert (web.ready, max(web.desired_over_time), verdict.describe_problems(result)) == (3, 3, [])
 
 
 @pytest.mark.long

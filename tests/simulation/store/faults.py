@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.etcd.member.reconfiguration import StandaloneStore
 from kube.store.errors import StoreError
 from tests.simulation.store.disk import PowerLossError
@@ -31,7 +31,7 @@ _WEATHER = (
 class Faults:
     """Causes one fault after the other, with a pause after each."""
 
-    def __init__(self, cluster: SimulatedStore, chance: Chance, trace: Trace, *, calm: float) -> None:
+    def __init__(self, cluster: SimulatedStore, chance: SeededRandom, trace: Trace, *, calm: float) -> None:
         """``calm``: the longest pause between two faults, in seconds."""
         self._cluster = cluster
         self._world = cluster.world

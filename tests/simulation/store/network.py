@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from kube.etcd.peer.network import Talk
+from kube.etcd.peer.network import NonRaftMessage
 from kube.store.raft.messages import AppendEntries, InstallSnapshot, Message
 from kube.store.transport import Delivery, Inbox, PeerUnreachable, SnapshotReported
 from tests.simulation.trace import Trace
@@ -144,7 +144,7 @@ class SimulatedNetwork:
             inbox(report)
 
 
-def brief(message: Message | Talk) -> tuple[object, ...]:
+def brief(message: Message | NonRaftMessage) -> tuple[object, ...]:
     """The parts of a message that go into the trace."""
     short = (type(message).__name__, message.from_, message.to)
     if type(message) is AppendEntries:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from kube.etcd.peer.network import PeerDisconnected, Talk
+from kube.etcd.peer.network import NonRaftMessage, PeerDisconnected
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import InstallSnapshot, Message
 from kube.store.transport import Inbox, PeerUnreachable, SnapshotReported
@@ -30,7 +30,7 @@ BETWEEN = 1e-6
 another order.
 """
 
-_Parcel = Message | Talk
+_Parcel = Message | NonRaftMessage
 
 
 class _Link(Struct, eq=False):
@@ -208,7 +208,7 @@ class PeerEndpoint:
         self.closed = False
         self._fabric = fabric
         self._member = member
-        self._inbox: Callable[[Talk | PeerDisconnected], bool] | None = None
+        self._inbox: Callable[[NonRaftMessage | PeerDisconnected], bool] | None = None
 
     def take(self, parcel: object) -> bool:
         return not self.closed and self._inbox is not None and self._inbox(parcel)  # type: ignore[arg-type]  # it takes talk and deliveries
@@ -237,12 +237,12 @@ class PeerEndpoint:
             else:
                 self.take(PeerUnreachable(message.to))
 
-    def say(self, message: Talk) -> bool:
+    def send_message(self, message: NonRaftMessage) -> bool:
         fabric = self._fabric
         fabric.trace.event("say", type(message).__name__, message.from_, message.to)
         return not self.closed and fabric.send(self._member, message.to, message)
 
-    def use(self, table: MemberTable) -> None:
+    def set_members(self, table: MemberTable) -> None:
         for each in table.members:
             if each.id != self._member:
                 self._fabric.connect(self._member, each.id)

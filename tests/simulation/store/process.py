@@ -12,10 +12,10 @@ from kube.actors.runtime.supervision import Restart, Supervision
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember
 from kube.base.backoff import Backoff
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import Standalone
+from kube.etcd.member.standalone import StandaloneFrontend
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, Tick
 from kube.store.raft.messages import Snapshot
@@ -50,8 +50,8 @@ class SimulatedMember(StoreMember):
         self._power = process.power
         self._number = member
 
-    def _begin(self) -> None:
-        self._guard(super()._begin)
+    def _start_member(self) -> None:
+        self._guard(super()._start_member)
         assert self._member is not None
         self._process.member_started(self._member, self)
 
@@ -134,7 +134,7 @@ class Process:
         if isinstance(network, Fabric):
             config = replace(world.config, replicas=1)  # of this process
             endpoint = network.endpoint(self.number)
-            front = Standalone(
+            front = StandaloneFrontend(
                 config,
                 self.clock,
                 chance.fork("store"),
@@ -166,17 +166,17 @@ class Process:
         if isinstance(self.store, StandaloneStore) and self._joins:
             # A member counts as not started until it has published its name.
             self._publishing = TaskOwner(f"publish {self.number}")
-            told = self.store.front.publish(f"member-{self.number}", ())
+            told = self.store.front.publish_attributes(f"member-{self.number}", ())
             self._publishing.start(told, name="publish")
 
     def _watch_memory(self, store: LocalStore) -> None:
-        for replica in store.front.all():
+        for replica in store.front.all_replicas():
             self.world.witness.begins(replica.id, None)
             replica.storage = WitnessedStorage(
                 replica.id, replica.storage, self.world.witness, self._before_save
             )
 
-    def _open(self, chance: Chance) -> StoreDirectory:
+    def _open(self, chance: SeededRandom) -> StoreDirectory:
         world = self.world
         storages: dict[int, WitnessedWalStorage] = {}
         for member in self.members:

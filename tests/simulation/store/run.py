@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.simulation import loop
 from kube.store.config import StoreConfig
@@ -52,7 +52,7 @@ class _Run:
         self.log = log
         self.judged = judged
         self.outlived = 0
-        self.chance = Chance(seed)
+        self.chance = SeededRandom(seed)
         self.plan = self.chance.fork("plan")
 
     async def main(self) -> Outcome:
@@ -253,7 +253,7 @@ class _Run:
         )
 
 
-def _config(plan: Chance) -> StoreConfig:
+def _config(plan: SeededRandom) -> StoreConfig:
     return StoreConfig(
         replicas=plan.choice((1, 3, 3, 3, 5)),
         tick=0.1,

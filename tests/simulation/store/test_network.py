@@ -118,7 +118,9 @@ class Connected:
         end = self.ends[member] = self.fabric.endpoint(member)
         inbox = self.got[member]
         end.attach(member, lambda message: inbox.append(message) or True)
-        end.use(MemberTable.of([MemberInfo(each, peer_urls=(f"http://{each}",)) for each in (1, 2)]))
+        end.set_members(
+            MemberTable.from_members([MemberInfo(each, peer_urls=(f"http://{each}",)) for each in (1, 2)])
+        )
         self.fabric.reconnect(member)
 
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.simulation import loop
 from kube.store.config import StoreConfig
 from kube.store.raft.messages import Snapshot
@@ -22,7 +22,9 @@ async def _down_to_one(seed: int, *, leader: bool) -> None:
     running = asyncio.get_running_loop()
     checker = RaftChecker(running.time, Replay(), Snapshot(1, 1))
     config = StoreConfig(replicas=3, tick=0.1, request_timeout=2.0)
-    cluster = SimulatedStore(World(Shape.STANDALONE, config, Chance(seed), Trace(running.time), checker))
+    cluster = SimulatedStore(
+        World(Shape.STANDALONE, config, SeededRandom(seed), Trace(running.time), checker)
+    )
     await cluster.start()
     for left in (2, 1):
         if left == 2 or not leader:

@@ -5,7 +5,7 @@ revisions.
 import asyncio
 from collections.abc import Callable
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.store.errors import StoreError
 from kube.store.kv import ALL_KEYS_END, Store, WatchBatch, WatchFilter, WatchStream, prefix_end
 from tests.simulation.store.history import Delivered, History, WatchRecord
@@ -30,7 +30,7 @@ class WatchClient:
         number: int,
         store: Callable[[], Store | None],
         history: History,
-        chance: Chance,
+        chance: SeededRandom,
         *,
         trace: Trace,
         newest: Callable[[], int],

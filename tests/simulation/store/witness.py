@@ -149,8 +149,8 @@ class WitnessedWalStorage(WalStorage):
         if self.witness is not None:
             self.witness.restored(self._member, snapshot)
 
-    async def settle(self, syncer: Syncer) -> None:
-        await super().settle(syncer)
+    async def sync_to_disk(self, syncer: Syncer) -> None:
+        await super().sync_to_disk(syncer)
         if self.witness is not None:
             self.witness.settled(self._member)
 

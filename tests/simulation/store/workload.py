@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.store.errors import StoreError
 from kube.store.kv import (
     ALL_KEYS_END,
@@ -83,7 +83,7 @@ _CALLS: dict[type, Callable[[LocalStore, Any], Awaitable[object]]] = {
 class Requests:
     """Draws one client's requests. It writes no value twice, and uses only its own leases."""
 
-    def __init__(self, number: int, history: History, chance: Chance) -> None:
+    def __init__(self, number: int, history: History, chance: SeededRandom) -> None:
         self.chance = chance
         self.leases: list[int] = []
         self.known: dict[bytes, int] = {}
@@ -225,7 +225,7 @@ class Client:
         number: int,
         store: Callable[[], LocalStore | None],
         history: History,
-        chance: Chance,
+        chance: SeededRandom,
         *,
         trace: Trace,
         pace: Pace,

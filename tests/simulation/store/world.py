@@ -3,7 +3,7 @@
 from enum import Enum
 from typing import Any
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.etcd.member.standalone import initial_snapshot
 from kube.store.administration import MemberInfo
@@ -50,7 +50,7 @@ class World:
     """``hosts`` has the state of each member, and ``held`` the inputs that wait while it is paused."""
 
     def __init__(
-        self, shape: Shape, config: StoreConfig, chance: Chance, trace: Trace, witness: Witness
+        self, shape: Shape, config: StoreConfig, chance: SeededRandom, trace: Trace, witness: Witness
     ) -> None:
         self.shape = shape
         self.config = config
@@ -70,7 +70,7 @@ class World:
             infos = [
                 MemberInfo(member, f"member-{member}", (f"http://{member}:2380",)) for member in self.members
             ]
-            self.first: Snapshot = initial_snapshot(MemberTable.of(infos))
+            self.first: Snapshot = initial_snapshot(MemberTable.from_members(infos))
         else:
             self.network = SimulatedNetwork(chance.fork("network"), trace, self.tap)
             self.first = first_snapshot(tuple(self.members))

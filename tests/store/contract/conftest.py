@@ -16,7 +16,7 @@ import pytest_asyncio
 
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_members
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import StallGuard, SystemClock
 from kube.etcd.client.config import Etcd3Config
 from kube.store.config import StoreConfig
@@ -88,10 +88,10 @@ def in_process(replicas: int, *, on_disk: bool = False) -> Open:
     async def opened(servers: Servers) -> AsyncIterator[LocalStore | Administrator]:
         guard = StallGuard(SystemClock())
         guard.start()
-        system = ActorSystem(clock=guard, chance=Chance(1))
+        system = ActorSystem(clock=guard, chance=SeededRandom(1))
         directory = None
         if on_disk:
-            directory = open_store(servers.directory / f"data-{next(NUMBERS)}", replicas, Chance(2))
+            directory = open_store(servers.directory / f"data-{next(NUMBERS)}", replicas, SeededRandom(2))
         store = LocalStore(StoreConfig(replicas=replicas), guard, random.Random(1), directory=directory)
         await start_members(system, store)
         try:

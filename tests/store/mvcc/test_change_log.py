@@ -44,13 +44,13 @@ def test_it_is_a_list_whose_positions_outlive_what_is_dropped(steps: list) -> No
             log.drop_before(dropped)
     left = every[dropped:]
     assert list(log) == left
-    assert (len(log), log.end) == (len(left), len(every))
-    assert list(log.between(dropped, log.end)) == left
-    middle = (dropped + log.end) // 2
-    assert list(log.between(dropped, middle)) == every[dropped:middle]
+    assert (len(log), log.end_position) == (len(left), len(every))
+    assert list(log.iter_range(dropped, log.end_position)) == left
+    middle = (dropped + log.end_position) // 2
+    assert list(log.iter_range(dropped, middle)) == every[dropped:middle]
     for wanted in range(revision + 2):
         first = next((at for at, kv in enumerate(every) if kv.mod_revision >= wanted), len(every))
-        assert log.position(wanted) == max(first, dropped)
+        assert log.position_of_revision(wanted) == max(first, dropped)
     for segments, held in frozen:
         assert segments == held
 

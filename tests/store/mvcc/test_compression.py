@@ -9,7 +9,7 @@ from kube.store.apply import StateSnapshot
 from kube.store.codec import SnapshotDecoder, encode_snapshot
 from kube.store.kv import WatchBatch
 from kube.store.mvcc import kvstore
-from kube.store.mvcc.compression import Compressed
+from kube.store.mvcc.compression import CompressedValue
 from kube.store.mvcc.hashing import hash_kv
 from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watchable import WatchableStore
@@ -47,7 +47,7 @@ def prune(store: KVStore) -> None:
 
 @pytest.fixture
 def compressed(monkeypatch: pytest.MonkeyPatch) -> KVStore:
-    monkeypatch.setattr(kvstore, "COMPRESSED_FROM", 0)
+    monkeypatch.setattr(kvstore, "COMPRESSION_THRESHOLD_BYTES", 0)
     store = filled()
     prune(store)
     return store
@@ -55,7 +55,7 @@ def compressed(monkeypatch: pytest.MonkeyPatch) -> KVStore:
 
 def in_memory(store: KVStore) -> int:
     contents = [kv.content for kv in store.live.values()]
-    return sum(len(each.data) if isinstance(each, Compressed) else len(each) for each in contents)
+    return sum(len(each.data) if isinstance(each, CompressedValue) else len(each) for each in contents)
 
 
 def test_old_values_take_little_memory(compressed: KVStore) -> None:
@@ -117,7 +117,7 @@ def test_snapshots_for_disks_and_other_processes_have_plain_values(compressed: K
 
 
 def test_values_that_do_not_shrink_stay_as_they_are(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(kvstore, "COMPRESSED_FROM", 0)
+    monkeypatch.setattr(kvstore, "COMPRESSION_THRESHOLD_BYTES", 0)
     store = KVStore()
     values = [random.Random(number).randbytes(1000) for number in range(PODS)]
     for value in values:

@@ -38,20 +38,20 @@ def test_agrees_with_a_sorted_list(steps: list, chunk: int) -> None:
                 for key in argument:
                     if present.pop(key, None) is None:
                         present[key] = 1
-                    index.touch(key)
+                    index.mark_dirty(key)
             else:
                 wanted = expected(present, argument, end)
-                assert index.between(argument, end) == wanted
-                assert index.count_between(argument, end) == len(wanted)
+                assert index.keys_in_range(argument, end) == wanted
+                assert index.count_in_range(argument, end) == len(wanted)
                 for limit in (1, 2, 1000):
-                    assert index.first_between(argument, end, limit) == wanted[:limit]
+                    assert index.first_keys_in_range(argument, end, limit) == wanted[:limit]
     finally:
         key_index._CHUNK = saved
 
 
 def test_starts_from_keys_that_are_there_already() -> None:
     index = KeyIndex({b"b": 1, b"a": 2})
-    assert index.between(b"a", b"c") == [b"a", b"b"]
+    assert index.keys_in_range(b"a", b"c") == [b"a", b"b"]
 
 
 def test_many_changes_between_two_ranges_are_not_hoarded() -> None:
@@ -60,17 +60,19 @@ def test_many_changes_between_two_ranges_are_not_hoarded() -> None:
     for number in range(10_000):
         key = b"%d" % number
         present[key] = 1
-        index.touch(key)
+        index.mark_dirty(key)
         if number % 2:
             del present[key]
-            index.touch(key)
+            index.mark_dirty(key)
     assert len(index._dirty) <= 1024
-    assert index.count_between(b"\0", ALL_KEYS_END) == 5_000
+    assert index.count_in_range(b"\0", ALL_KEYS_END) == 5_000
 
 
 def test_a_range_over_unchanged_keys_sorts_nothing(monkeypatch) -> None:
     present = {b"%05d" % number: 1 for number in range(5_000)}
     index = KeyIndex(present)
-    index.between(b"0", b"1")
-    monkeypatch.setattr(KeyIndex, "_settle", lambda _: (_ for _ in ()).throw(AssertionError("settled again")))
-    assert index.between(b"00010", b"00012") == [b"00010", b"00011"]
+    index.keys_in_range(b"0", b"1")
+    monkeypatch.setattr(
+        KeyIndex, "_merge_dirty_keys", lambda _: (_ for _ in ()).throw(AssertionError("settled again"))
+    )
+    assert index.keys_in_range(b"00010", b"00012") == [b"00010", b"00011"]

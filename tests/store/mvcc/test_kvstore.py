@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import ALL_KEYS_END, KeyValue
-from kube.store.mvcc.kvstore import KVStore, finished
+from kube.store.mvcc.kvstore import KVStore, run_to_completion
 
 KEYS = [b"a", b"a/1", b"a/2", b"b", b"b/1", b"c"]
 RANGES = [(key, b"") for key in KEYS] + [
@@ -101,7 +101,7 @@ def check_history(store: KVStore, model: Model) -> None:
                 assert kv == new
             else:
                 assert (kv.value, kv.version, kv.create_revision) == (b"", 0, 0)
-            assert store.get_before(kv) == (None if revision == model.compact_revision else old)
+            assert store.get_previous_version(kv) == (None if revision == model.compact_revision else old)
 
 
 WRITES = st.lists(
@@ -137,7 +137,7 @@ def test_agrees_with_the_model(steps: list) -> None:
         elif kind == "prune":
             store.prune(argument)
         else:
-            store = finished(KVStore.restoring(store.snapshot(), argument))
+            store = run_to_completion(KVStore.restore_incrementally(store.snapshot(), argument))
     check(store, model)
     restored = KVStore.restore(store.snapshot())
     while store.prune(2):

@@ -32,7 +32,7 @@ def test_finds_the_ranges_that_hold_a_key(ranges: list, keys: list[bytes], data:
     for number in data.draw(st.lists(st.sampled_from(sorted(filed)), unique=True)) if filed else ():
         index.remove(*filed.pop(number), number)
     for key in [*keys, b"\0", b"\xff\xff"]:
-        assert sorted(index.matching(key)) == [
+        assert sorted(index.find_matching(key)) == [
             n for n, (start, end) in filed.items() if holds(key, start, end)
         ]
     for number, (start, end) in filed.items():
@@ -51,6 +51,6 @@ def test_single_keys_come_first_then_prefixes_from_the_shortest_then_other_range
         ("other", b"a/a", b"a/b"),
     ]:
         index.add(start, end, name)
-    assert index.matching(b"a/b/c") == ["key", "all", "short", "long", "range"]
+    assert index.find_matching(b"a/b/c") == ["key", "all", "short", "long", "range"]
     index.remove(b"a", b"b", "short")
-    assert index.matching(b"a/b/c") == ["key", "all", "long", "range"]
+    assert index.find_matching(b"a/b/c") == ["key", "all", "long", "range"]

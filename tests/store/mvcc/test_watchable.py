@@ -52,7 +52,7 @@ class World:
                 self.kv.put(key, value, 0)
                 kind, kv = EventType.PUT, self.kv.live[key]
             self.events.append(Event(kind, kv, old))
-        self.store.collect({key: (key, value) for key, value in writes})
+        self.store.collect_events({key: (key, value) for key, value in writes})
         if flush:
             self.store.flush()
 
@@ -105,7 +105,7 @@ STEPS = st.one_of(
     ),
     st.tuples(st.just("pump"), st.integers(1, 3), st.none()),
     st.tuples(st.just("catch up"), st.integers(0, 10), st.integers(1, 3)),
-    st.tuples(st.just("catch up all"), st.sampled_from([0, watchable.FEW]), st.none()),
+    st.tuples(st.just("catch up all"), st.sampled_from([0, watchable.MAX_UNINDEXED_CHANGES]), st.none()),
     st.tuples(st.just("cancel"), st.integers(0, 10), st.none()),
     st.tuples(st.just("progress"), st.integers(0, 10), st.none()),
     st.tuples(st.just("compact"), st.none(), st.none()),
@@ -117,7 +117,7 @@ STEPS = st.one_of(
 @settings(max_examples=400, deadline=None)
 def test_every_watch_sees_its_events_once_and_in_order(steps: list) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(watchable, "CROWD", 1)
+        patch.setattr(watchable, "MAX_IMMEDIATE_WATCHES", 1)
         check_history(steps, patch)
 
 
@@ -134,9 +134,9 @@ def check_history(steps: list, patch: pytest.MonkeyPatch) -> None:
             watch = world.store.watch(*first, start, filters, recorder, patient=patient)
             watches.append([watch, recorder, first, start, filters, None])
         elif kind == "pump":
-            world.store.pump(first)
+            world.store.serve_deferred_watches(first)
         elif kind == "catch up all":
-            patch.setattr(watchable, "FEW", first)
+            patch.setattr(watchable, "MAX_UNINDEXED_CHANGES", first)
             world.store.catch_up_all([watch for watch, *_ in watches])
         elif kind == "compact":
             # compact only revisions that every watch has received; the other case has its own test below
@@ -150,12 +150,12 @@ def check_history(steps: list, patch: pytest.MonkeyPatch) -> None:
             if kind == "catch up":
                 world.store.catch_up(watch, second)
             elif kind == "progress":
-                world.store.progress(watch)
+                world.store.send_progress(watch)
             else:
                 world.store.cancel(watch)
                 watches[first][5] = len(watches[first][1].batches)
     world.store.flush()
-    while world.store.pump(3):
+    while world.store.serve_deferred_watches(3):
         pass
     for watch, recorder, (key, end), start, filters, cancelled in watches:
         check_batches(recorder, start)
@@ -320,7 +320,7 @@ def test_watches_that_fall_far_behind_read_the_history_once(monkeypatch: pytest.
     world = World()
     recorders = {key: Recorder() for key in (b"a", b"b", b"c")}
     watches = [world.store.watch(key, b"", 2, (), each) for key, each in recorders.items() for _ in range(50)]
-    for number in range(2 * watchable.FEW):
+    for number in range(2 * watchable.MAX_UNINDEXED_CHANGES):
         world.write([(b"a" if number % 2 else b"b", b"%d" % number)])
     looked = 0
     changes_from = world.kv.changes_from
@@ -333,10 +333,10 @@ def test_watches_that_fall_far_behind_read_the_history_once(monkeypatch: pytest.
 
     monkeypatch.setattr(KVStore, "changes_from", lambda _, start: counted(start))
     world.store.catch_up_all(watches)
-    assert looked == 2 * watchable.FEW
+    assert looked == 2 * watchable.MAX_UNINDEXED_CHANGES
     assert [len(each.batches) for each in recorders.values()] == [50, 50, 0]
     first, *others = recorders[b"a"].batches
-    assert len(first.events) == watchable.FEW
+    assert len(first.events) == watchable.MAX_UNINDEXED_CHANGES
     assert all(each.events is first.events for each in others)
 
 
@@ -365,7 +365,7 @@ def test_progress_never_exceeds_the_delivered_revision(synced: bool) -> None:
     recorder = Recorder()
     watch = world.store.watch(b"a", b"", 2, (), recorder)
     world.store.catch_up(watch, 100 if synced else 2)
-    world.store.progress(watch)
+    world.store.send_progress(watch)
     last = recorder.batches[-1]
     assert last.events == ()
     assert last.revision == (7 if synced else recorder.events[-1].kv.mod_revision)
@@ -377,7 +377,7 @@ def test_a_key_without_watches_creates_no_event() -> None:
     world.store.catch_up(world.store.watch(b"a", b"", 0, (), recorder), 10)
     world.write([(b"b", b"1")])
     assert recorder.batches == []
-    world.store.progress(next(iter(next(iter(world.store._groups.values())).watches)))
+    world.store.send_progress(next(iter(next(iter(world.store._groups.values())).watches)))
     assert recorder.batches == [WatchBatch((), 2)]
 
 
@@ -409,7 +409,7 @@ def test_many_watches_are_served_in_portions_and_urgent_ones_immediately() -> No
     served = []
     more = True
     while more:
-        more = world.store.pump(80)
+        more = world.store.serve_deferred_watches(80)
         served.append(sum(len(recorder.batches) for recorder in recorders))
     assert served == [80, 160, 200]
 
@@ -418,10 +418,10 @@ def test_events_that_come_while_many_watches_are_served_reach_all_in_one_batch()
     world = World()
     recorders = crowd(world, 100)
     world.write([(b"a", b"1")])
-    world.store.pump(30)
+    world.store.serve_deferred_watches(30)
     for value in (b"2", b"3"):
         world.write([(b"a", value)])
-    while world.store.pump(30):
+    while world.store.serve_deferred_watches(30):
         pass
     for recorder in recorders:
         assert [[event.kv.value for event in batch.events] for batch in recorder.batches] == [
@@ -434,12 +434,12 @@ def test_one_of_many_watches_that_asks_for_progress_is_served_first_and_once() -
     world = World()
     recorders = crowd(world, 100)
     world.write([(b"a", b"1")])
-    world.store.pump(10)
+    world.store.serve_deferred_watches(10)
     world.write([(b"a", b"2")])
     last = list(next(iter(world.store._groups.values())).watches)[-1]
-    world.store.progress(last)
+    world.store.send_progress(last)
     assert [batch.revision for batch in recorders[-1].batches] == [2, 3, 3]
-    while world.store.pump(30):
+    while world.store.serve_deferred_watches(30):
         pass
     assert [batch.revision for batch in recorders[-1].batches] == [2, 3, 3]
     assert [event.kv.value for event in recorders[-1].events] == [b"1", b"2"]
@@ -449,8 +449,8 @@ def test_cancelled_watches_leave_nothing_behind() -> None:
     world = World()
     recorders = crowd(world, 100)
     world.write([(b"a", b"1")])
-    world.store.pump(10)
+    world.store.serve_deferred_watches(10)
     for watch in list(next(iter(world.store._groups.values())).watches):
         world.store.cancel(watch)
-    assert not world.store.pump(10)
+    assert not world.store.serve_deferred_watches(10)
     assert sum(len(recorder.batches) for recorder in recorders) == 10

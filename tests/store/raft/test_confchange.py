@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.store.raft.confchange import ConfChangeError, changed
+from kube.store.raft.confchange import ConfChangeError, compute_new_conf
 from kube.store.raft.messages import (
     ConfChange,
     ConfChangeSingle,
@@ -42,7 +42,7 @@ def change(text: str) -> ConfChange:
     ],
 )
 def test_changes(before: ConfState, text: str, after: ConfState) -> None:
-    assert changed(before, change(text)) == after
+    assert compute_new_conf(before, change(text)) == after
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_changes(before: ConfState, text: str, after: ConfState) -> None:
 )
 def test_impossible_changes_are_refused(before: ConfState, wanted: ConfChange, reason: str) -> None:
     with pytest.raises(ConfChangeError, match=reason):
-        changed(before, wanted)
+        compute_new_conf(before, wanted)
 
 
 @given(st.lists(CONF_CHANGES, max_size=12))
@@ -64,7 +64,7 @@ def test_any_sequence_keeps_configurations_sound(changes: list[ConfChange]) -> N
     conf = ConfState((1, 2, 3))
     for each in changes:
         try:
-            after = changed(conf, each)
+            after = compute_new_conf(conf, each)
         except ConfChangeError:
             continue
         assert after.voters

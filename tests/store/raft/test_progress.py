@@ -14,10 +14,10 @@ def replicating(match: int = 0, window: int = 3) -> Progress:
 
 def test_a_probe_sends_one_append_and_waits_for_its_answer() -> None:
     progress = Progress(5, 3, 1 << 20)
-    progress.sent(7, 3, 10, 0)
+    progress.record_sent(7, 3, 10, 0)
     assert progress.paused
     assert progress.next == 5
-    assert progress.acknowledged(7)
+    assert progress.record_ack(7)
     assert not progress.paused
     assert (progress.match, progress.next) == (7, 8)
 
@@ -26,10 +26,10 @@ def test_replication_is_pipelined_up_to_the_window() -> None:
     progress = replicating()
     for last in (2, 4, 6):
         assert not progress.paused
-        progress.sent(last, 2, 10, 0)
+        progress.record_sent(last, 2, 10, 0)
     assert progress.paused
     assert progress.next == 7
-    progress.acknowledged(2)
+    progress.record_ack(2)
 
     assert not progress.paused
     progress.acknowledged(6)
@@ -49,15 +49,15 @@ def test_replication_is_pipelined_up_to_the_window() -> None:
 def test_a_refused_probe_goes_back(index: int, hint: int, news: bool, next_: int) -> None:
     progress = Progress(8, 3, 1 << 20)
     progress.match = 2
-    assert progress.rejected(index, hint) is news
+    assert progress.record_rejection(index, hint) is news
     assert progress.next == next_
 
 
 @pytest.mark.parametrize(("index", "news"), [(4, True), (3, False), (2, False)])
 def test_a_refusal_while_replicating_falls_back_to_what_matches(index: int, news: bool) -> None:
     progress = replicating(match=3)
-    progress.sent(6, 3, 10, 0)
-    assert progress.rejected(index, 1) is news
+    progress.record_sent(6, 3, 10, 0)
+    assert progress.record_rejection(index, 1) is news
     assert progress.next == (4 if news else 7)
 
 
@@ -79,6 +79,6 @@ def test_after_a_failed_snapshot_the_leader_probes_from_the_last_match() -> None
 
 def test_a_repeated_acknowledgement_changes_nothing() -> None:
     progress = replicating(match=5)
-    assert not progress.acknowledged(5)
-    assert not progress.acknowledged(3)
+    assert not progress.record_ack(5)
+    assert not progress.record_ack(3)
     assert (progress.match, progress.next) == (5, 6)

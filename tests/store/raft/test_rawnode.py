@@ -242,7 +242,7 @@ def test_a_member_that_is_not_a_voter_may_still_grant_votes(
     lease does not prevent an election.
     """
     net = network(3)
-    net.nodes[3].raft.use_conf(ConfState(voters, learners))
+    net.nodes[3].raft.set_conf(ConfState(voters, learners))
     for _ in range(100):
         net.nodes[3].tick()
     assert net.role(3) is Role.FOLLOWER

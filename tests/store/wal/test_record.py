@@ -7,7 +7,7 @@ import zlib
 import pytest
 
 from kube.store.wal import record
-from kube.store.wal.record import FRAME_BYTES, MAGIC, DamagedError, check_tail, frame
+from kube.store.wal.record import FRAME_BYTES, MAGIC, DamagedError, check_tail, encode_frame
 
 SALT = 7
 
@@ -37,9 +37,9 @@ def torn(size: int) -> tuple[memoryview, int]:
     """An intact record, followed by an incomplete one with forged headers. Also returns the position of the
     latter.
     """
-    good = frame(b"x" * 100, offset=0, synced=0, salt=SALT)
+    good = encode_frame(b"x" * 100, offset=0, synced=0, salt=SALT)
     end = len(good)
-    tail = bytearray(frame(forged(size, end), offset=end, synced=end, salt=SALT))
+    tail = bytearray(encode_frame(forged(size, end), offset=end, synced=end, salt=SALT))
     tail[FRAME_BYTES + 4] ^= 1
     return memoryview(good + bytes(tail)), end
 
@@ -71,7 +71,7 @@ def test_an_intact_record_among_forged_headers_is_found(size: int) -> None:
     data, end = torn(800)
     rng = random.Random(size)
     at = len(data)
-    sound = frame(rng.randbytes(size), offset=at, synced=end + 1, salt=SALT)
+    sound = encode_frame(rng.randbytes(size), offset=at, synced=end + 1, salt=SALT)
     whole = memoryview(bytes(data) + sound + forged(400, end))
     with pytest.raises(DamagedError, match=f"at offset {end}: .* an intact one follows at offset {at}$"):
         check_tail("f", whole, end, synced=end, salt=SALT, sealed=False)
@@ -88,5 +88,5 @@ def test_an_intact_record_among_forged_headers_is_found(size: int) -> None:
 def test_a_record_from_before_the_sync_of_the_damaged_bytes_proves_no_damage(synced: int) -> None:
     data, end = torn(1000)
     assert end == 116
-    whole = memoryview(bytes(data) + frame(b"later", offset=len(data), synced=synced, salt=SALT))
+    whole = memoryview(bytes(data) + encode_frame(b"later", offset=len(data), synced=synced, salt=SALT))
     assert check_tail("f", whole, end, synced=end, salt=SALT, sealed=False) == len(whole) - end

@@ -77,7 +77,7 @@ class Writer:
         return Snapshot(index, term or self.term, ConfState((1, 2, 3)), machine.snapshot())
 
     def settle(self) -> None:
-        run(self.storage.settle(SYNCER))
+        run(self.storage.sync_to_disk(SYNCER))
         self.synced = len(self.views) - 1
 
     def work(self, steps: int) -> None:
@@ -123,7 +123,7 @@ def test_after_the_power_goes_all_that_was_synced_is_there(seed: int, steps: int
         writer.save()
     if unsynced:
         with pytest.raises(OSError, match="injected"):
-            run(writer.storage.settle(SYNCER))
+            run(writer.storage.sync_to_disk(SYNCER))
     storage = reopen(disk.crash(random.Random(seed)))
     assert_prefix(writer, storage)
     assert storage.hard_state.commit <= storage.last_index()
@@ -197,7 +197,7 @@ def written(disk: MemoryDisk, batches: int = 3) -> WalStorage:
     storage = create(disk)
     for number in range(1, batches + 1):
         storage.save(HardState(1, 1, 0), [Entry(1, number, Put(b"k", b"v" * 20), 30)], must_sync=True)
-        run(storage.settle(SYNCER))
+        run(storage.sync_to_disk(SYNCER))
     return storage
 
 
@@ -207,20 +207,20 @@ def last_segment(disk: MemoryDisk) -> str:
 
 def test_an_incomplete_record_is_cut_off_and_writing_continues_there(disk: MemoryDisk) -> None:
     storage = written(disk)
-    end = storage._wal.appended
+    end = storage._wal.segment_size
     storage.save(None, [Entry(1, 4, Put(b"k", b"v" * 50), 60)], must_sync=True)
     framed = storage._wal._buffer[-1]
     disk.files[last_segment(disk)].write(end, framed[:-3])
     storage = reopen(disk.copy())
     assert storage.last_index() == 3
     storage.save(None, [Entry(1, 4, None)], must_sync=True)
-    run(storage.settle(SYNCER))
+    run(storage.sync_to_disk(SYNCER))
     assert storage.last_index() == 4
 
 
 def test_damage_before_the_mark_is_refused_even_at_the_very_end(disk: MemoryDisk) -> None:
     storage = written(disk)
-    disk.files[last_segment(disk)].content[storage._wal.appended - 1] ^= 1
+    disk.files[last_segment(disk)].content[storage._wal.segment_size - 1] ^= 1
     with pytest.raises(
         DamagedError, match=r"\.wal at offset \d+: a record that had been written to disk is damaged"
     ):
@@ -231,18 +231,18 @@ def test_damage_in_the_middle_is_refused_even_without_the_mark(disk: MemoryDisk)
     storage = written(disk)
     del disk.files[SYNCED]
     name = last_segment(disk)
-    disk.files[name].content[storage._wal.appended // 2] ^= 1
+    disk.files[name].content[storage._wal.segment_size // 2] ^= 1
     with pytest.raises(DamagedError, match="an intact one follows"):
         reopen(disk.copy())
 
 
 def test_a_value_that_looks_like_a_record_does_not_pass_for_one(disk: MemoryDisk) -> None:
     """A client cannot make an incomplete record look like damage, because it does not know the salt."""
-    from kube.store.wal.record import frame
+    from kube.store.wal.record import encode_frame
 
     storage = written(disk)
-    end = storage._wal.appended
-    fake = frame(b"x", offset=end + 100, synced=end + 50, salt=0)
+    end = storage._wal.segment_size
+    fake = encode_frame(b"x", offset=end + 100, synced=end + 50, salt=0)
     storage.save(None, [Entry(1, 4, Put(b"k", b"v" * 40 + fake), 60)], must_sync=True)
     disk.files[last_segment(disk)].write(end, storage._wal._buffer[-1])
     disk.files[last_segment(disk)].content[end + 4] ^= 1
@@ -311,10 +311,10 @@ def test_a_snapshot_that_the_log_does_not_mention_yet_is_used(disk: MemoryDisk) 
     writer = Writer(disk, 1)
     storage = writer.storage
     storage.save(HardState(1, 1, 0), [Entry(1, index, None) for index in range(1, 9)], must_sync=True)
-    run(storage.settle(SYNCER))
+    run(storage.sync_to_disk(SYNCER))
     writer.term = 3
     storage.apply_snapshot(writer.state(5))
-    run(storage._write(storage.snapshot(), SYNCER))
+    run(storage._write_snapshot_file(storage.snapshot(), SYNCER))
     after = reopen(disk.copy())
     assert (after.snapshot().index, after.last_index()) == (5, 5)
     assert after.hard_state == HardState(3, 0, 5)

@@ -31,14 +31,14 @@ def test_data_without_an_encoding_is_refused_and_changes_nothing(disk: MemoryDis
     """A member that restarts with this storage must not treat entries as saved that are not on disk."""
     storage = create(disk)
     storage.save(HardState(1, 1, 0), entries(Put(b"k", b"1")), must_sync=True)
-    run(storage.settle(SYNCER))
+    run(storage.sync_to_disk(SYNCER))
     before = View(storage)
     with pytest.raises(CodecError):
         storage.save(HardState(2, 0, 1), entries(Put(b"k", b"2"), data, first=2), must_sync=True)
     assert vars(View(storage)) == vars(before)
     assert not storage.unsynced
     storage.save(None, entries(Put(b"k", b"3"), first=2), must_sync=True)
-    run(storage.settle(SYNCER))
+    run(storage.sync_to_disk(SYNCER))
     assert vars(View(reopen(disk.copy()))) == vars(View(storage))
 
 
@@ -49,10 +49,10 @@ def test_only_settle_writes_a_snapshot_from_the_leader(disk: MemoryDisk) -> None
     storage.on_snapshot_due(wanted.append)
     values = [Put(b"k", random.Random(each).randbytes(SMALL.snapshot_bytes)) for each in range(4)]
     storage.save(HardState(1, 1, 0), entries(*values), must_sync=True)
-    run(storage.settle(SYNCER))
+    run(storage.sync_to_disk(SYNCER))
     storage.apply_snapshot(Snapshot(9, 1, storage.snapshot().conf))
     assert wanted == []
-    run(storage.settle(SYNCER))
+    run(storage.sync_to_disk(SYNCER))
     assert reopen(disk.copy()).snapshot().index == 9
 
 
@@ -67,7 +67,7 @@ def test_without_a_free_descriptor_the_log_continues_in_its_segment(
     def write(first: int) -> None:
         value = random.Random(first).randbytes(SMALL.wal.segment_bytes // 2)
         storage.save(HardState(1, 1, first - 1), entries(Put(b"k", value), first=first), must_sync=True)
-        run(storage.settle(SYNCER))
+        run(storage.sync_to_disk(SYNCER))
 
     disk.descriptors = False
     for index in range(1, 6):
@@ -127,7 +127,9 @@ async def test_an_interrupted_snapshot_leaves_no_file_and_does_not_disturb_other
         await syncer.work()
     cut.cancel()
     await asyncio.gather(cut, return_exceptions=True)
-    next_ = asyncio.ensure_future(storage._write(Snapshot(9, 1, storage.snapshot().conf), SYNCER))
+    next_ = asyncio.ensure_future(
+        storage._write_snapshot_file(Snapshot(9, 1, storage.snapshot().conf), SYNCER)
+    )
     for _ in range(5):
         await asyncio.sleep(0)
     for _ in range(5):

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from kube.api.types.certificates_v1 import CertificateSigningRequest, ClusterTrustBundle
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import CREATE, ITSELF, WRITE, Name, refusal
+from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, WRITE, Name, forbidden_error
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, settled
+from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
 
 CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
 _UPDATE: Final[frozenset[Operation]] = frozenset(("UPDATE",))
@@ -23,13 +23,15 @@ _REQUESTS: Final[frozenset[Name]] = frozenset((("certificates.k8s.io", "certific
 _BUNDLES: Final[frozenset[Name]] = frozenset((("certificates.k8s.io", "clustertrustbundles"),))
 
 
-class _SignerRights:
+class _SignerPermissionPlugin:
     """The base class of plugins that check the user's permission for a signer."""
 
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
 
-    async def _require(self, ctx: AdmissionContext, verb: str, signer: str, what: str) -> None:
+    async def _require_signer_permission(
+        self, ctx: AdmissionContext, verb: str, signer: str, what: str
+    ) -> None:
         """Raises ApiError (403) unless the user is authorized for the signer or its whole domain
         (`kubernetes.io/*`).
         """
@@ -37,23 +39,27 @@ class _SignerRights:
             user=ctx.user, verb=verb, api_group="certificates.k8s.io", api_version="*", resource="signers"
         )
         for name in (signer, f"{signer.partition('/')[0]}/*"):
-            verdict = await settled(partial(self._authorizer.authorize, replace(asked, name=name)))
+            verdict = await run_with_authz_webhooks(
+                partial(self._authorizer.authorize, replace(asked, name=name))
+            )
             if verdict.decision is Decision.ALLOW:
                 return
-        raise refusal(ctx, f"user not permitted to {verb} {what} signerName {quote(signer)}")
+        raise forbidden_error(ctx, f"user not permitted to {verb} {what} signerName {quote(signer)}")
 
 
-class CertificateApproval(_SignerRights):
+class CertificateApproval(_SignerPermissionPlugin):
     name = "CertificateApproval"
     operations = _UPDATE
     resources = _REQUESTS
     subresources = frozenset(("approval",))
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        await self._require(ctx, "approve", ctx.old_object.spec.signer_name, "requests with")
+        await self._require_signer_permission(
+            ctx, "approve", ctx.old_object.spec.signer_name, "requests with"
+        )
 
 
-class CertificateSigning(_SignerRights):
+class CertificateSigning(_SignerPermissionPlugin):
     name = "CertificateSigning"
     operations = _UPDATE
     resources = _REQUESTS
@@ -63,10 +69,10 @@ class CertificateSigning(_SignerRights):
         new: CertificateSigningRequest = ctx.object
         old: CertificateSigningRequest = ctx.old_object
         if new.status != old.status:
-            await self._require(ctx, "sign", old.spec.signer_name, "requests with")
+            await self._require_signer_permission(ctx, "sign", old.spec.signer_name, "requests with")
 
 
-class ClusterTrustBundleAttest(_SignerRights):
+class ClusterTrustBundleAttest(_SignerPermissionPlugin):
     name = "ClusterTrustBundleAttest"
     operations = WRITE
     resources = _BUNDLES
@@ -78,7 +84,7 @@ class ClusterTrustBundleAttest(_SignerRights):
         new: ClusterTrustBundle = ctx.object
         old: ClusterTrustBundle | None = ctx.old_object
         if new.spec.signer_name and (old is None or old.spec != new.spec):
-            await self._require(ctx, "attest", new.spec.signer_name, "for")
+            await self._require_signer_permission(ctx, "attest", new.spec.signer_name, "for")
 
 
 class CertificateSubjectRestriction:
@@ -87,7 +93,7 @@ class CertificateSubjectRestriction:
     name = "CertificateSubjectRestriction"
     operations = CREATE
     resources = _REQUESTS
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     async def validate(self, ctx: AdmissionContext) -> None:
         request: CertificateSigningRequest = ctx.object
@@ -97,7 +103,7 @@ class CertificateSubjectRestriction:
         try:
             subject = x509.load_pem_x509_csr(request.spec.request).subject
         except ValueError as error:
-            raise refusal(ctx, f"failed to parse CSR: {error}") from None
+            raise forbidden_error(ctx, f"failed to parse CSR: {error}") from None
         groups = subject.get_attributes_for_oid(x509.NameOID.ORGANIZATION_NAME)
         if any(group.value == MASTERS for group in groups):
-            raise refusal(ctx, f"use of {CLIENT_SIGNER} signer with {MASTERS} group is not allowed")
+            raise forbidden_error(ctx, f"use of {CLIENT_SIGNER} signer with {MASTERS} group is not allowed")

@@ -29,8 +29,8 @@ from kube.apiserver.admission.plugins.runtime_class import RuntimeClassAdmission
 from kube.apiserver.admission.plugins.service_account import ServiceAccountAdmission
 from kube.apiserver.admission.plugins.storage import PersistentVolumeClaimResize, StorageObjectInUseProtection
 from kube.apiserver.authorization.interface import Authorizer
-from kube.base.chance import Chance
-from kube.base.clock import Clock, stopwatch_of
+from kube.base.chance import SeededRandom
+from kube.base.clock import Clock, get_stopwatch
 from kube.base.metrics import Metrics
 
 
@@ -39,13 +39,15 @@ def default_chain(
     authorizer: Authorizer,
     *,
     clock: Clock,
-    chance: Chance,
+    chance: SeededRandom,
     metrics: Metrics | None = None,
     dynamic: Iterable[Any] = (),
     optional: Iterable[Any] = (),
     disabled: Collection[str] = (),
 ) -> Chain:
-    """``stores`` come from ``registry.table.install``, and ``dynamic`` from ``admission.dynamic``."""
+    """``stores`` come from ``registry.table.install_all_resources``, and ``dynamic`` from
+    ``admission.dynamic``.
+    """
     plugins: tuple[Any, ...] = (
         NamespaceLifecycle(stores),
         LimitRanger(stores),
@@ -66,7 +68,7 @@ def default_chain(
         CertificateSubjectRestriction(),
         DefaultIngressClass(stores),
         PodTopologyLabels(stores),
-        *_of_gangs(stores),
+        *_pod_group_plugins(stores),
         NodeDeclaredFeatureValidator(stores),
         PodResizeValidator(stores),
         *dynamic,
@@ -77,7 +79,7 @@ def default_chain(
         [plugin for plugin in plugins if hasattr(plugin, "admit")],
         [plugin for plugin in plugins if hasattr(plugin, "validate")],
         metrics=metrics,
-        stopwatch=stopwatch_of(clock),
+        stopwatch=get_stopwatch(clock),
     )
 
 
@@ -90,7 +92,7 @@ def optional_plugins(
     return (owner_references.OwnerReferencesPermissionEnforcement(table, authorizer),)
 
 
-def _of_gangs(stores: Stores) -> tuple[Any, ...]:
+def _pod_group_plugins(stores: Stores) -> tuple[Any, ...]:
     if ("scheduling.k8s.io", "podgroups") not in stores:
         return ()
     return (PodGroupWorkloadExists(stores),)

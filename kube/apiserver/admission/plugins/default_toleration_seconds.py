@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from kube.api.helpers.taints import NOT_READY, UNREACHABLE
 from kube.api.types.core_v1 import Pod, PodSpec, Toleration
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import ITSELF, PODS, WRITE
-from kube.base.cache import once_for_equals
+from kube.apiserver.admission.plugins.lookup import MAIN_RESOURCE_ONLY, PODS, WRITE
+from kube.base.cache import memoize_recent_calls
 
 SECONDS: Final = 300
 
@@ -25,19 +25,19 @@ class DefaultTolerationSeconds:
     name = "DefaultTolerationSeconds"
     operations = WRITE
     resources = PODS
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     def admit(self, ctx: AdmissionContext) -> Any:
         pod: Pod = ctx.object
-        return replace(pod, spec=_with_defaults(pod.spec))
+        return replace(pod, spec=_add_default_tolerations(pod.spec))
 
 
-@once_for_equals
-def _with_defaults(spec: PodSpec) -> PodSpec:
+@memoize_recent_calls
+def _add_default_tolerations(spec: PodSpec) -> PodSpec:
     held = spec.tolerations
-    missing = tuple(each for each in _DEFAULTS if not _has(held, each.key))
+    missing = tuple(each for each in _DEFAULTS if not _tolerates_no_execute(held, each.key))
     return replace(spec, tolerations=(*held, *missing)) if missing else spec
 
 
-def _has(tolerations: tuple[Toleration, ...], key: str) -> bool:
+def _tolerates_no_execute(tolerations: tuple[Toleration, ...], key: str) -> bool:
     return any(each.key in (key, "") and each.effect in ("NoExecute", "") for each in tolerations)

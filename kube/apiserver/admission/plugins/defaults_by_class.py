@@ -19,7 +19,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, Lookup, Name, Stores
 
 
-class _DefaultClass:
+class _DefaultClassPlugin:
     """Sets the spec field ``attribute`` to the default class, unless that field or the legacy ``annotation``
     is set. ``marks`` are the annotations that mark a class as the default.
     """
@@ -41,14 +41,14 @@ class _DefaultClass:
         return replace(obj, spec=replace(obj.spec, **{self.attribute: name})) if name else obj
 
 
-class DefaultStorageClass(_DefaultClass):
+class DefaultStorageClass(_DefaultClassPlugin):
     name = "DefaultStorageClass"
     resources = frozenset((("", "persistentvolumeclaims"),))
     classes = ("storage.k8s.io", "storageclasses")
     attribute, annotation, marks = "storage_class_name", STORAGE_CLASS, DEFAULT_STORAGE_CLASS
 
 
-class DefaultIngressClass(_DefaultClass):
+class DefaultIngressClass(_DefaultClassPlugin):
     name = "DefaultIngressClass"
     resources = frozenset((("networking.k8s.io", "ingresses"),))
     classes = ("networking.k8s.io", "ingressclasses")

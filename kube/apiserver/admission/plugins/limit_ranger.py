@@ -8,12 +8,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.resources import amounts, container_limits, container_requests, quantities
+from kube.api.helpers.resources import container_limits, container_requests, to_amounts, to_quantities
 from kube.api.types.core_v1 import Container, LimitRange, LimitRangeItem, PersistentVolumeClaim, Pod
 from kube.apimachinery import field
 from kube.apimachinery.quantity import Quantity, compare, parse_quantity
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import WRITE, Lookup, Name, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import WRITE, Lookup, Name, Stores, forbidden_error
 
 ANNOTATION: Final = "kubernetes.io/limit-ranger"
 _CLAIM: Final = "PersistentVolumeClaim"
@@ -31,7 +31,7 @@ class LimitRanger:
         self._ranges = Lookup(stores["", "limitranges"])
         self.configured_by = stores["", "limitranges"].storage.presence
 
-    async def _applying(self, ctx: AdmissionContext) -> Sequence[LimitRange]:
+    async def _applicable_limit_ranges(self, ctx: AdmissionContext) -> Sequence[LimitRange]:
         """Returns the LimitRanges to apply. Pods are checked on create and resize, and PVCs on every write."""
         if ctx.operation == "UPDATE":
             is_other = ctx.resource.plural == "pods" and not ctx.subresource
@@ -43,22 +43,22 @@ class LimitRanger:
         obj = ctx.object
         if not isinstance(obj, Pod):
             return obj
-        for each in await self._applying(ctx):
-            obj = with_defaults(obj, each)
+        for each in await self._applicable_limit_ranges(ctx):
+            obj = apply_limit_range_defaults(obj, each)
         return obj
 
     async def validate(self, ctx: AdmissionContext) -> None:
         obj = ctx.object
-        for each in await self._applying(ctx):
-            found = list(pod_faults(obj, each) if isinstance(obj, Pod) else claim_faults(obj, each))
+        for each in await self._applicable_limit_ranges(ctx):
+            found = list(pod_violations(obj, each) if isinstance(obj, Pod) else pvc_violations(obj, each))
             if found:
-                raise refusal(ctx, field.aggregate(found))
+                raise forbidden_error(ctx, field.aggregate(found))
 
 
 # Applying defaults
 
 
-def with_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
+def apply_limit_range_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
     """Returns the pod with the LimitRange's defaults applied to its containers and listed in an annotation."""
     requests: dict[str, Quantity] = {}
     limits: dict[str, Quantity] = {}
@@ -69,8 +69,10 @@ def with_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
     if not requests and not limits:
         return pod
     notes: list[str] = []
-    containers = _filled(pod.spec.containers, requests, limits, "container", notes)
-    init_containers = _filled(pod.spec.init_containers, requests, limits, "init container", notes)
+    containers = _apply_container_defaults(pod.spec.containers, requests, limits, "container", notes)
+    init_containers = _apply_container_defaults(
+        pod.spec.init_containers, requests, limits, "init container", notes
+    )
     if not notes:
         return pod
     meta = pod.metadata
@@ -82,7 +84,7 @@ def with_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
     )
 
 
-def _filled(
+def _apply_container_defaults(
     containers: Sequence[Container], requests: Quantities, limits: Quantities, kind: str, notes: list[str]
 ) -> tuple[Container, ...]:
     filled = []
@@ -105,37 +107,41 @@ def _filled(
 # Enforcing bounds
 
 
-def pod_faults(pod: Pod, limit_range: LimitRange) -> Iterator[str]:
+def pod_violations(pod: Pod, limit_range: LimitRange) -> Iterator[str]:
     for item in limit_range.spec.limits:
         if item.type == "Container":
             for container in (*pod.spec.containers, *pod.spec.init_containers):
-                yield from _faults(item, container.resources.requests, container.resources.limits)
+                yield from _limit_violations(item, container.resources.requests, container.resources.limits)
         elif item.type == "Pod":
             spec = pod.spec
-            yield from _faults(item, quantities(container_requests(spec)), quantities(container_limits(spec)))
+            yield from _limit_violations(
+                item, to_quantities(container_requests(spec)), to_quantities(container_limits(spec))
+            )
 
 
-def claim_faults(claim: PersistentVolumeClaim, limit_range: LimitRange) -> Iterator[str]:
+def pvc_violations(claim: PersistentVolumeClaim, limit_range: LimitRange) -> Iterator[str]:
     requests = claim.spec.resources.requests
     for item in limit_range.spec.limits:
         if item.type != _CLAIM:
             continue
         for name, bound in sorted(item.min.items()):
-            yield from _outside("minimum", item.type, name, bound, request=requests)
+            yield from _bound_violations("minimum", item.type, name, bound, request=requests)
         for name, bound in sorted(item.max.items()):
-            yield from _outside("maximum", item.type, name, bound, request=requests)
+            yield from _bound_violations("maximum", item.type, name, bound, request=requests)
 
 
-def _faults(item: LimitRangeItem, requests: Quantities, limits: Quantities) -> Iterator[str]:
+def _limit_violations(item: LimitRangeItem, requests: Quantities, limits: Quantities) -> Iterator[str]:
     for name, bound in sorted(item.min.items()):
-        yield from _outside("minimum", item.type, name, bound, request=requests, limit=limits)
+        yield from _bound_violations("minimum", item.type, name, bound, request=requests, limit=limits)
     for name, bound in sorted(item.max.items()):
-        yield from _outside("maximum", item.type, name, bound, limit=limits, request=requests)
+        yield from _bound_violations("maximum", item.type, name, bound, limit=limits, request=requests)
     for name, bound in sorted(item.max_limit_request_ratio.items()):
-        yield from _ratio(item.type, name, bound, requests, limits)
+        yield from _ratio_violations(item.type, name, bound, requests, limits)
 
 
-def _outside(extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities) -> Iterator[str]:
+def _bound_violations(
+    extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities
+) -> Iterator[str]:
     """Yields an error for the first of ``given`` that violates the bound, or if the first of them lacks the
     resource.
     """
@@ -149,9 +155,11 @@ def _outside(extreme: str, kind: str, name: str, bound: Quantity, **given: Quant
             return
 
 
-def _ratio(kind: str, name: str, bound: Quantity, requests: Quantities, limits: Quantities) -> Iterator[str]:
-    held = amounts(requests).get(name, 0)
-    most = amounts(limits).get(name, 0)
+def _ratio_violations(
+    kind: str, name: str, bound: Quantity, requests: Quantities, limits: Quantities
+) -> Iterator[str]:
+    held = to_amounts(requests).get(name, 0)
+    most = to_amounts(limits).get(name, 0)
     what = f"{name} max limit to request ratio per {kind} is {bound}"
     if not held:
         yield f"{what}, but no request is specified or request is 0"

@@ -18,11 +18,11 @@ CREATE: Final[frozenset[Operation]] = frozenset(("CREATE",))
 WRITE: Final[frozenset[Operation]] = frozenset(("CREATE", "UPDATE"))
 EVERY_OPERATION: Final[frozenset[Operation]] = frozenset(("CREATE", "UPDATE", "DELETE", "CONNECT"))
 PODS: Final[frozenset[Name]] = frozenset((("", "pods"),))
-ITSELF: Final = frozenset(("",))
+MAIN_RESOURCE_ONLY: Final = frozenset(("",))
 """The ``subresources`` value for a plugin that only handles the main resource."""
 
 
-_MAX_KEPT: Final = 16_384
+_MAX_MEMOIZED: Final = 16_384
 """The maximum number of memoized results per resource."""
 
 
@@ -35,25 +35,25 @@ class Lookup:
         self._memo = store.storage.memo
         self._resource = store.resource.group_resource
 
-    def known(self, namespace: str, name: str) -> Any:
+    def get_if_cached(self, namespace: str, name: str) -> Any:
         """Returns the object if it is in the watch cache, or None. On a miss, use ``get`` or ``require``."""
         found = self._memo.get((namespace, name))
-        if found is None and self._storage.holds_state:
+        if found is None and self._storage.is_populated:
             entry = self._storage.peek(self._key(namespace, name))
             if entry is not None:
-                found = self._keep((namespace, name), entry.object)
+                found = self._memoize((namespace, name), entry.object)
         return found
 
-    def known_list(self) -> list[Any] | None:
+    def list_if_cached(self) -> list[Any] | None:
         """Returns the memoized list of objects in all namespaces, or None. On a miss, use ``list``."""
         return self._memo.get("")
 
     async def get(self, namespace: str, name: str) -> Any:
         """Returns the object from the watch cache, starting the cache if necessary, or None."""
-        found = self.known(namespace, name)
-        if found is None and not self._storage.holds_state:
+        found = self.get_if_cached(namespace, name)
+        if found is None and not self._storage.is_populated:
             await self._storage.start()
-            found = self.known(namespace, name)
+            found = self.get_if_cached(namespace, name)
         return found
 
     async def get_live(self, namespace: str, name: str) -> Any:
@@ -78,21 +78,21 @@ class Lookup:
         """Returns the objects in one namespace, or in all of them. The list is shared and must not be modified."""
         found: list[Any] | None = self._memo.get(namespace)
         if found is None:
-            if not self._storage.holds_state:
+            if not self._storage.is_populated:
                 await self._storage.start()
-            found = self._keep(namespace, [entry.object for entry in self._storage.peek_all(namespace)])
+            found = self._memoize(namespace, [entry.object for entry in self._storage.peek_all(namespace)])
             if not found and not self._storage.peek_all():
                 self._memo[""] = found
         return found
 
-    def _keep(self, key: Any, answer: Any) -> Any:
-        if len(self._memo) >= _MAX_KEPT:
+    def _memoize(self, key: Any, answer: Any) -> Any:
+        if len(self._memo) >= _MAX_MEMOIZED:
             self._memo.clear()
         self._memo[key] = answer
         return answer
 
 
-def refusal(ctx: AdmissionContext, why: object) -> ApiError:
+def forbidden_error(ctx: AdmissionContext, why: object) -> ApiError:
     """Returns a 403 error like upstream's admission.NewForbidden, using generateName if the object has no name."""
     name = ctx.name
     if not name and ctx.object is not None:

@@ -16,7 +16,7 @@ PLUGINS: Final = (
 OPTIONAL_PLUGINS: Final = ("OwnerReferencesPermissionEnforcement",)
 
 
-def check(enable: Collection[str], disable: Collection[str]) -> None:
+def validate_plugin_names(enable: Collection[str], disable: Collection[str]) -> None:
     """Raises ValueError for a plugin that does not exist, or that is both enabled and disabled."""
     known = (*PLUGINS, *OPTIONAL_PLUGINS)
     for name in (*enable, *disable):

@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, forbidden
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
 
 IMMORTAL: Final = frozenset(("default", "kube-system", "kube-public"))
 _REVIEW: Final = ("authorization.k8s.io", "localsubjectaccessreviews")
@@ -27,7 +27,7 @@ class NamespaceLifecycle:
 
     def admit(self, ctx: AdmissionContext) -> Any:
         namespace, resource = ctx.namespace, ctx.resource
-        found = self._namespaces.known("", namespace) if namespace else None
+        found = self._namespaces.get_if_cached("", namespace) if namespace else None
         if found is not None and found.status.phase != "Terminating":  # the common case
             return ctx.object
         if not namespace:
@@ -40,19 +40,19 @@ class NamespaceLifecycle:
             return ctx.object
         if ctx.operation == "DELETE" or (resource.group, resource.plural) == _REVIEW:
             return ctx.object
-        return self._admit_first(ctx) if found is None else _admit_to(found, ctx)
+        return self._admit_after_lookup(ctx) if found is None else _admit_unless_terminating(found, ctx)
 
-    async def _admit_first(self, ctx: AdmissionContext) -> Any:
-        return _admit_to(await self._namespaces.require("", ctx.namespace), ctx)
+    async def _admit_after_lookup(self, ctx: AdmissionContext) -> Any:
+        return _admit_unless_terminating(await self._namespaces.require("", ctx.namespace), ctx)
 
 
-def _admit_to(namespace: Namespace, ctx: AdmissionContext) -> Any:
+def _admit_unless_terminating(namespace: Namespace, ctx: AdmissionContext) -> Any:
     if namespace.status.phase == "Terminating":
-        raise _terminating(ctx)
+        raise _namespace_terminating_error(ctx)
     return ctx.object
 
 
-def _terminating(ctx: AdmissionContext) -> ApiError:
+def _namespace_terminating_error(ctx: AdmissionContext) -> ApiError:
     namespace = ctx.namespace
     why = f"unable to create new content in namespace {namespace} because it is being terminated"
     cause = StatusCause(
@@ -60,4 +60,4 @@ def _terminating(ctx: AdmissionContext) -> ApiError:
         message=f"namespace {namespace} is being terminated",
         field="metadata.namespace",
     )
-    return refusal(ctx, why).with_causes(cause)
+    return forbidden_error(ctx, why).with_causes(cause)

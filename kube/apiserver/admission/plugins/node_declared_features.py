@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from kube.api.types.core_v1 import Node, Pod, PodSpec
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import PODS, Lookup, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import PODS, Lookup, Stores, forbidden_error
 
 
 class NodeDeclaredFeatureValidator:
@@ -26,18 +26,18 @@ class NodeDeclaredFeatureValidator:
         name = pod.spec.node_name
         if not name or pod.metadata.generation == ctx.old_object.metadata.generation:
             return
-        needed = tuple(_needed(pod.spec, ctx.old_object.spec))
+        needed = tuple(_required_node_features(pod.spec, ctx.old_object.spec))
         if not needed:
             return
         node: Node | None = await self._nodes.get("", name)
         if node is None:
-            raise refusal(ctx, f"node {quote(name)} not found")
+            raise forbidden_error(ctx, f"node {quote(name)} not found")
         if missing := [each for each in needed if each not in node.status.declared_features]:
             why = f"pod update requires features {', '.join(missing)} which are not available on node {quote(name)}"
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
 
 
-def _needed(new: PodSpec, old: PodSpec) -> Iterator[str]:
+def _required_node_features(new: PodSpec, old: PodSpec) -> Iterator[str]:
     """Yields the node features that the update requires."""
     if new.resources != old.resources:
         yield "InPlacePodLevelResourcesVerticalScaling"

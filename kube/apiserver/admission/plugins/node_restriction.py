@@ -12,13 +12,13 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
-from kube.api.helpers.references import reference_in
+from kube.api.helpers.references import find_api_object_reference
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, refusal
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, settled
-from kube.apiserver.authorization.node import LEASES, node_of
+from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
+from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
+from kube.apiserver.authorization.node import NODE_LEASE_NAMESPACE, node_name_from_user
 from kube.base.wire import certificate_request
 
 _OWN_LABELS: Final = frozenset(
@@ -48,77 +48,81 @@ class NodeRestriction:
         self._pods = Lookup(stores["", "pods"])
         self._nodes = Lookup(stores["", "nodes"])
         self._checks: Mapping[Name, Check] = {
-            ("", "pods"): self._pod,
-            ("", "nodes"): _node,
-            ("", "persistentvolumeclaims"): _claim,
-            ("", "serviceaccounts"): self._token,
-            ("certificates.k8s.io", "certificatesigningrequests"): _signing_request,
-            ("certificates.k8s.io", "podcertificaterequests"): self._pod_certificate,
-            ("coordination.k8s.io", "leases"): _lease,
-            ("resource.k8s.io", "resourceslices"): _slice,
-            ("storage.k8s.io", "csinodes"): _csi_node,
+            ("", "pods"): self._check_pod,
+            ("", "nodes"): _check_node,
+            ("", "persistentvolumeclaims"): _check_pvc,
+            ("", "serviceaccounts"): self._check_token_request,
+            ("certificates.k8s.io", "certificatesigningrequests"): _check_csr,
+            ("certificates.k8s.io", "podcertificaterequests"): self._check_pod_certificate_request,
+            ("coordination.k8s.io", "leases"): _check_lease,
+            ("resource.k8s.io", "resourceslices"): _check_resource_slice,
+            ("storage.k8s.io", "csinodes"): _check_csi_node,
         }
         self.resources = frozenset(self._checks)
 
     def admit(self, ctx: AdmissionContext) -> Any:
-        node = node_of(ctx.user)
+        node = node_name_from_user(ctx.user)
         if node is None:
             return ctx.object
         if not node:
-            raise refusal(ctx, f"could not determine node from user {quote(ctx.user.username)}")
+            raise forbidden_error(ctx, f"could not determine node from user {quote(ctx.user.username)}")
         check = self._checks[ctx.resource.group, ctx.resource.plural](ctx, node)
-        return ctx.object if check is None else _admit_after(check, ctx)
+        return ctx.object if check is None else _admit_after_check(check, ctx)
 
-    def _pod(self, ctx: AdmissionContext, node: str) -> Coroutine[Any, Any, None] | None:
+    def _check_pod(self, ctx: AdmissionContext, node: str) -> Coroutine[Any, Any, None] | None:
         if ctx.subresource != "status":
-            return self._whole_pod(ctx, node)
-        if why := _fault_of_status(ctx.object, ctx.old_object, node):
-            raise refusal(ctx, f"node {quote(node)} {why}")
+            return self._check_non_status_pod_write(ctx, node)
+        if why := _pod_status_update_error(ctx.object, ctx.old_object, node):
+            raise forbidden_error(ctx, f"node {quote(node)} {why}")
         return None
 
-    async def _whole_pod(self, ctx: AdmissionContext, node: str) -> None:
+    async def _check_non_status_pod_write(self, ctx: AdmissionContext, node: str) -> None:
         shown = quote(node)
         if ctx.subresource == "eviction":
             if (await self._pods.require(ctx.namespace, ctx.name)).spec.node_name != node:
-                raise refusal(ctx, f"node {node} can only evict pods with spec.nodeName set to itself")
+                raise forbidden_error(
+                    ctx, f"node {node} can only evict pods with spec.nodeName set to itself"
+                )
         elif ctx.subresource:
             why = f"unexpected pod subresource {quote(ctx.subresource)}, only 'status' and 'eviction' are allowed"
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         elif ctx.operation == "CREATE":
-            await self._mirror_pod(ctx, node)
+            await self._check_mirror_pod(ctx, node)
         elif ctx.operation != "DELETE":
             why = f"unexpected operation {quote(ctx.operation)}, node {shown} can only create and delete mirror pods"
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         elif ctx.old_object.spec.node_name != node:
-            raise refusal(ctx, f"node {shown} can only delete pods with spec.nodeName set to itself")
+            raise forbidden_error(ctx, f"node {shown} can only delete pods with spec.nodeName set to itself")
 
-    async def _mirror_pod(self, ctx: AdmissionContext, node: str) -> None:
+    async def _check_mirror_pod(self, ctx: AdmissionContext, node: str) -> None:
         pod: Pod = ctx.object
         shown = f"node {quote(node)}"
         if MIRROR_POD_ANNOTATION not in pod.metadata.annotations:
             why = f"pod does not have {quote(MIRROR_POD_ANNOTATION)} annotation, {shown} can only create mirror pods"
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         if pod.spec.node_name != node:
-            raise refusal(ctx, f"{shown} can only create pods with spec.nodeName set to itself")
+            raise forbidden_error(ctx, f"{shown} can only create pods with spec.nodeName set to itself")
         owners = pod.metadata.owner_references
         if len(owners) > 1:
-            raise refusal(ctx, f"{shown} can only create pods with a single owner reference set to itself")
+            raise forbidden_error(
+                ctx, f"{shown} can only create pods with a single owner reference set to itself"
+            )
         if not owners or (owners[0].api_version, owners[0].kind, owners[0].name) != ("v1", "Node", node):
-            raise refusal(ctx, f"{shown} can only create pods with an owner reference set to itself")
+            raise forbidden_error(ctx, f"{shown} can only create pods with an owner reference set to itself")
         owner = owners[0]
         if not owner.controller:
-            raise refusal(
+            raise forbidden_error(
                 ctx, f"{shown} can only create pods with a controller owner reference set to itself"
             )
         if owner.block_owner_deletion:
-            raise refusal(ctx, f"{shown} must not set blockOwnerDeletion on an owner reference")
+            raise forbidden_error(ctx, f"{shown} must not set blockOwnerDeletion on an owner reference")
         uid = (await self._nodes.require("", node)).metadata.uid
         if owner.uid != uid:
-            raise refusal(ctx, f"node {node} UID mismatch: expected {owner.uid} got {uid}")
-        if resource := reference_in(pod):
-            raise refusal(ctx, f"{shown} can not create pods that reference {resource}")
+            raise forbidden_error(ctx, f"node {node} UID mismatch: expected {owner.uid} got {uid}")
+        if resource := find_api_object_reference(pod):
+            raise forbidden_error(ctx, f"{shown} can not create pods that reference {resource}")
 
-    async def _token(self, ctx: AdmissionContext, node: str) -> None:
+    async def _check_token_request(self, ctx: AdmissionContext, node: str) -> None:
         """Requires that the token is bound to a pod on this node, with an audience that one of the pod's
         volumes uses.
         """
@@ -127,52 +131,52 @@ class NodeRestriction:
         spec = ctx.object.spec
         bound = spec.bound_object_ref
         if bound is None or (bound.api_version, bound.kind) != ("v1", "Pod") or not bound.name:
-            raise refusal(ctx, "node requested token not bound to a pod")
+            raise forbidden_error(ctx, "node requested token not bound to a pod")
         if not bound.uid:
-            raise refusal(ctx, "node requested token with a pod binding without a uid")
+            raise forbidden_error(ctx, "node requested token with a pod binding without a uid")
         pod: Pod = await self._pods.require(ctx.namespace, bound.name)
         if pod.metadata.uid != bound.uid:
             why = (
                 f"the UID in the bound object reference ({bound.uid}) does not match the UID in record. "
                 "The object might have been deleted and then recreated"
             )
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         if pod.spec.node_name != node:
-            raise refusal(ctx, "node requested token bound to a pod scheduled on a different node")
+            raise forbidden_error(ctx, "node requested token bound to a pod scheduled on a different node")
         if len(spec.audiences) > 1:
-            raise refusal(ctx, "node may only request 0 or 1 audiences")
+            raise forbidden_error(ctx, "node may only request 0 or 1 audiences")
         audience = "".join(spec.audiences)
         if not _has_audience(pod, audience):
             why = f"audience {quote(audience)} not found in pod spec volume"
-            raise refusal(
+            raise forbidden_error(
                 ctx, f"{why}, {ctx.user.username} is not authorized to request tokens for this audience"
             )
 
-    async def _pod_certificate(self, ctx: AdmissionContext, node: str) -> None:
+    async def _check_pod_certificate_request(self, ctx: AdmissionContext, node: str) -> None:
         if ctx.operation != "CREATE":
-            raise refusal(ctx, f"unexpected operation {ctx.operation}")
+            raise forbidden_error(ctx, f"unexpected operation {ctx.operation}")
         spec, where = ctx.object.spec, f"{ctx.namespace}/{ctx.object.spec.pod_name}"
         if spec.node_name != node:
             asked, own = quote(spec.node_name), quote(node)
             why = f"PodCertificateRequest.Spec.NodeName={asked}, which is not the requesting node {own}"
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         pod: Pod = await self._pods.require(ctx.namespace, spec.pod_name)
         if pod.spec.node_name != node:
             why = (
                 f"pod {quote(where)} is not running on node {quote(node)} named in the PodCertificateRequest"
             )
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         if MIRROR_POD_ANNOTATION in pod.metadata.annotations:
-            raise refusal(ctx, f"pod {quote(where)} is a mirror pod")
+            raise forbidden_error(ctx, f"pod {quote(where)} is a mirror pod")
         if spec.service_account_name != pod.spec.service_account_name:
             asked, real = quote(spec.service_account_name), quote(pod.spec.service_account_name)
             why = f"contains serviceAccountName ({asked}) that differs from running pod ({real})"
-            raise refusal(ctx, f"PodCertificateRequest for pod {quote(where)} {why}")
-        if not _mounts_signer(pod, spec.signer_name) and not await self._may_use_any_pod(ctx):
+            raise forbidden_error(ctx, f"PodCertificateRequest for pod {quote(where)} {why}")
+        if not _mounts_signer(pod, spec.signer_name) and not await self._is_authorized_for_signer(ctx):
             why = f"does not mount a podCertificate projected volume for signer {quote(spec.signer_name)}"
-            raise refusal(ctx, f"pod {quote(where)} {why}")
+            raise forbidden_error(ctx, f"pod {quote(where)} {why}")
 
-    async def _may_use_any_pod(self, ctx: AdmissionContext) -> bool:
+    async def _is_authorized_for_signer(self, ctx: AdmissionContext) -> bool:
         """Returns whether the node may request certificates from this signer even if the pod does not mount them."""
         asked = Attributes(
             user=ctx.user,
@@ -183,7 +187,9 @@ class NodeRestriction:
             namespace=ctx.namespace,
             name=ctx.object.spec.service_account_name,
         )
-        return (await settled(partial(self._authorizer.authorize, asked))).decision is Decision.ALLOW
+        return (
+            await run_with_authz_webhooks(partial(self._authorizer.authorize, asked))
+        ).decision is Decision.ALLOW
 
 
 def _mounts_signer(pod: Pod, signer: str) -> bool:
@@ -212,12 +218,12 @@ def _has_audience(pod: Pod, audience: str) -> bool:
     return False
 
 
-async def _admit_after(check: Coroutine[Any, Any, None], ctx: AdmissionContext) -> Any:
+async def _admit_after_check(check: Coroutine[Any, Any, None], ctx: AdmissionContext) -> Any:
     await check
     return ctx.object
 
 
-def _fault_of_status(new: Pod, old: Pod, node: str) -> str:
+def _pod_status_update_error(new: Pod, old: Pod, node: str) -> str:
     if old.spec.node_name != node:
         return "can only update pod status for pods with spec.nodeName set to itself"
     if old.metadata.labels != new.metadata.labels:
@@ -229,28 +235,30 @@ def _fault_of_status(new: Pod, old: Pod, node: str) -> str:
     return ""
 
 
-def _node(ctx: AdmissionContext, node: str) -> None:
+def _check_node(ctx: AdmissionContext, node: str) -> None:
     shown, new, old = quote(node), ctx.object, ctx.old_object
     name = ctx.name or (new or old).metadata.name
     if name != node:
-        raise refusal(ctx, f"node {shown} is not allowed to modify node {quote(name)}")
+        raise forbidden_error(ctx, f"node {shown} is not allowed to modify node {quote(name)}")
     if ctx.operation == "CREATE":
         if new.spec.config_source is not None:
-            raise refusal(ctx, f"node {shown} is not allowed to create pods with a non-nil configSource")
+            raise forbidden_error(
+                ctx, f"node {shown} is not allowed to create pods with a non-nil configSource"
+            )
         if labels := _forbidden_labels(new.metadata.labels, {}):
-            raise refusal(
+            raise forbidden_error(
                 ctx, f"node {shown} is not allowed to set the following labels: {', '.join(labels)}"
             )
     elif ctx.operation == "UPDATE":
         if new.spec.config_source is not None and new.spec.config_source != old.spec.config_source:
             why = f"node {shown} is not allowed to update configSource to a new non-nil configSource"
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         if new.spec.taints != old.spec.taints:
-            raise refusal(ctx, f"node {shown} is not allowed to modify taints")
+            raise forbidden_error(ctx, f"node {shown} is not allowed to modify taints")
         if new.metadata.owner_references != old.metadata.owner_references:
-            raise refusal(ctx, f"node {shown} is not allowed to modify ownerReferences")
+            raise forbidden_error(ctx, f"node {shown} is not allowed to modify ownerReferences")
         if labels := _forbidden_labels(new.metadata.labels, old.metadata.labels):
-            raise refusal(ctx, f"is not allowed to modify labels: {', '.join(labels)}")
+            raise forbidden_error(ctx, f"is not allowed to modify labels: {', '.join(labels)}")
 
 
 def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[str]:
@@ -258,10 +266,10 @@ def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[st
     if new == old:
         return []
     changed = {key for key, _ in new.items() ^ old.items()}
-    return sorted(key for key in changed if _is_forbidden(key))
+    return sorted(key for key in changed if _is_forbidden_label(key))
 
 
-def _is_forbidden(label: str) -> bool:
+def _is_forbidden_label(label: str) -> bool:
     domain, slash, _ = label.partition("/")
     domain = f".{domain}" if slash else ""
     if domain.endswith(_RESTRICTED):
@@ -269,15 +277,15 @@ def _is_forbidden(label: str) -> bool:
     return domain.endswith(_KUBERNETES) and label not in _OWN_LABELS and not domain.endswith(_OWN_DOMAINS)
 
 
-def _claim(ctx: AdmissionContext, node: str) -> None:
+def _check_pvc(ctx: AdmissionContext, node: str) -> None:
     if ctx.subresource != "status":
-        raise refusal(ctx, "may only update PVC status")
-    if _without_sizes(ctx.object) != _without_sizes(ctx.old_object):
+        raise forbidden_error(ctx, "may only update PVC status")
+    if _mask_resize_status(ctx.object) != _mask_resize_status(ctx.old_object):
         why = "is not allowed to update fields other than status.quantity and status.conditions"
-        raise refusal(ctx, f"node {quote(node)} {why}")
+        raise forbidden_error(ctx, f"node {quote(node)} {why}")
 
 
-def _without_sizes(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
+def _mask_resize_status(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
     status = replace(
         claim.status, capacity={}, conditions=(), allocated_resources={}, allocated_resource_statuses={}
     )
@@ -286,36 +294,40 @@ def _without_sizes(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
     )
 
 
-def _signing_request(ctx: AdmissionContext, node: str) -> None:
+def _check_csr(ctx: AdmissionContext, node: str) -> None:
     if ctx.operation != "CREATE" or ctx.object.spec.signer_name not in _NODE_SIGNERS:
         return
     try:
         name = certificate_request.parse(ctx.object.spec.request).common_name
     except ValueError as error:
-        raise refusal(ctx, f"unable to parse csr: {error}") from None
+        raise forbidden_error(ctx, f"unable to parse csr: {error}") from None
     if name != f"system:node:{node}":
-        raise refusal(ctx, f"can only create a node CSR with CN=system:node:{node}")
+        raise forbidden_error(ctx, f"can only create a node CSR with CN=system:node:{node}")
 
 
-def _lease(ctx: AdmissionContext, node: str) -> None:
-    if ctx.namespace != LEASES:
-        raise refusal(ctx, f"can only access leases in the {quote(LEASES)} system namespace")
-    if _name(ctx) != node:
-        raise refusal(ctx, "can only access node lease with the same name as the requesting node")
+def _check_lease(ctx: AdmissionContext, node: str) -> None:
+    if ctx.namespace != NODE_LEASE_NAMESPACE:
+        raise forbidden_error(
+            ctx, f"can only access leases in the {quote(NODE_LEASE_NAMESPACE)} system namespace"
+        )
+    if _get_object_name(ctx) != node:
+        raise forbidden_error(ctx, "can only access node lease with the same name as the requesting node")
 
 
-def _csi_node(ctx: AdmissionContext, node: str) -> None:
-    if _name(ctx) != node:
-        raise refusal(ctx, "can only access CSINode with the same name as the requesting node")
+def _check_csi_node(ctx: AdmissionContext, node: str) -> None:
+    if _get_object_name(ctx) != node:
+        raise forbidden_error(ctx, "can only access CSINode with the same name as the requesting node")
 
 
-def _slice(ctx: AdmissionContext, node: str) -> None:
+def _check_resource_slice(ctx: AdmissionContext, node: str) -> None:
     obj = ctx.old_object if ctx.operation == "DELETE" else ctx.object
     if ctx.operation != "UPDATE" and obj.spec.node_name != node:
         verb = ctx.operation.lower()
-        raise refusal(ctx, f"can only {verb} ResourceSlice with the same NodeName as the requesting node")
+        raise forbidden_error(
+            ctx, f"can only {verb} ResourceSlice with the same NodeName as the requesting node"
+        )
 
 
-def _name(ctx: AdmissionContext) -> str:
+def _get_object_name(ctx: AdmissionContext) -> str:
     name: str = ctx.object.metadata.name if ctx.operation == "CREATE" else ctx.name
     return name

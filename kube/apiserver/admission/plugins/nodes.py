@@ -12,7 +12,7 @@ from kube.api.helpers.nodes import is_node_ready, topology_labels
 from kube.api.helpers.taints import has_taint
 from kube.api.types.core_v1 import Binding, Node, Pod, Taint
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import CREATE, ITSELF, Lookup, Name, Stores
+from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, Lookup, Name, Stores
 from kube.apiserver.authentication.interface import NODE_REGISTRAR
 
 NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule")
@@ -27,7 +27,7 @@ class TaintNodesByCondition:
     name = "TaintNodesByCondition"
     operations = CREATE
     resources: frozenset[Name] = frozenset((("", "nodes"),))
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     def admit(self, ctx: AdmissionContext) -> Any:
         node: Node = ctx.object
@@ -52,12 +52,12 @@ class PodTopologyLabels:
 
     async def admit(self, ctx: AdmissionContext) -> Any:
         obj = ctx.object
-        name = _node_of(obj)
+        name = _target_node_name(obj)
         node: Node | None = await self._nodes.get("", name) if name else None
-        return obj if node is None else _with_topology(obj, node)
+        return obj if node is None else _add_topology_labels(obj, node)
 
 
-def _with_topology(obj: Any, node: Node) -> Any:
+def _add_topology_labels(obj: Any, node: Node) -> Any:
     topology = topology_labels(node)
     if not topology:
         return obj
@@ -65,7 +65,7 @@ def _with_topology(obj: Any, node: Node) -> Any:
     return replace(obj, metadata=replace(meta, labels={**meta.labels, **topology}))
 
 
-def _node_of(obj: Any) -> str:
+def _target_node_name(obj: Any) -> str:
     if isinstance(obj, Pod):
         return obj.spec.node_name
     if isinstance(obj, Binding):

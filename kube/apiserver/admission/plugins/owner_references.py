@@ -11,8 +11,14 @@ from kube.api.resources import ResourceTable
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import WRITE, refusal
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, Verdict, settled
+from kube.apiserver.admission.plugins.lookup import WRITE, forbidden_error
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    Authorizer,
+    Decision,
+    Verdict,
+    run_with_authz_webhooks,
+)
 
 
 class OwnerReferencesPermissionEnforcement:
@@ -30,7 +36,7 @@ class OwnerReferencesPermissionEnforcement:
 
     async def validate(self, ctx: AdmissionContext) -> None:
         resource = ctx.resource
-        new, old = _owners(ctx.object), _owners(ctx.old_object)
+        new, old = _get_owner_references(ctx.object), _get_owner_references(ctx.old_object)
         if new == old or (resource.group, resource.plural, ctx.subresource) == ("", "pods", "status"):
             return
         if ctx.operation == "UPDATE":
@@ -44,20 +50,22 @@ class OwnerReferencesPermissionEnforcement:
                 subresource=ctx.subresource,
                 name=ctx.name,
             )
-            await self._require(ctx, deleting, "cannot set an ownerRef on a resource you can't delete")
+            await self._require_permission(
+                ctx, deleting, "cannot set an ownerRef on a resource you can't delete"
+            )
         blocked = {owner.uid for owner in old if owner.block_owner_deletion}
         for owner in new:
             if owner.block_owner_deletion and owner.uid not in blocked:
-                await self._require_finalizers(ctx, owner)
+                await self._require_finalizer_permission(ctx, owner)
 
-    async def _require_finalizers(self, ctx: AdmissionContext, owner: OwnerReference) -> None:
+    async def _require_finalizer_permission(self, ctx: AdmissionContext, owner: OwnerReference) -> None:
         asked = Attributes(user=ctx.user, verb="update", subresource="finalizers")
         anything = replace(asked, api_group="*", api_version="*", resource="*", name="*")
-        if (await self._verdict(anything)).decision is Decision.ALLOW:
+        if (await self._authorize(anything)).decision is Decision.ALLOW:
             return
         row = self._table.by_api_version(owner.api_version, owner.kind)
         if row is None:
-            raise refusal(
+            raise forbidden_error(
                 ctx,
                 "cannot set blockOwnerDeletion in this case because cannot find RESTMapping for APIVersion "
                 f"{owner.api_version} Kind {owner.kind}: no matches for kind {quote(owner.kind)} "
@@ -72,17 +80,17 @@ class OwnerReferencesPermissionEnforcement:
             name=owner.name,
         )
         why = "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on"
-        await self._require(ctx, asked, why)
+        await self._require_permission(ctx, asked, why)
 
-    async def _require(self, ctx: AdmissionContext, asked: Attributes, why: str) -> None:
-        verdict = await self._verdict(asked)
+    async def _require_permission(self, ctx: AdmissionContext, asked: Attributes, why: str) -> None:
+        verdict = await self._authorize(asked)
         if verdict.decision is not Decision.ALLOW:
-            raise refusal(ctx, f"{why}: {verdict.reason}, {verdict.error or '<nil>'}")
+            raise forbidden_error(ctx, f"{why}: {verdict.reason}, {verdict.error or '<nil>'}")
 
-    async def _verdict(self, asked: Attributes) -> Verdict:
-        return await settled(partial(self._authorizer.authorize, asked))
+    async def _authorize(self, asked: Attributes) -> Verdict:
+        return await run_with_authz_webhooks(partial(self._authorizer.authorize, asked))
 
 
-def _owners(obj: object) -> tuple[OwnerReference, ...]:
+def _get_owner_references(obj: object) -> tuple[OwnerReference, ...]:
     metadata = getattr(obj, "metadata", None)
     return () if metadata is None else tuple(metadata.owner_references)

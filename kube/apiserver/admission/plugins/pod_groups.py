@@ -6,7 +6,13 @@ Source of the semantics: plugin/pkg/admission/podgroup.
 from typing import TYPE_CHECKING
 
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import CREATE, ITSELF, Lookup, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import (
+    CREATE,
+    MAIN_RESOURCE_ONLY,
+    Lookup,
+    Stores,
+    forbidden_error,
+)
 
 if TYPE_CHECKING:
     from kube.api.types.scheduling_v1beta1 import PodGroup, Workload
@@ -16,7 +22,7 @@ class PodGroupWorkloadExists:
     name = "PodGroupWorkloadExists"
     operations = CREATE
     resources = frozenset((("scheduling.k8s.io", "podgroups"),))
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores) -> None:
         self._workloads = Lookup(stores["scheduling.k8s.io", "workloads"])
@@ -29,9 +35,9 @@ class PodGroupWorkloadExists:
         name, template = reference.workload_name, reference.template_name
         workload: Workload | None = await self._workloads.find(ctx.namespace, name)
         if workload is None:
-            raise refusal(ctx, f'PodGroup rejected: Workload "{name}" not found')
+            raise forbidden_error(ctx, f'PodGroup rejected: Workload "{name}" not found')
         if workload.metadata.deletion_timestamp is not None:
-            raise refusal(ctx, f'PodGroup rejected: Workload "{name}" is being deleted')
+            raise forbidden_error(ctx, f'PodGroup rejected: Workload "{name}" is being deleted')
         if all(each.name != template for each in workload.spec.pod_group_templates):
             why = f'PodGroup rejected: PodGroupTemplate "{template}" not found in Workload "{name}"'
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)

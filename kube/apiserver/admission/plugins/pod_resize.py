@@ -5,12 +5,12 @@ Source of the semantics: plugin/pkg/admission/podresize; KEP-1287.
 
 from typing import Final
 
-from kube.api.helpers.resources import amounts, pod_requests
+from kube.api.helpers.resources import pod_requests, to_amounts
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import PODS, Lookup, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import PODS, Lookup, Stores, forbidden_error
 
 _SYSTEM: Final = "kubernetes.io/os"
 _MILLI: Final = 10**6
@@ -33,18 +33,18 @@ class PodResizeValidator:
             return
         node: Node | None = await self._nodes.get("", name)
         if node is None:
-            raise refusal(ctx, f"node {quote(name)} not found")
+            raise forbidden_error(ctx, f"node {quote(name)} not found")
         system = node.metadata.labels.get(_SYSTEM, "linux")
         if system != "linux":
             why = f"pod resize is only supported on linux nodes, node {quote(name)} is {quote(system)}"
-            raise refusal(ctx, why).with_causes(StatusCause(reason="UnsupportedPlatform"))
-        if lacking := _lacking(pod, node):
+            raise forbidden_error(ctx, why).with_causes(StatusCause(reason="UnsupportedPlatform"))
+        if lacking := _insufficient_resources(pod, node):
             why = f"node didn't have enough allocatable resources: {'; '.join(lacking)}"
-            raise refusal(ctx, why).with_causes(StatusCause(reason="NodeCapacity"))
+            raise forbidden_error(ctx, why).with_causes(StatusCause(reason="NodeCapacity"))
 
 
-def _lacking(pod: Pod, node: Node) -> list[str]:
-    asked, there = pod_requests(pod), amounts(node.status.allocatable)
+def _insufficient_resources(pod: Pod, node: Node) -> list[str]:
+    asked, there = pod_requests(pod), to_amounts(node.status.allocatable)
     return [
         f"{name}, requested: {-(-asked[name] // unit)}, allocatable: {-(-there.get(name, 0) // unit)}"
         for name, unit in (("cpu", _MILLI), ("memory", _ONE))

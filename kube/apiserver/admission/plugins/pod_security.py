@@ -14,9 +14,9 @@ from kube.apimachinery.field import FieldError, Path
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
 from kube.apiserver.admission.plugins.pod_security_metrics import PodSecurityMetrics
-from kube.apiserver.admission.plugins.pod_security_standards import LEVELS, Standard, describe
+from kube.apiserver.admission.plugins.pod_security_standards import LEVELS, Standard, describe_violations
 from kube.base.metrics import Metrics
 
 PREFIX: Final = "pod-security.kubernetes.io/"
@@ -62,69 +62,77 @@ class PodSecurity:
         name = (ctx.resource.group, ctx.resource.plural)
         if name == _NAMESPACES:
             _check_labels(ctx)
-            await self._judge_content(ctx)
+            await self._warn_about_existing_pods(ctx)
             return
         namespace: Namespace | None = await self._namespaces.get("", ctx.namespace)
-        self._judge(ctx, name, {} if namespace is None else namespace.metadata.labels)
+        self._evaluate_request(ctx, name, {} if namespace is None else namespace.metadata.labels)
 
-    def _judge(self, ctx: AdmissionContext, name: Name, labels: Mapping[str, str]) -> None:
+    def _evaluate_request(self, ctx: AdmissionContext, name: Name, labels: Mapping[str, str]) -> None:
         is_audited = ctx.is_audited
         if _MODES.isdisjoint(labels) and not is_audited:
             if name == _PODS:
-                self._metrics.evaluated(ctx, "enforce", _PRIVILEGED, allowed=True)
+                self._metrics.record_evaluation(ctx, "enforce", _PRIVILEGED, allowed=True)
             return
         if name == _PODS:
-            if ctx.operation == "CREATE" or _matters(ctx.object, ctx.old_object):
+            if ctx.operation == "CREATE" or _is_significant_pod_update(ctx.object, ctx.old_object):
                 if is_audited:
-                    ctx.annotate(f"{PREFIX}enforce-policy", str(_enforced(labels)))
-                self._note(ctx, labels, ctx.object)
-                self._judge_pod(ctx, labels)
+                    ctx.annotate(f"{PREFIX}enforce-policy", str(_enforce_standard_of(labels)))
+                self._audit_violations(ctx, labels, ctx.object)
+                self._enforce_on_pod(ctx, labels)
             return
-        template = _template(ctx.object)
+        template = _extract_pod_template(ctx.object)
         if template is not None:
-            self._note(ctx, labels, template)
-            self._warn(ctx, _warned(labels), template)
+            self._audit_violations(ctx, labels, template)
+            self._warn_about_violations(ctx, _warn_standard_of(labels), template)
 
-    def _judge_pod(self, ctx: AdmissionContext, labels: Mapping[str, str]) -> None:
+    def _enforce_on_pod(self, ctx: AdmissionContext, labels: Mapping[str, str]) -> None:
         pod: Pod = ctx.object
-        standard = _enforced(labels)
+        standard = _enforce_standard_of(labels)
         found = standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor)
-        self._metrics.evaluated(ctx, "enforce", standard, allowed=not found)
+        self._metrics.record_evaluation(ctx, "enforce", standard, allowed=not found)
         if found:
-            raise refusal(ctx, f"violates PodSecurity {quote(str(standard))}: {describe(found)}")
-        warned = _warned(labels)
+            raise forbidden_error(
+                ctx, f"violates PodSecurity {quote(str(standard))}: {describe_violations(found)}"
+            )
+        warned = _warn_standard_of(labels)
         if warned != standard:
-            self._warn(ctx, warned, pod)
+            self._warn_about_violations(ctx, warned, pod)
 
-    def _warn(self, ctx: AdmissionContext, standard: Standard, pod: Pod | PodTemplateSpec) -> None:
+    def _warn_about_violations(
+        self, ctx: AdmissionContext, standard: Standard, pod: Pod | PodTemplateSpec
+    ) -> None:
         if found := standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
-            ctx.warn(f"would violate PodSecurity {quote(str(standard))}: {describe(found)}")
-            self._metrics.evaluated(ctx, "warn", standard, allowed=False)
+            ctx.warn(f"would violate PodSecurity {quote(str(standard))}: {describe_violations(found)}")
+            self._metrics.record_evaluation(ctx, "warn", standard, allowed=False)
 
-    def _note(self, ctx: AdmissionContext, labels: Mapping[str, str], pod: Pod | PodTemplateSpec) -> None:
+    def _audit_violations(
+        self, ctx: AdmissionContext, labels: Mapping[str, str], pod: Pod | PodTemplateSpec
+    ) -> None:
         """Annotate the audit event with the violations of the audited standard."""
         level = labels.get(AUDIT, "privileged")
-        standard = Standard(level if level in LEVELS else "privileged", _version(labels, "audit"))
+        standard = Standard(level if level in LEVELS else "privileged", _version_from_labels(labels, "audit"))
         if found := standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
-            text = f"would violate PodSecurity {quote(str(standard))}: {describe(found)}"
+            text = f"would violate PodSecurity {quote(str(standard))}: {describe_violations(found)}"
             ctx.annotate(f"{PREFIX}audit-violations", text)
-            self._metrics.evaluated(ctx, "audit", standard, allowed=False)
+            self._metrics.record_evaluation(ctx, "audit", standard, allowed=False)
 
-    async def _judge_content(self, ctx: AdmissionContext) -> None:
+    async def _warn_about_existing_pods(self, ctx: AdmissionContext) -> None:
         """Warns about existing pods that violate a new, stricter level. The pods keep running."""
         if ctx.operation != "UPDATE":
             return
-        new = _enforced(ctx.object.metadata.labels)
-        old = _enforced(ctx.old_object.metadata.labels)
+        new = _enforce_standard_of(ctx.object.metadata.labels)
+        old = _enforce_standard_of(ctx.old_object.metadata.labels)
         eased = new.version == old.version and LEVELS.index(new.level) <= LEVELS.index(old.level)
         if new.level != "privileged" and not eased:
-            for text in _content_warnings(ctx.name, new, await self._pods.list(ctx.name), ctx.features.minor):
+            for text in _existing_pod_warnings(
+                ctx.name, new, await self._pods.list(ctx.name), ctx.features.minor
+            ):
                 ctx.warn(text)
 
 
-def _content_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], latest: int) -> list[str]:
+def _existing_pod_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], latest: int) -> list[str]:
     """Returns one warning per distinct set of violations, naming one of the affected pods."""
-    ordered = _one_per_controller_first(pods)
+    ordered = _prioritize_pods(pods)
     found: dict[str, list[str]] = {}
     for pod in ordered[:MAX_PODS]:
         if violations := standard.violations(pod.metadata.annotations, pod.spec, latest):
@@ -136,10 +144,10 @@ def _content_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], l
     if found:
         level = f"the new PodSecurity enforce level {quote(str(standard))}"
         texts.append(f"existing pods in namespace {quote(namespace)} violate {level}")
-    return texts + sorted(f"{_first_of(names)}: {reasons}" for reasons, names in found.items())
+    return texts + sorted(f"{_summarize_pod_names(names)}: {reasons}" for reasons, names in found.items())
 
 
-def _one_per_controller_first(pods: Iterable[Pod]) -> list[Pod]:
+def _prioritize_pods(pods: Iterable[Pod]) -> list[Pod]:
     """Reorders the pods so that one pod of each controller comes first."""
     first: list[Pod] = []
     rest: list[Pod] = []
@@ -153,38 +161,38 @@ def _one_per_controller_first(pods: Iterable[Pod]) -> list[Pod]:
     return first + rest
 
 
-def _first_of(names: list[str]) -> str:
+def _summarize_pod_names(names: list[str]) -> str:
     others = len(names) - 1
     if not others:
         return names[0]
     return f"{min(names)} (and {others} other {'pod' if others == 1 else 'pods'})"
 
 
-def _enforced(labels: Mapping[str, str]) -> Standard:
+def _enforce_standard_of(labels: Mapping[str, str]) -> Standard:
     """Returns the standard to enforce. An unknown level is treated as restricted."""
     level = labels.get(ENFORCE, "privileged")
-    return Standard(level if level in LEVELS else "restricted", _version(labels, "enforce"))
+    return Standard(level if level in LEVELS else "restricted", _version_from_labels(labels, "enforce"))
 
 
-def _warned(labels: Mapping[str, str]) -> Standard:
+def _warn_standard_of(labels: Mapping[str, str]) -> Standard:
     """Returns the standard to warn about. It defaults to the enforced one, so that violating pod templates
     get warnings.
     """
     if WARN in labels:
         level = labels[WARN]
-        return Standard(level if level in LEVELS else "privileged", _version(labels, "warn"))
+        return Standard(level if level in LEVELS else "privileged", _version_from_labels(labels, "warn"))
     if labels.get(ENFORCE) not in LEVELS:
         return Standard()
     mode = "warn" if f"{WARN}-version" in labels else "enforce"
-    return Standard(labels[ENFORCE], _version(labels, mode))
+    return Standard(labels[ENFORCE], _version_from_labels(labels, mode))
 
 
-def _version(labels: Mapping[str, str], mode: str) -> str:
+def _version_from_labels(labels: Mapping[str, str], mode: str) -> str:
     version = labels.get(f"{PREFIX}{mode}-version", "latest")
     return version if _VERSION.fullmatch(version) else "latest"
 
 
-def _matters(new: Pod, old: Pod) -> bool:
+def _is_significant_pod_update(new: Pod, old: Pod) -> bool:
     """Returns whether the update changes an image or the number of containers, which requires a new check."""
     return any(
         len(getattr(new.spec, each)) != len(getattr(old.spec, each))
@@ -196,7 +204,7 @@ def _matters(new: Pod, old: Pod) -> bool:
     )
 
 
-def _template(obj: Any) -> PodTemplateSpec | None:
+def _extract_pod_template(obj: Any) -> PodTemplateSpec | None:
     if hasattr(obj, "template"):
         found: PodTemplateSpec | None = obj.template
     elif hasattr(obj.spec, "job_template"):

@@ -78,7 +78,7 @@ _RESTRICTED_VOLUMES: Final = frozenset(
 _NO_CONTEXT: Final = SecurityContext()
 
 
-class Judged(Struct, frozen=True):
+class PodUnderCheck(Struct, frozen=True):
     """The pod or pod template being checked, with the minor version of the standards to apply."""
 
     annotations: Mapping[str, str]
@@ -90,17 +90,17 @@ class Judged(Struct, frozen=True):
         yield from self.spec.containers
         yield from self.spec.ephemeral_containers
 
-    def of_pod(self, field: str) -> Any:
+    def get_pod_security_field(self, field: str) -> Any:
         return None if self.spec.security_context is None else getattr(self.spec.security_context, field)
 
-    def bad(self, is_bad: Callable[[SecurityContext], bool]) -> list[str]:
+    def find_violating_containers(self, is_bad: Callable[[SecurityContext], bool]) -> list[str]:
         return [each.name for each in self.containers() if is_bad(each.security_context or _NO_CONTEXT)]
 
-    def setters(self, field: str, is_bad: Callable[[Any], bool]) -> str:
+    def describe_violators(self, field: str, is_bad: Callable[[Any], bool]) -> str:
         """Describes where the field has a forbidden value, e.g. 'pod and container "a"', or returns ""."""
-        of_pod = ["pod"] if is_bad(self.of_pod(field)) else []
-        names = self.bad(lambda context: is_bad(getattr(context, field)))
-        return " and ".join(of_pod + ([_named(names)] if names else []))
+        of_pod = ["pod"] if is_bad(self.get_pod_security_field(field)) else []
+        names = self.find_violating_containers(lambda context: is_bad(getattr(context, field)))
+        return " and ".join(of_pod + ([_describe_containers(names)] if names else []))
 
     @property
     def is_windows(self) -> bool:
@@ -108,65 +108,65 @@ class Judged(Struct, frozen=True):
         return self.minor >= 25 and self.spec.os is not None and self.spec.os.name == "windows"
 
     @property
-    def has_own_users(self) -> bool:
+    def uses_user_namespace(self) -> bool:
         """Whether the pod is exempt from some checks because it runs in a user namespace (KEP-127)."""
         return self.minor >= 35 and self.spec.host_users is False
 
 
 Violation = tuple[str, str]
-Check = Callable[[Judged], Violation | None]
+Check = Callable[[PodUnderCheck], Violation | None]
 
 
-def _quoted(names: Iterable[str]) -> str:
+def _join_quoted(names: Iterable[str]) -> str:
     return ", ".join(quote(name) for name in names)
 
 
-def _counted(word: str, names: Collection[str]) -> str:
+def _pluralize(word: str, names: Collection[str]) -> str:
     """Returns the word, pluralized unless there is exactly one name."""
     return word if len(names) == 1 else f"{word}s"
 
 
-def _named(names: Collection[str]) -> str:
-    return f"{_counted('container', names)} {_quoted(names)}"
+def _describe_containers(names: Collection[str]) -> str:
+    return f"{_pluralize('container', names)} {_join_quoted(names)}"
 
 
-def _use(names: Collection[str]) -> str:
+def _use_or_uses(names: Collection[str]) -> str:
     return "uses" if len(names) == 1 else "use"
 
 
-def _forbidden_types(judged: Judged, field: str) -> tuple[str, list[str]]:
+def _find_forbidden_profiles(judged: PodUnderCheck, field: str) -> tuple[str, list[str]]:
     """Returns a description of where forbidden AppArmor or seccomp profiles are set, and their types."""
     types: set[str] = set()
 
-    def is_bad(profile: Any) -> bool:
+    def is_forbidden_profile(profile: Any) -> bool:
         if profile is None or profile.type in _PROFILES:
             return False
         types.add(profile.type)
         return True
 
-    return judged.setters(field, is_bad), sorted(types)
+    return judged.describe_violators(field, is_forbidden_profile), sorted(types)
 
 
-def _added_capabilities(judged: Judged, allowed: frozenset[str]) -> str:
+def _added_capabilities_error(judged: PodUnderCheck, allowed: frozenset[str]) -> str:
     """Returns an error message if a container adds a capability that is not allowed, or an empty string."""
     added: set[str] = set()
 
-    def adds(context: SecurityContext) -> bool:
+    def adds_forbidden_capability(context: SecurityContext) -> bool:
         more = set() if context.capabilities is None else set(context.capabilities.add) - allowed
         added.update(more)
         return bool(more)
 
-    names = judged.bad(adds)
+    names = judged.find_violating_containers(adds_forbidden_capability)
     if not names:
         return ""
-    return f"{_named(names)} must not include {_quoted(sorted(added))} in securityContext.capabilities.add"
+    return f"{_describe_containers(names)} must not include {_join_quoted(sorted(added))} in securityContext.capabilities.add"
 
 
 # Checks of the baseline level
 
 
-def app_armor_profile(judged: Judged) -> Violation | None:
-    setters, types = _forbidden_types(judged, "app_armor_profile")
+def check_app_armor_profile(judged: PodUnderCheck) -> Violation | None:
+    setters, types = _find_forbidden_profiles(judged, "app_armor_profile")
     annotated = sorted(
         f"{name}={quote(value)}"
         for name, value in judged.annotations.items()
@@ -174,32 +174,32 @@ def app_armor_profile(judged: Judged) -> Violation | None:
         and value not in ("", "runtime/default")
         and not value.startswith("localhost/")
     )
-    places = " and ".join(filter(None, (setters, _counted("annotation", annotated) if annotated else "")))
+    places = " and ".join(filter(None, (setters, _pluralize("annotation", annotated) if annotated else "")))
     if not places:
         return None
     forbidden = types + annotated
-    reason = _counted("forbidden AppArmor profile", forbidden)
-    return reason, f"{places} must not set AppArmor profile type to {_quoted(forbidden)}"
+    reason = _pluralize("forbidden AppArmor profile", forbidden)
+    return reason, f"{places} must not set AppArmor profile type to {_join_quoted(forbidden)}"
 
 
-def capabilities_baseline(judged: Judged) -> Violation | None:
-    detail = _added_capabilities(judged, _DEFAULT_CAPABILITIES)
+def check_capabilities_baseline(judged: PodUnderCheck) -> Violation | None:
+    detail = _added_capabilities_error(judged, _DEFAULT_CAPABILITIES)
     return ("non-default capabilities", detail) if detail else None
 
 
-def host_namespaces(judged: Judged) -> Violation | None:
+def check_host_namespaces(judged: PodUnderCheck) -> Violation | None:
     spec = judged.spec
     held = (("hostNetwork", spec.host_network), ("hostPID", spec.host_pid), ("hostIPC", spec.host_ipc))
     shared = [f"{name}=true" for name, value in held if value]
     return ("host namespaces", ", ".join(shared)) if shared else None
 
 
-def host_path_volumes(judged: Judged) -> Violation | None:
+def check_host_path_volumes(judged: PodUnderCheck) -> Violation | None:
     names = [volume.name for volume in judged.spec.volumes if volume.host_path is not None]
-    return ("hostPath volumes", f"{_counted('volume', names)} {_quoted(names)}") if names else None
+    return ("hostPath volumes", f"{_pluralize('volume', names)} {_join_quoted(names)}") if names else None
 
 
-def host_ports(judged: Judged) -> Violation | None:
+def check_host_ports(judged: PodUnderCheck) -> Violation | None:
     found = {
         container.name: {str(port.host_port) for port in container.ports if port.host_port}
         for container in judged.containers()
@@ -208,17 +208,23 @@ def host_ports(judged: Judged) -> Violation | None:
     if not names:
         return None
     ports = sorted(set().union(*found.values()))
-    return "hostPort", f"{_named(names)} {_use(names)} {_counted('hostPort', ports)} {', '.join(ports)}"
+    return (
+        "hostPort",
+        f"{_describe_containers(names)} {_use_or_uses(names)} {_pluralize('hostPort', ports)} {', '.join(ports)}",
+    )
 
 
-def host_probes(judged: Judged) -> Violation | None:
+def check_host_probes(judged: PodUnderCheck) -> Violation | None:
     found = {container.name: set(_probed_hosts(container)) for container in judged.containers()}
     names = sorted(name for name, hosts in found.items() if hosts)
     if not names:
         return None
     hosts = sorted(set().union(*found.values()))
-    what = _counted("probe or lifecycle host", hosts)
-    return "probe or lifecycle host", f"{_named(names)} {_use(names)} {what} {_quoted(hosts)}"
+    what = _pluralize("probe or lifecycle host", hosts)
+    return (
+        "probe or lifecycle host",
+        f"{_describe_containers(names)} {_use_or_uses(names)} {what} {_join_quoted(hosts)}",
+    )
 
 
 def _probed_hosts(container: Container | EphemeralContainer) -> Iterator[str]:
@@ -239,20 +245,24 @@ def _probed_hosts(container: Container | EphemeralContainer) -> Iterator[str]:
             yield handler.tcp_socket.host
 
 
-def privileged(judged: Judged) -> Violation | None:
-    names = judged.bad(lambda context: bool(context.privileged))
-    return ("privileged", f"{_named(names)} must not set securityContext.privileged=true") if names else None
+def check_privileged(judged: PodUnderCheck) -> Violation | None:
+    names = judged.find_violating_containers(lambda context: bool(context.privileged))
+    return (
+        ("privileged", f"{_describe_containers(names)} must not set securityContext.privileged=true")
+        if names
+        else None
+    )
 
 
-def proc_mount_baseline(judged: Judged) -> Violation | None:
-    return None if judged.has_own_users else proc_mount_restricted(judged)
+def check_proc_mount_baseline(judged: PodUnderCheck) -> Violation | None:
+    return None if judged.uses_user_namespace else check_proc_mount_restricted(judged)
 
 
-def selinux_options(judged: Judged) -> Violation | None:
+def check_selinux_options(judged: PodUnderCheck) -> Violation | None:
     types: set[str] = set()
     others: set[str] = set()
 
-    def is_bad(options: Any) -> bool:
+    def has_forbidden_options(options: Any) -> bool:
         if options is None:
             return False
         is_forbidden = _SELINUX_TYPES.get(options.type, _NEVER) > judged.minor
@@ -262,15 +272,15 @@ def selinux_options(judged: Judged) -> Violation | None:
         others.update(fields)
         return is_forbidden or bool(fields)
 
-    setters = judged.setters("se_linux_options", is_bad)
+    setters = judged.describe_violators("se_linux_options", has_forbidden_options)
     if not setters:
         return None
-    faults = [f"{_counted('type', types)} {_quoted(sorted(types))}"] if types else []
+    faults = [f"{_pluralize('type', types)} {_join_quoted(sorted(types))}"] if types else []
     faults += [f"{name} may not be set" for name in ("user", "role") if name in others]
     return "seLinuxOptions", f"{setters} set forbidden securityContext.seLinuxOptions: {'; '.join(faults)}"
 
 
-def _seccomp_annotations(judged: Judged) -> Violation | None:
+def _check_seccomp_annotations(judged: PodUnderCheck) -> Violation | None:
     keys = (
         SECCOMP_POD_ANNOTATION,
         *(f"{SECCOMP_CONTAINER_PREFIX}{each.name}" for each in judged.containers()),
@@ -285,26 +295,29 @@ def _seccomp_annotations(judged: Judged) -> Violation | None:
     )
     if not values:
         return None
-    return "seccompProfile", f"forbidden {_counted('annotation', values)} {', '.join(values)}"
+    return "seccompProfile", f"forbidden {_pluralize('annotation', values)} {', '.join(values)}"
 
 
-def seccomp_baseline(judged: Judged) -> Violation | None:
+def check_seccomp_baseline(judged: PodUnderCheck) -> Violation | None:
     if judged.minor < 19:
-        return _seccomp_annotations(judged)
-    setters, types = _forbidden_types(judged, "seccomp_profile")
+        return _check_seccomp_annotations(judged)
+    setters, types = _find_forbidden_profiles(judged, "seccomp_profile")
     if not setters:
         return None
-    return "seccompProfile", f"{setters} must not set securityContext.seccompProfile.type to {_quoted(types)}"
+    return (
+        "seccompProfile",
+        f"{setters} must not set securityContext.seccompProfile.type to {_join_quoted(types)}",
+    )
 
 
-def sysctls(judged: Judged) -> Violation | None:
-    held = judged.of_pod("sysctls") or ()
+def check_sysctls(judged: PodUnderCheck) -> Violation | None:
+    held = judged.get_pod_security_field("sysctls") or ()
     names = [each.name for each in held if _SAFE_SYSCTLS.get(each.name, _NEVER) > judged.minor]
     return ("forbidden sysctls", ", ".join(names)) if names else None
 
 
-def windows_host_process(judged: Judged) -> Violation | None:
-    setters = judged.setters(
+def check_windows_host_process(judged: PodUnderCheck) -> Violation | None:
+    setters = judged.describe_violators(
         "windows_options", lambda options: options is not None and options.host_process is True
     )
     if not setters:
@@ -315,42 +328,49 @@ def windows_host_process(judged: Judged) -> Violation | None:
 # Checks of the restricted level
 
 
-def allow_privilege_escalation(judged: Judged) -> Violation | None:
-    names = judged.bad(lambda context: context.allow_privilege_escalation is not False)
+def check_privilege_escalation(judged: PodUnderCheck) -> Violation | None:
+    names = judged.find_violating_containers(lambda context: context.allow_privilege_escalation is not False)
     if not names or judged.is_windows:
         return None
-    detail = f"{_named(names)} must set securityContext.allowPrivilegeEscalation=false"
+    detail = f"{_describe_containers(names)} must set securityContext.allowPrivilegeEscalation=false"
     return "allowPrivilegeEscalation != false", detail
 
 
-def capabilities_restricted(judged: Judged) -> Violation | None:
+def check_capabilities_restricted(judged: PodUnderCheck) -> Violation | None:
     if judged.is_windows:
         return None
-    keeping = judged.bad(
+    keeping = judged.find_violating_containers(
         lambda context: context.capabilities is None or "ALL" not in context.capabilities.drop
     )
-    faults = [f'{_named(keeping)} must set securityContext.capabilities.drop=["ALL"]'] if keeping else []
-    if adding := _added_capabilities(judged, frozenset(("NET_BIND_SERVICE",))):
+    faults = (
+        [f'{_describe_containers(keeping)} must set securityContext.capabilities.drop=["ALL"]']
+        if keeping
+        else []
+    )
+    if adding := _added_capabilities_error(judged, frozenset(("NET_BIND_SERVICE",))):
         faults.append(adding)
     return ("unrestricted capabilities", "; ".join(faults)) if faults else None
 
 
-def proc_mount_restricted(judged: Judged) -> Violation | None:
+def check_proc_mount_restricted(judged: PodUnderCheck) -> Violation | None:
     values: set[str] = set()
 
-    def is_bad(context: SecurityContext) -> bool:
+    def has_forbidden_proc_mount(context: SecurityContext) -> bool:
         if context.proc_mount in (None, "Default"):
             return False
         values.add(context.proc_mount)
         return True
 
-    names = judged.bad(is_bad)
+    names = judged.find_violating_containers(has_forbidden_proc_mount)
     if not names:
         return None
-    return "procMount", f"{_named(names)} must not set securityContext.procMount to {_quoted(sorted(values))}"
+    return (
+        "procMount",
+        f"{_describe_containers(names)} must not set securityContext.procMount to {_join_quoted(sorted(values))}",
+    )
 
 
-def restricted_volumes(judged: Judged) -> Violation | None:
+def check_restricted_volumes(judged: PodUnderCheck) -> Violation | None:
     bad = [
         volume
         for volume in judged.spec.volumes
@@ -360,41 +380,45 @@ def restricted_volumes(judged: Judged) -> Violation | None:
         return None
     names = [volume.name for volume in bad]
     types = sorted(
-        {str(at) for volume in bad for at, _ in Field().given(volume, *volume.__struct_fields__)} - {"name"}
+        {str(at) for volume in bad for at, _ in Field().non_null_members(volume, *volume.__struct_fields__)}
+        - {"name"}
     )
-    volumes = f"{_counted('volume', names)} {_quoted(names)} {_use(names)}"
+    volumes = f"{_pluralize('volume', names)} {_join_quoted(names)} {_use_or_uses(names)}"
     return (
         "restricted volume types",
-        f"{volumes} {_counted('restricted volume type', types)} {_quoted(types)}",
+        f"{volumes} {_pluralize('restricted volume type', types)} {_join_quoted(types)}",
     )
 
 
-def run_as_non_root(judged: Judged) -> Violation | None:
-    if judged.has_own_users:
+def check_run_as_non_root(judged: PodUnderCheck) -> Violation | None:
+    if judged.uses_user_namespace:
         return None
-    setters = judged.setters("run_as_non_root", lambda value: value is False)
+    setters = judged.describe_violators("run_as_non_root", lambda value: value is False)
     if setters:
         return "runAsNonRoot != true", f"{setters} must not set securityContext.runAsNonRoot=false"
-    silent = judged.bad(lambda context: context.run_as_non_root is None)
-    if not silent or judged.of_pod("run_as_non_root"):
+    silent = judged.find_violating_containers(lambda context: context.run_as_non_root is None)
+    if not silent or judged.get_pod_security_field("run_as_non_root"):
         return None
-    return "runAsNonRoot != true", f"pod or {_named(silent)} must set securityContext.runAsNonRoot=true"
+    return (
+        "runAsNonRoot != true",
+        f"pod or {_describe_containers(silent)} must set securityContext.runAsNonRoot=true",
+    )
 
 
-def run_as_user(judged: Judged) -> Violation | None:
-    if judged.has_own_users:
+def check_run_as_user(judged: PodUnderCheck) -> Violation | None:
+    if judged.uses_user_namespace:
         return None
-    setters = judged.setters("run_as_user", lambda value: value == 0)
+    setters = judged.describe_violators("run_as_user", lambda value: value == 0)
     return ("runAsUser=0", f"{setters} must not set runAsUser=0") if setters else None
 
 
-def seccomp_restricted(judged: Judged) -> Violation | None:
+def check_seccomp_restricted(judged: PodUnderCheck) -> Violation | None:
     if judged.is_windows:
         return None
-    if (violation := seccomp_baseline(judged)) is not None:
+    if (violation := check_seccomp_baseline(judged)) is not None:
         return violation
-    silent = judged.bad(lambda context: context.seccomp_profile is None)
-    if not silent or judged.of_pod("seccomp_profile") is not None:
+    silent = judged.find_violating_containers(lambda context: context.seccomp_profile is None)
+    if not silent or judged.get_pod_security_field("seccomp_profile") is not None:
         return None
     what = 'must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"'
-    return "seccompProfile", f"pod or {_named(silent)} {what}"
+    return "seccompProfile", f"pod or {_describe_containers(silent)} {what}"

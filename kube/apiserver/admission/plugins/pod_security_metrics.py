@@ -26,12 +26,14 @@ class PodSecurityMetrics:
             for resource in ("pod", "controller"):
                 exemptions.child(operation, resource, "")
 
-    def evaluated(self, ctx: AdmissionContext, mode: Mode, standard: Standard, *, allowed: bool) -> None:
+    def record_evaluation(
+        self, ctx: AdmissionContext, mode: Mode, standard: Standard, *, allowed: bool
+    ) -> None:
         """Counts one evaluation. As upstream, callers report only violations in the audit and warn modes."""
         self._evaluations.child(
             "allow" if allowed else "deny",
             standard.level,
-            _version(standard),
+            _version_label(standard),
             mode,
             ctx.operation.lower(),
             "pod" if ctx.resource.plural == "pods" else "controller",
@@ -39,7 +41,7 @@ class PodSecurityMetrics:
         ).inc()
 
 
-def _version(standard: Standard) -> str:
+def _version_label(standard: Standard) -> str:
     if standard.version == "latest" or standard.level == "privileged":
         return "latest"
     return standard.version if int(standard.version[3:]) <= int(KUBERNETES_MINOR) else "future"

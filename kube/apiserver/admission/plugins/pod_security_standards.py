@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from kube.api.types.core_v1 import PodSpec
 from kube.apiserver.admission.plugins import pod_security_checks as checks
-from kube.apiserver.admission.plugins.pod_security_checks import Check, Judged
+from kube.apiserver.admission.plugins.pod_security_checks import Check, PodUnderCheck
 
 LEVELS: Final = ("privileged", "baseline", "restricted")
 """Ordered from least to most restrictive."""
@@ -28,32 +28,32 @@ class _Rule(Struct, frozen=True):
 
 
 _BASELINE: Final = (
-    _Rule(checks.app_armor_profile),
-    _Rule(checks.capabilities_baseline),
-    _Rule(checks.host_namespaces),
-    _Rule(checks.host_path_volumes),
-    _Rule(checks.host_ports),
-    _Rule(checks.host_probes, 34),
-    _Rule(checks.privileged),
-    _Rule(checks.proc_mount_baseline),
-    _Rule(checks.selinux_options),
-    _Rule(checks.seccomp_baseline),
-    _Rule(checks.sysctls),
-    _Rule(checks.windows_host_process),
+    _Rule(checks.check_app_armor_profile),
+    _Rule(checks.check_capabilities_baseline),
+    _Rule(checks.check_host_namespaces),
+    _Rule(checks.check_host_path_volumes),
+    _Rule(checks.check_host_ports),
+    _Rule(checks.check_host_probes, 34),
+    _Rule(checks.check_privileged),
+    _Rule(checks.check_proc_mount_baseline),
+    _Rule(checks.check_selinux_options),
+    _Rule(checks.check_seccomp_baseline),
+    _Rule(checks.check_sysctls),
+    _Rule(checks.check_windows_host_process),
 )
 _RESTRICTED: Final = (
-    _Rule(checks.allow_privilege_escalation, 8),
-    _Rule(checks.capabilities_restricted, 22, checks.capabilities_baseline),
-    _Rule(checks.proc_mount_restricted, 35, checks.proc_mount_baseline),
-    _Rule(checks.restricted_volumes, 0, checks.host_path_volumes),
-    _Rule(checks.run_as_non_root),
-    _Rule(checks.run_as_user, 23),
-    _Rule(checks.seccomp_restricted, 19, checks.seccomp_baseline),
+    _Rule(checks.check_privilege_escalation, 8),
+    _Rule(checks.check_capabilities_restricted, 22, checks.check_capabilities_baseline),
+    _Rule(checks.check_proc_mount_restricted, 35, checks.check_proc_mount_baseline),
+    _Rule(checks.check_restricted_volumes, 0, checks.check_host_path_volumes),
+    _Rule(checks.check_run_as_non_root),
+    _Rule(checks.check_run_as_user, 23),
+    _Rule(checks.check_seccomp_restricted, 19, checks.check_seccomp_baseline),
 )
 
 
 @cache
-def _checks(level: str, minor: int) -> tuple[Check, ...]:
+def _checks_for_level(level: str, minor: int) -> tuple[Check, ...]:
     """Returns the checks of a level, in the order in which upstream reports them."""
     if level == "privileged":
         return ()
@@ -81,10 +81,10 @@ class Standard(Struct, frozen=True):
         the server's minor version.
         """
         minor = latest if self.version == "latest" else min(int(self.version[3:]), latest)
-        judged = Judged(annotations, spec, minor)
-        found = (check(judged) for check in _checks(self.level, minor))
+        judged = PodUnderCheck(annotations, spec, minor)
+        found = (check(judged) for check in _checks_for_level(self.level, minor))
         return dict(violation for violation in found if violation is not None)
 
 
-def describe(violations: Mapping[str, str]) -> str:
+def describe_violations(violations: Mapping[str, str]) -> str:
     return ", ".join(f"{reason} ({detail})" for reason, detail in violations.items())

@@ -11,8 +11,15 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.api.types.scheduling_v1 import PriorityClass
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import ITSELF, WRITE, Lookup, Name, Stores, refusal
-from kube.base.cache import once_for_equals
+from kube.apiserver.admission.plugins.lookup import (
+    MAIN_RESOURCE_ONLY,
+    WRITE,
+    Lookup,
+    Name,
+    Stores,
+    forbidden_error,
+)
+from kube.base.cache import memoize_recent_calls
 
 if TYPE_CHECKING:
     from kube.api.types.scheduling_v1beta1 import PodGroup
@@ -27,7 +34,7 @@ class Priority:
     resources: frozenset[Name] = frozenset(
         (("", "pods"), ("scheduling.k8s.io", "podgroups"), ("scheduling.k8s.io", "priorityclasses"))
     )
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores) -> None:
         self._classes = Lookup(stores["scheduling.k8s.io", "priorityclasses"])
@@ -39,35 +46,37 @@ class Priority:
             return ctx.object
         pod: Pod = ctx.object
         if ctx.operation == "UPDATE":
-            return _with_old_priority(pod, ctx.old_object)
-        classes = self._classes.known_list()
+            return _preserve_old_priority(pod, ctx.old_object)
+        classes = self._classes.list_if_cached()
         if pod.spec.priority_class_name or classes is None:
             return self._admit_pod(ctx)
-        return _of_class(ctx, _default_of(classes) or NO_CLASS)
+        return _apply_priority_class(ctx, _find_default_class(classes) or NO_CLASS)
 
     async def _admit_pod(self, ctx: AdmissionContext) -> Pod:
-        return _of_class(ctx, await self._class_of(ctx, ctx.object.spec.priority_class_name))
+        return _apply_priority_class(
+            ctx, await self._resolve_priority_class(ctx, ctx.object.spec.priority_class_name)
+        )
 
-    async def _class_of(self, ctx: AdmissionContext, name: str) -> PriorityClass:
+    async def _resolve_priority_class(self, ctx: AdmissionContext, name: str) -> PriorityClass:
         """Returns the named PriorityClass, or the default if ``name`` is empty. Raises ApiError (403) if it
         does not exist.
         """
         if not name:
-            return _default_of(await self._classes.list()) or NO_CLASS
+            return _find_default_class(await self._classes.list()) or NO_CLASS
         found: PriorityClass | None = await self._classes.find("", name)
         if found is None:
-            raise refusal(ctx, f"no PriorityClass with name {name} was found")
+            raise forbidden_error(ctx, f"no PriorityClass with name {name} was found")
         return found
 
     async def _admit_group(self, ctx: AdmissionContext) -> "PodGroup":
         group: PodGroup = ctx.object
-        found = await self._class_of(ctx, group.spec.priority_class_name)
+        found = await self._resolve_priority_class(ctx, group.spec.priority_class_name)
         if group.spec.priority not in (None, found.value):
             why = (
                 f"priority set in the pod group ({group.spec.priority}) must match the priority computed "
                 f"({found.value}) based on the priority class set in the spec"
             )
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)
         name = group.spec.priority_class_name or found.metadata.name
         return replace(group, spec=replace(group.spec, priority=found.value, priority_class_name=name))
 
@@ -75,14 +84,14 @@ class Priority:
         if ctx.resource.plural != "priorityclasses" or not ctx.object.global_default:
             return
         new: PriorityClass = ctx.object
-        held = _default_of(await self._classes.list())
+        held = _find_default_class(await self._classes.list())
         if held is None or (ctx.operation == "UPDATE" and held.metadata.name == new.metadata.name):
             return
         why = f"PriorityClass {held.metadata.name} is already marked as default. Only one default can exist"
-        raise refusal(ctx, why)
+        raise forbidden_error(ctx, why)
 
 
-def _default_of(classes: Iterable[PriorityClass]) -> PriorityClass | None:
+def _find_default_class(classes: Iterable[PriorityClass]) -> PriorityClass | None:
     """Returns the default PriorityClass. If a race has created several, the one with the lowest value wins."""
     found: PriorityClass | None = None
     for each in classes:
@@ -91,14 +100,14 @@ def _default_of(classes: Iterable[PriorityClass]) -> PriorityClass | None:
     return found
 
 
-def _of_class(ctx: AdmissionContext, found: PriorityClass) -> Pod:
+def _apply_priority_class(ctx: AdmissionContext, found: PriorityClass) -> Pod:
     pod: Pod = ctx.object
-    _check(ctx, pod.spec, found)
-    return replace(pod, spec=_with_class(pod.spec, found))
+    _check_priority_matches(ctx, pod.spec, found)
+    return replace(pod, spec=_set_priority_fields(pod.spec, found))
 
 
-@once_for_equals
-def _with_class(spec: PodSpec, found: PriorityClass) -> PodSpec:
+@memoize_recent_calls
+def _set_priority_fields(spec: PodSpec, found: PriorityClass) -> PodSpec:
     changes: dict[str, Any] = {"priority": found.value}
     if found.preemption_policy is not None:
         changes["preemption_policy"] = found.preemption_policy
@@ -107,24 +116,24 @@ def _with_class(spec: PodSpec, found: PriorityClass) -> PodSpec:
     return replace(spec, **changes)
 
 
-def _check(ctx: AdmissionContext, spec: PodSpec, found: PriorityClass) -> None:
+def _check_priority_matches(ctx: AdmissionContext, spec: PodSpec, found: PriorityClass) -> None:
     """Raises ApiError (403) if the pod's priority or preemption policy differs from that of its class."""
     if spec.priority is not None and spec.priority != found.value:
         why = (
             f"the integer value of priority ({spec.priority}) must not be provided in pod spec; "
             f"priority admission controller computed {found.value} from the given PriorityClass name"
         )
-        raise refusal(ctx, why)
+        raise forbidden_error(ctx, why)
     policy = found.preemption_policy
     if policy is not None and spec.preemption_policy not in (None, policy):
         why = (
             f"the string value of PreemptionPolicy ({spec.preemption_policy}) must not be provided in pod spec; "
             f"priority admission controller computed {policy} from the given PriorityClass name"
         )
-        raise refusal(ctx, why)
+        raise forbidden_error(ctx, why)
 
 
-def _with_old_priority(pod: Pod, old: Pod) -> Pod:
+def _preserve_old_priority(pod: Pod, old: Pod) -> Pod:
     """Keeps the priority in updates by clients that don't know the field."""
     changes: dict[str, Any] = {}
     if pod.spec.priority is None and old.spec.priority is not None:

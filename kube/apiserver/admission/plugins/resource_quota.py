@@ -12,15 +12,29 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.resources import Amounts, add_amounts, amounts
+from kube.api.helpers.resources import Amounts, add_amounts, to_amounts
 from kube.api.quota import scopes as quota_scopes
-from kube.api.quota.devices import UNKNOWN, Extended, extended_resources, is_made_for, maker_of
-from kube.api.quota.usage import concerned, is_claim_for_devices, missing, pod_usage, printable, stated, usage
+from kube.api.quota.devices import (
+    UNKNOWN,
+    ExtendedResourceInfo,
+    extended_claim_pod_name,
+    extended_resources,
+    is_extended_claim_for_pod,
+)
+from kube.api.quota.usage import (
+    check_required_resources,
+    declared_quantities,
+    format_amounts,
+    is_resource_claim,
+    matching_quota_names,
+    object_usage,
+    pod_usage,
+)
 from kube.api.types.core_v1 import Pod, ResourceQuota
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.quantity import Quantity, add
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
 from kube.base.logging import get_logger
 
 _LOG: Final = get_logger(__name__)
@@ -43,22 +57,22 @@ class ResourceQuotaAdmission:
         self.configured_by = self._store.storage.presence
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        if not ctx.namespace or not _is_charged(ctx):
+        if not ctx.namespace or not _counts_against_quota(ctx):
             return
         quotas = await self._quotas.list(ctx.namespace)
         if not quotas:
             return
-        extended = await self._extended(ctx) if is_claim_for_devices(ctx.resource) else UNKNOWN
-        used, old = usage(ctx.resource, ctx.object, ctx.now, extended), ctx.old_object
-        growth = used if old is None else _growth(used, usage(ctx.resource, old, ctx.now))
+        extended = await self._get_extended_resources(ctx) if is_resource_claim(ctx.resource) else UNKNOWN
+        used, old = object_usage(ctx.resource, ctx.object, ctx.now, extended), ctx.old_object
+        growth = used if old is None else _usage_increase(used, object_usage(ctx.resource, old, ctx.now))
         charges: list[tuple[ResourceQuota, list[str], Amounts]] = []
         for quota in quotas:
-            restricted = _restricted(quota, ctx, extended)
+            restricted = _limited_resources(quota, ctx, extended)
             if not restricted:
                 continue
             # If an update moves the object into the quota's scope, its full usage is charged.
-            delta = growth if old is None or quota_scopes.in_scope(quota, old) else used
-            _check_stated(ctx, quota, restricted)
+            delta = growth if old is None or quota_scopes.matches_scopes(quota, old) else used
+            _check_quota_constraints(ctx, quota, restricted)
             if any(delta.get(name) for name in restricted):
                 charges.append((quota, restricted, delta))
         for quota, restricted, delta in charges:
@@ -66,16 +80,18 @@ class ResourceQuotaAdmission:
             if not ctx.dry_run:
                 ctx.undo.append(partial(self._refund, ctx, quota, delta, restricted))
 
-    async def _extended(self, ctx: AdmissionContext) -> Extended:
+    async def _get_extended_resources(self, ctx: AdmissionContext) -> ExtendedResourceInfo:
         """Returns the DeviceClasses' extended resources and, if the ResourceClaim was created for a pod, that
         pod's usage.
         """
         claim, resources = ctx.object, extended_resources(await self._classes.list())
-        if resources and (name := maker_of(claim)):
+        if resources and (name := extended_claim_pod_name(claim)):
             pod = await self._pods.get(ctx.namespace, name)
-            if pod is not None and is_made_for(claim, pod, await self._claims.list(ctx.namespace)):
-                return Extended(resources, pod_usage(pod, ctx.now))
-        return Extended(resources)
+            if pod is not None and is_extended_claim_for_pod(
+                claim, pod, await self._claims.list(ctx.namespace)
+            ):
+                return ExtendedResourceInfo(resources, pod_usage(pod, ctx.now))
+        return ExtendedResourceInfo(resources)
 
     async def _refund(
         self, ctx: AdmissionContext, quota: ResourceQuota, delta: Amounts, restricted: list[str]
@@ -91,15 +107,15 @@ class ResourceQuotaAdmission:
     ) -> None:
         meta = quota.metadata
         try:
-            await self._store.rewrite(
-                ctx, meta.namespace, meta.name, lambda held: _charged(ctx, held, delta, restricted)
+            await self._store.update_directly(
+                ctx, meta.namespace, meta.name, lambda held: _add_usage_to_quota(ctx, held, delta, restricted)
             )
         except ApiError as error:
             if not is_not_found(error):  # the quota was deleted, so there is nothing to enforce
                 raise
 
 
-def _is_charged(ctx: AdmissionContext) -> bool:
+def _counts_against_quota(ctx: AdmissionContext) -> bool:
     resource = ctx.resource
     if (resource.group, resource.plural) in _NEVER_CHARGED:
         return False
@@ -114,45 +130,47 @@ def _is_charged(ctx: AdmissionContext) -> bool:
     return resource.plural in _CHARGED_ON_UPDATE
 
 
-def _growth(used: Amounts, before: Amounts) -> Amounts:
+def _usage_increase(used: Amounts, before: Amounts) -> Amounts:
     """Returns the increase in usage for each resource. Decreases are ignored."""
     return {name: more for name, value in used.items() if (more := value - before.get(name, 0)) > 0}
 
 
-def _restricted(quota: ResourceQuota, ctx: AdmissionContext, extended: Extended) -> list[str]:
-    names = concerned(ctx.resource, quota.status.hard, extended)
-    return names if names and quota_scopes.in_scope(quota, ctx.object) else []
+def _limited_resources(
+    quota: ResourceQuota, ctx: AdmissionContext, extended: ExtendedResourceInfo
+) -> list[str]:
+    names = matching_quota_names(ctx.resource, quota.status.hard, extended)
+    return names if names and quota_scopes.matches_scopes(quota, ctx.object) else []
 
 
-def _check_stated(ctx: AdmissionContext, quota: ResourceQuota, restricted: list[str]) -> None:
+def _check_quota_constraints(ctx: AdmissionContext, quota: ResourceQuota, restricted: list[str]) -> None:
     name = quota.metadata.name
     obj = ctx.object
-    if isinstance(obj, Pod) and (why := missing(obj, restricted)):
-        raise refusal(ctx, f"failed quota: {name}: {why}")
+    if isinstance(obj, Pod) and (why := check_required_resources(obj, restricted)):
+        raise forbidden_error(ctx, f"failed quota: {name}: {why}")
     if any(each not in quota.status.used for each in restricted):
         why = f"status unknown for quota: {name}, resources: {','.join(restricted)}"
-        raise refusal(ctx, why)
+        raise forbidden_error(ctx, why)
 
 
-def _charged(
+def _add_usage_to_quota(
     ctx: AdmissionContext, quota: ResourceQuota, delta: Amounts, restricted: list[str]
 ) -> ResourceQuota:
     """Returns the quota with the usage added. Raises ApiError (403) if that exceeds a hard limit."""
-    hard, used = amounts(quota.status.hard), amounts(quota.status.used)
+    hard, used = to_amounts(quota.status.hard), to_amounts(quota.status.used)
     asked = {name: delta[name] for name in restricted if name in delta and name in hard}
     after = dict(used)
     add_amounts(after, asked)
     exceeded = [name for name in asked if asked[name] > 0 and after[name] > hard[name]]
-    more = printable(asked, stated(ctx.object))
+    more = format_amounts(asked, declared_quantities(ctx.object))
     if exceeded and ctx.subresource != "status":  # a status update only reports existing usage
         why = (
-            f"exceeded quota: {quota.metadata.name}, requested: {_listed(more, exceeded)}, "
-            f"used: {_listed(quota.status.used, exceeded)}, limited: {_listed(quota.status.hard, exceeded)}"
+            f"exceeded quota: {quota.metadata.name}, requested: {_format_quantities(more, exceeded)}, "
+            f"used: {_format_quantities(quota.status.used, exceeded)}, limited: {_format_quantities(quota.status.hard, exceeded)}"
         )
-        raise refusal(ctx, why)
+        raise forbidden_error(ctx, why)
     changed = {name: add(quota.status.used[name], value) for name, value in more.items()}
     return replace(quota, status=replace(quota.status, used={**quota.status.used, **changed}))
 
 
-def _listed(values: Mapping[str, Quantity], names: list[str]) -> str:
+def _format_quantities(values: Mapping[str, Quantity], names: list[str]) -> str:
     return ",".join(f"{name}={values[name]}" for name in sorted(names) if name in values)

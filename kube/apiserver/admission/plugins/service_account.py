@@ -11,10 +11,17 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
 from kube.api.types import core_v1 as v1
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import CREATE, ITSELF, PODS, Lookup, Stores, refusal
-from kube.apiserver.authentication.service_account_claims import POD_SECONDS
-from kube.base.cache import once_for_equals
-from kube.base.chance import Chance
+from kube.apiserver.admission.plugins.lookup import (
+    CREATE,
+    MAIN_RESOURCE_ONLY,
+    PODS,
+    Lookup,
+    Stores,
+    forbidden_error,
+)
+from kube.apiserver.authentication.service_account_claims import POD_TOKEN_SECONDS
+from kube.base.cache import memoize_recent_calls
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 
 DEFAULT_NAME: Final = "default"
@@ -29,7 +36,7 @@ _TOKEN: Final = v1.ProjectedVolumeSource(
     sources=(
         v1.VolumeProjection(
             service_account_token=v1.ServiceAccountTokenProjection(
-                expiration_seconds=POD_SECONDS, path="token"
+                expiration_seconds=POD_TOKEN_SECONDS, path="token"
             )
         ),
         v1.VolumeProjection(
@@ -56,37 +63,39 @@ class ServiceAccountAdmission:
     name = "ServiceAccount"
     operations = CREATE
     resources = PODS
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
-    def __init__(self, stores: Stores, clock: Clock, chance: Chance) -> None:
+    def __init__(self, stores: Stores, clock: Clock, chance: SeededRandom) -> None:
         self._accounts = Lookup(stores["", "serviceaccounts"])
         self._clock = clock
         self._chance = chance
-        self._completed = once_for_equals(self._complete)
+        self._completed = memoize_recent_calls(self._apply_service_account)
         """Pods from the same template share the resulting spec, including the random name of the token volume."""
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:
         pod: v1.Pod = ctx.object
         spec = pod.spec
         if MIRROR_POD_ANNOTATION in pod.metadata.annotations:
-            if why := _mirror_fault(spec):
-                raise refusal(ctx, why)
+            if why := _mirror_pod_error(spec):
+                raise forbidden_error(ctx, why)
             return pod
         name = spec.service_account_name or DEFAULT_NAME
-        account = await self._accounts.get(ctx.namespace, name) or await self._wait_for(ctx, name)
+        account = await self._accounts.get(ctx.namespace, name) or await self._wait_for_service_account(
+            ctx, name
+        )
         return replace(pod, spec=self._completed(spec, account))
 
-    def _complete(self, spec: v1.PodSpec, account: v1.ServiceAccount) -> v1.PodSpec:
+    def _apply_service_account(self, spec: v1.PodSpec, account: v1.ServiceAccount) -> v1.PodSpec:
         changes: dict[str, Any] = {}
         if not spec.service_account_name:
             changes["service_account_name"] = changes["service_account"] = account.metadata.name
-        if _automounts(spec, account):
-            changes |= _mounted(spec, self._chance)
+        if _should_automount_token(spec, account):
+            changes |= _token_mount_changes(spec, self._chance)
         if not spec.image_pull_secrets and account.image_pull_secrets:
             changes["image_pull_secrets"] = account.image_pull_secrets
         return replace(spec, **changes) if changes else spec
 
-    async def _wait_for(self, ctx: AdmissionContext, name: str) -> v1.ServiceAccount:
+    async def _wait_for_service_account(self, ctx: AdmissionContext, name: str) -> v1.ServiceAccount:
         """Looks up the ServiceAccount in the store, retrying for the default one. Raises ApiError (403) if it
         is not found.
         """
@@ -99,10 +108,10 @@ class ServiceAccountAdmission:
             if found is not None:
                 return found
         why = f'error looking up service account {namespace}/{name}: serviceaccount "{name}" not found'
-        raise refusal(ctx, why)
+        raise forbidden_error(ctx, why)
 
 
-def _mirror_fault(spec: v1.PodSpec) -> str:
+def _mirror_pod_error(spec: v1.PodSpec) -> str:
     if spec.service_account_name:
         return "a mirror pod may not reference service accounts"
     for volume in spec.volumes:
@@ -115,14 +124,14 @@ def _mirror_fault(spec: v1.PodSpec) -> str:
     return ""
 
 
-def _automounts(spec: v1.PodSpec, account: v1.ServiceAccount) -> bool:
+def _should_automount_token(spec: v1.PodSpec, account: v1.ServiceAccount) -> bool:
     """Returns whether to mount the token. The pod's setting takes precedence over the ServiceAccount's."""
     if spec.automount_service_account_token is not None:
         return spec.automount_service_account_token
     return account.automount_service_account_token is not False
 
 
-def _mounted(spec: v1.PodSpec, chance: Chance) -> dict[str, Any]:
+def _token_mount_changes(spec: v1.PodSpec, chance: SeededRandom) -> dict[str, Any]:
     """Returns the spec changes that mount the token in every container that has no mount at that path."""
     existing = next((volume.name for volume in spec.volumes if volume.name.startswith(VOLUME_PREFIX)), "")
     mount = v1.VolumeMount(
@@ -131,7 +140,7 @@ def _mounted(spec: v1.PodSpec, chance: Chance) -> dict[str, Any]:
     changes: dict[str, Any] = {}
     for field in ("init_containers", "containers"):
         before: tuple[v1.Container, ...] = getattr(spec, field)
-        after = tuple(_with_mount(container, mount) for container in before)
+        after = tuple(_add_token_mount(container, mount) for container in before)
         if any(new is not old for new, old in zip(after, before, strict=True)):
             changes[field] = after
     if changes and not existing:
@@ -139,7 +148,7 @@ def _mounted(spec: v1.PodSpec, chance: Chance) -> dict[str, Any]:
     return changes
 
 
-def _with_mount(container: v1.Container, mount: v1.VolumeMount) -> v1.Container:
+def _add_token_mount(container: v1.Container, mount: v1.VolumeMount) -> v1.Container:
     for each in container.volume_mounts:
         if each.mount_path == MOUNT_PATH:
             return container

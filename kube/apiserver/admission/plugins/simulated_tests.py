@@ -14,7 +14,7 @@ from kube.api.helpers.nodes import is_simulated
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import CREATE, ITSELF, Lookup, Stores
+from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, Lookup, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
 """Returns the images of a pod for which a simulated node has neither a script nor a program."""
@@ -26,7 +26,7 @@ class SimulatedTests:
     name = "SimulatedTests"
     operations = CREATE
     resources = frozenset((("", "pods"), ("batch", "jobs")))
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores, unscripted: Unscripted) -> None:
         self._nodes = Lookup(stores["", "nodes"])
@@ -36,9 +36,11 @@ class SimulatedTests:
         hooks = ctx.object.metadata.annotations.get("helm.sh/hook")
         if not hooks or _TEST_HOOKS.isdisjoint(each.strip().lower() for each in hooks.split(",")):
             return None
-        return self._warn(ctx, ctx.object if isinstance(ctx.object, Pod) else _pod_of(ctx.object))
+        return self._warn_if_simulated(
+            ctx, ctx.object if isinstance(ctx.object, Pod) else _pod_from_job(ctx.object)
+        )
 
-    async def _warn(self, ctx: AdmissionContext, pod: Pod) -> None:
+    async def _warn_if_simulated(self, ctx: AdmissionContext, pod: Pod) -> None:
         nodes, spec = await self._nodes.list(), pod.spec
         fitting = [
             each for each in nodes if spec.node_name in ("", each.metadata.name) and matches_node(spec, each)
@@ -52,7 +54,7 @@ class SimulatedTests:
             )
 
 
-def _pod_of(job: Any) -> Pod:
+def _pod_from_job(job: Any) -> Pod:
     """Returns an approximation of the Job's pods, close enough for matching the simulation rules."""
     meta, template = job.metadata, job.spec.template
     owners = (OwnerReference(kind="Job", name=meta.name),)

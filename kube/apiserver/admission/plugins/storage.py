@@ -8,11 +8,18 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.volumes import class_of_claim, request
+from kube.api.helpers.volumes import pvc_storage_class, requested_storage
 from kube.api.types.core_v1 import PersistentVolumeClaim
 from kube.api.types.storage_v1 import StorageClass
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import CREATE, ITSELF, Lookup, Name, Stores, refusal
+from kube.apiserver.admission.plugins.lookup import (
+    CREATE,
+    MAIN_RESOURCE_ONLY,
+    Lookup,
+    Name,
+    Stores,
+    forbidden_error,
+)
 
 FINALIZERS: Final[Mapping[Name, str]] = {
     ("", "persistentvolumeclaims"): "kubernetes.io/pvc-protection",
@@ -29,7 +36,7 @@ class StorageObjectInUseProtection:
     name = "StorageObjectInUseProtection"
     operations = CREATE
     resources = frozenset(FINALIZERS)
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     async def admit(self, ctx: AdmissionContext) -> Any:
         obj = ctx.object
@@ -44,7 +51,7 @@ class PersistentVolumeClaimResize:
     name = "PersistentVolumeClaimResize"
     operations: frozenset[Operation] = frozenset(("UPDATE",))
     resources: frozenset[Name] = frozenset((("", "persistentvolumeclaims"),))
-    subresources = ITSELF
+    subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores) -> None:
         self._classes = Lookup(stores["storage.k8s.io", "storageclasses"])
@@ -52,14 +59,14 @@ class PersistentVolumeClaimResize:
     async def validate(self, ctx: AdmissionContext) -> None:
         new: PersistentVolumeClaim = ctx.object
         old: PersistentVolumeClaim = ctx.old_object
-        if request(new) <= request(old):
+        if requested_storage(new) <= requested_storage(old):
             return
         if old.status.phase != "Bound":
-            raise refusal(ctx, "Only bound persistent volume claims can be expanded")
-        name = class_of_claim(new)
+            raise forbidden_error(ctx, "Only bound persistent volume claims can be expanded")
+        name = pvc_storage_class(new)
         found: StorageClass | None = (
-            await self._classes.get("", name) if name == class_of_claim(old) else None
+            await self._classes.get("", name) if name == pvc_storage_class(old) else None
         )
         if found is None or not found.allow_volume_expansion:
             why = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"
-            raise refusal(ctx, why)
+            raise forbidden_error(ctx, why)

@@ -5,7 +5,7 @@ from typing import Any
 
 from kube.api.admission.expressions import CONDITION, Compiler
 from kube.api.types.admissionregistration_v1 import MutatingAdmissionPolicySpec, ValidatingAdmissionPolicySpec
-from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, meets
+from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, meets_conditions
 
 
 class CompiledPolicy:
@@ -13,18 +13,18 @@ class CompiledPolicy:
         self.compiler = Compiler(params=spec.param_kind is not None, composed=True)
         self.ignores = spec.failure_policy == "Ignore"
         self.variables = {
-            each.name: self.compiler.define(each.name, each.expression) for each in spec.variables
+            each.name: self.compiler.define_variable(each.name, each.expression) for each in spec.variables
         }
         self._conditions = [
             self.compiler.compile(each.expression, CONDITION) for each in spec.match_conditions
         ]
 
     @property
-    def asks(self) -> bool:
+    def uses_authorizer(self) -> bool:
         """Whether any expression uses the CEL `authorizer` variable."""
         return self.compiler.asks
 
     def matches(self, values: Mapping[str, Any]) -> bool:
         """Returns whether the request meets the match conditions. Raises ExpressionError."""
         activation = Activation(values, CONDITIONS_BUDGET, self.variables)
-        return meets(self._conditions, activation, ignore=self.ignores)
+        return meets_conditions(self._conditions, activation, ignore=self.ignores)

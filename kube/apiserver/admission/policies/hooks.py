@@ -6,7 +6,7 @@ from typing import Any, Final, Generic, TypeVar
 from msgspec import Struct
 
 from kube.api.types import admissionregistration_v1 as admission
-from kube.apiserver.admission.matching import Criteria, criteria_of
+from kube.apiserver.admission.matching import MatchCriteria, build_criteria
 
 Policy = admission.ValidatingAdmissionPolicy | admission.MutatingAdmissionPolicy
 Binding = admission.ValidatingAdmissionPolicyBinding | admission.MutatingAdmissionPolicyBinding
@@ -19,10 +19,10 @@ _EVERYTHING: Final = (
 )
 
 
-def constraints_of(match: admission.MatchResources | None) -> Criteria:
+def build_match_criteria(match: admission.MatchResources | None) -> MatchCriteria:
     """Returns the match criteria of a policy or binding. If it has no rules, they match all requests."""
     match = match or admission.MatchResources()
-    return criteria_of(
+    return build_criteria(
         match.resource_rules or _EVERYTHING,
         match.match_policy,
         match.namespace_selector,
@@ -31,37 +31,41 @@ def constraints_of(match: admission.MatchResources | None) -> Criteria:
     )
 
 
-class Hook(Struct, Generic[Compiled], frozen=True):
+class PolicyHook(Struct, Generic[Compiled], frozen=True):
     policy: Any
-    constraints: Criteria
+    constraints: MatchCriteria
     compiled: Compiled
-    bindings: tuple[tuple[Any, Criteria], ...]
+    bindings: tuple[tuple[Any, MatchCriteria], ...]
 
 
-class Hooks(Generic[Compiled]):
+class PolicyHookCache(Generic[Compiled]):
     """Pairs policies with their bindings, and caches the compiled policies."""
 
     def __init__(self, compiler: Callable[[Any], Compiled]) -> None:
         self._compile = compiler
         self._seen: tuple[Sequence[Policy], Sequence[Binding]] | None = None
         self._compiled: dict[str, tuple[Policy, Compiled]] = {}
-        self._hooks: tuple[Hook[Compiled], ...] = ()
+        self._hooks: tuple[PolicyHook[Compiled], ...] = ()
 
-    def of(self, policies: Sequence[Policy], bindings: Sequence[Binding]) -> tuple[Hook[Compiled], ...]:
+    def get_hooks(
+        self, policies: Sequence[Policy], bindings: Sequence[Binding]
+    ) -> tuple[PolicyHook[Compiled], ...]:
         """Returns the policies that have a binding. The result is cached until either argument is a different
         list object.
         """
         if self._seen is None or self._seen[0] is not policies or self._seen[1] is not bindings:
-            bound: dict[str, list[tuple[Binding, Criteria]]] = {}
+            bound: dict[str, list[tuple[Binding, MatchCriteria]]] = {}
             for binding in bindings:
-                match = constraints_of(binding.spec.match_resources)
+                match = build_match_criteria(binding.spec.match_resources)
                 bound.setdefault(binding.spec.policy_name, []).append((binding, match))
             used = [policy for policy in policies if policy.metadata.name in bound]
-            self._compiled = {policy.metadata.name: (policy, self._once(policy)) for policy in used}
+            self._compiled = {
+                policy.metadata.name: (policy, self._compile_if_changed(policy)) for policy in used
+            }
             self._hooks = tuple(
-                Hook(
+                PolicyHook(
                     policy,
-                    constraints_of(policy.spec.match_constraints),
+                    build_match_criteria(policy.spec.match_constraints),
                     self._compiled[policy.metadata.name][1],
                     tuple(bound[policy.metadata.name]),
                 )
@@ -70,6 +74,6 @@ class Hooks(Generic[Compiled]):
             self._seen = (policies, bindings)
         return self._hooks
 
-    def _once(self, policy: Policy) -> Compiled:
+    def _compile_if_changed(self, policy: Policy) -> Compiled:
         known = self._compiled.get(policy.metadata.name)
         return known[1] if known is not None and known[0] is policy else self._compile(policy)

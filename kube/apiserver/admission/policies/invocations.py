@@ -9,14 +9,14 @@ from msgspec.structs import replace
 from kube.api.resources import Resource
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import SelectorError
-from kube.apiserver.admission.attributes import Attributes, raw
+from kube.apiserver.admission.attributes import Attributes, to_raw_json
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.dynamic import Parts
+from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.matching import Matcher, is_exempt
 from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.admission.policies.hooks import Binding, Hook
-from kube.apiserver.admission.policies.params import ConfigurationError, Params
-from kube.apiserver.admission.versions import Versions
+from kube.apiserver.admission.policies.hooks import Binding, PolicyHook
+from kube.apiserver.admission.policies.params import ConfigurationError, ParamResolver
+from kube.apiserver.admission.versions import VersionConverter
 
 _EXCLUDED: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
 """The API groups of token and access reviews. Policies skip them, because rejecting them would break the cluster."""
@@ -25,53 +25,53 @@ _EXCLUDED: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
 class Invocation(Struct, frozen=True):
     """A policy to apply with one set of parameters."""
 
-    hook: Hook[Any]
+    hook: PolicyHook[Any]
     binding: Any
     row: Resource
     """The resource in the version that the policy matched."""
     params: Mapping[str, Any] | None
 
 
-class Misfit(Struct, frozen=True):
+class MisconfiguredPolicy(Struct, frozen=True):
     """A policy that matches the request but cannot be applied, because it or its binding is misconfigured."""
 
-    hook: Hook[Any]
+    hook: PolicyHook[Any]
     binding: Binding | None
     why: str
 
 
-class Invocations:
-    def __init__(self, parts: Parts, versions: Versions) -> None:
+class InvocationResolver:
+    def __init__(self, parts: AdmissionDependencies, versions: VersionConverter) -> None:
         self._matcher = Matcher(Lookup(parts.stores["", "namespaces"]), versions)
-        self._params = Params(parts.registry)
+        self._params = ParamResolver(parts.registry)
 
-    async def of(
-        self, ctx: AdmissionContext, subject: Attributes, hooks: Sequence[Hook[Any]]
-    ) -> list[Invocation | Misfit]:
-        found: list[Invocation | Misfit] = []
+    async def resolve_invocations(
+        self, ctx: AdmissionContext, subject: Attributes, hooks: Sequence[PolicyHook[Any]]
+    ) -> list[Invocation | MisconfiguredPolicy]:
+        found: list[Invocation | MisconfiguredPolicy] = []
         if subject.resource.group in _EXCLUDED or is_exempt(subject):
             return found
         for hook in hooks:
             binding = None
             try:
-                row = await self._matcher.row(hook.constraints, ctx, subject)
+                row = await self._matcher.match_resource(hook.constraints, ctx, subject)
                 if row is None:
                     continue
                 if hook.policy.spec.param_kind is not None:
-                    self._params.row(hook.policy.spec.param_kind)
+                    self._params.resource_for_kind(hook.policy.spec.param_kind)
             except (ConfigurationError, ApiError) as error:
-                found.append(Misfit(hook, None, f"failed to configure policy: {error}"))
+                found.append(MisconfiguredPolicy(hook, None, f"failed to configure policy: {error}"))
                 continue
             for binding, constraints in hook.bindings:
                 try:
-                    if await self._matcher.row(constraints, ctx, subject) is None:
+                    if await self._matcher.match_resource(constraints, ctx, subject) is None:
                         continue
                     spec = binding.spec
                     params = await self._params.find(
                         hook.policy.spec.param_kind, spec.param_ref, subject.namespace
                     )
                 except (ConfigurationError, SelectorError, ApiError) as error:
-                    found.append(Misfit(hook, binding, f"failed to configure binding: {error}"))
+                    found.append(MisconfiguredPolicy(hook, binding, f"failed to configure binding: {error}"))
                     continue
                 found += (Invocation(hook, binding, row, each) for each in params)
         return [
@@ -80,10 +80,10 @@ class Invocations:
             if isinstance(each, Invocation) or each.hook.policy.spec.failure_policy != "Ignore"
         ]
 
-    async def namespace(self, subject: Attributes) -> Any:
+    async def get_namespace_object(self, subject: Attributes) -> Any:
         """Returns the value of `namespaceObject`, which is null for cluster-scoped objects. Raises ApiError (404)."""
         if not subject.namespace or subject.kind == ("", "v1", "Namespace"):
             return None
-        found = await self._matcher.namespace(subject.namespace)
+        found = await self._matcher.get_namespace(subject.namespace)
         meta = replace(found.metadata, managed_fields=(), owner_references=(), self_link="")
-        return json.decode(raw(replace(found, metadata=meta)))
+        return json.decode(to_raw_json(replace(found, metadata=meta)))

@@ -12,53 +12,53 @@ from kube.apimachinery.errors import ApiError, internal_error
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apimachinery.serializer import DecodeError, encode
-from kube.apiserver.admission.attributes import Attributes, attributes, body_of
+from kube.apiserver.admission.attributes import Attributes, build_attributes, request_body_resource
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.dynamic import GROUP, Parts
-from kube.apiserver.admission.evaluation import ExpressionError, runner
-from kube.apiserver.admission.plugins.lookup import Lookup, refusal
-from kube.apiserver.admission.policies.hooks import Hooks
-from kube.apiserver.admission.policies.invocations import Invocation, Invocations, Misfit
+from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
+from kube.apiserver.admission.evaluation import ExpressionError, choose_runner
+from kube.apiserver.admission.plugins.lookup import Lookup, forbidden_error
+from kube.apiserver.admission.policies.hooks import PolicyHookCache
+from kube.apiserver.admission.policies.invocations import Invocation, InvocationResolver, MisconfiguredPolicy
 from kube.apiserver.admission.policies.metrics import PolicyMetrics
 from kube.apiserver.admission.policies.mutator import Mutator
-from kube.apiserver.admission.reinvocation import calls_of
-from kube.apiserver.admission.versions import Versions
+from kube.apiserver.admission.reinvocation import get_plugin_calls
+from kube.apiserver.admission.versions import VersionConverter
 from kube.base.offload import offload
 
 PLUGIN: Final = "MutatingAdmissionPolicy"
 
 
 class Dispatcher:
-    def __init__(self, parts: Parts) -> None:
+    def __init__(self, parts: AdmissionDependencies) -> None:
         self._bindings = Lookup(parts.stores[GROUP, "mutatingadmissionpolicybindings"])
-        self._hooks = Hooks(Mutator)
-        self._versions = Versions(parts.registry, parts.authorizer)
-        self._invocations = Invocations(parts, self._versions)
+        self._hooks = PolicyHookCache(Mutator)
+        self._versions = VersionConverter(parts.registry, parts.authorizer)
+        self._invocations = InvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "mutating")
         self._clock = parts.clock
 
     async def admit(self, ctx: AdmissionContext, policies: Sequence[MutatingAdmissionPolicy]) -> Any:
         """Raises ApiError if a policy with failurePolicy Fail cannot be applied."""
-        hooks = await offload(partial(self._hooks.of, policies, await self._bindings.list()))
-        subject = attributes(ctx)
-        invocations = await self._invocations.of(ctx, subject, hooks)
+        hooks = await offload(partial(self._hooks.get_hooks, policies, await self._bindings.list()))
+        subject = build_attributes(ctx)
+        invocations = await self._invocations.resolve_invocations(ctx, subject, hooks)
         if not invocations:
             return ctx.object
-        calls = calls_of(ctx, PLUGIN)
-        calls.begin(ctx.object)
-        namespace = await self._invocations.namespace(subject)
-        faults: list[tuple[Invocation | Misfit, str, str]] = []
+        calls = get_plugin_calls(ctx, PLUGIN)
+        calls.begin_round(ctx.object)
+        namespace = await self._invocations.get_namespace_object(subject)
+        faults: list[tuple[Invocation | MisconfiguredPolicy, str, str]] = []
         is_patched = False
         for each in invocations:
-            if isinstance(each, Misfit):
+            if isinstance(each, MisconfiguredPolicy):
                 faults.append((each, each.why, ""))
                 continue
-            name = _name_of(each)
-            if not calls.is_due(name):
+            name = _invocation_key(each)
+            if not calls.should_call(name):
                 continue
             before = ctx.object
             start = self._clock.monotonic()
-            ctx, found = await self._apply(ctx, subject, each, namespace)
+            ctx, found = await self._apply_policy(ctx, subject, each, namespace)
             if found is None:
                 continue
             names = (each.hook.policy.metadata.name, each.binding.metadata.name)
@@ -66,60 +66,64 @@ class Dispatcher:
             if each.hook.policy.spec.failure_policy != "Ignore":
                 faults += ((each, why, "Invalid") for why in found)
             changed = not semantic_equal(before, ctx.object)
-            calls.made(name, changed=changed, again=each.hook.policy.spec.reinvocation_policy == "IfNeeded")
+            calls.record_call(
+                name, changed=changed, again=each.hook.policy.spec.reinvocation_policy == "IfNeeded"
+            )
             is_patched |= ctx.object is not None and len(found) < len(each.hook.compiled.mutations)
         if is_patched:  # Unlike webhooks, a policy is also reinvoked for its own change.
-            calls.require()
+            calls.require_reinvocation()
             calls.reinvocation.is_wanted = True
         calls.last = ctx.object
         if faults:
-            raise _error(ctx, faults)
+            raise _denial_error(ctx, faults)
         return ctx.object
 
-    async def _apply(
+    async def _apply_policy(
         self, ctx: AdmissionContext, subject: Attributes, invocation: Invocation, namespace: Any
     ) -> tuple[AdmissionContext, list[str] | None]:
         """Applies all mutations of a policy. Returns the context with the mutated object, and a list of
         errors, or None instead of the list if the match conditions exclude the request.
         """
         mutator: Mutator = invocation.hook.compiled
-        row, faults, run = invocation.row, [], runner(asks=mutator.asks)
-        schema = body_of(row, ctx.subresource).objects.merge_schema
+        row, faults, run = invocation.row, [], choose_runner(asks=mutator.uses_authorizer)
+        schema = request_body_resource(row, ctx.subresource).objects.merge_schema
         for index in range(len(mutator.mutations)):
-            versioned = await self._versions.of(ctx, subject, row)
-            values = {**versioned.values, "namespaceObject": namespace, "params": invocation.params}
+            versioned = await self._versions.convert_request(ctx, subject, row)
+            values = {**versioned.cel_variables, "namespaceObject": namespace, "params": invocation.params}
             try:
                 if not index and not await run(partial(mutator.matches, values)):
                     return ctx, None
                 if versioned.object is None:
                     continue
-                tree = await run(partial(mutator.change, index, values, schema))
+                tree = await run(partial(mutator.apply_mutation, index, values, schema))
             except ExpressionError as error:
                 faults.append(str(error))
                 continue
             if tree is not values["object"]:
                 try:
-                    new = await self._versions.changed(versioned, encode(tree), strict=True)
+                    new = await self._versions.decode_mutated(versioned, encode(tree), strict=True)
                 except DecodeError as error:
                     raise internal_error(error) from None
                 ctx = replace(ctx, object=new)
         return ctx, faults
 
 
-def _name_of(invocation: Invocation) -> str:
+def _invocation_key(invocation: Invocation) -> str:
     meta = (invocation.params or {}).get("metadata", {})
     names = (invocation.hook.policy.metadata.name, invocation.binding.metadata.name)
     return "/".join((*names, meta.get("namespace", ""), meta.get("name", "")))
 
 
-def _error(ctx: AdmissionContext, faults: Sequence[tuple[Invocation | Misfit, str, str]]) -> ApiError:
+def _denial_error(
+    ctx: AdmissionContext, faults: Sequence[tuple[Invocation | MisconfiguredPolicy, str, str]]
+) -> ApiError:
     """Returns a 403 error with the first failure as its message and all failures as causes."""
-    messages = [_message(source, why) for source, why, _ in faults]
-    error = refusal(ctx, "").with_causes(*(StatusCause(message=message) for message in messages))
+    messages = [_denial_message(source, why) for source, why, _ in faults]
+    error = forbidden_error(ctx, "").with_causes(*(StatusCause(message=message) for message in messages))
     return ApiError(error.code, faults[0][2] or error.reason, messages[0], error.details)
 
 
-def _message(source: Invocation | Misfit, why: str) -> str:
+def _denial_message(source: Invocation | MisconfiguredPolicy, why: str) -> str:
     policy = source.hook.policy.metadata.name
     if source.binding is None:
         return f"policy {quote(policy)} denied request: {why}"

@@ -4,12 +4,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from kube.api.admission.expressions import Compiler, Expression
-from kube.api.admission.patches import misplaced, to_json
+from kube.api.admission.patches import find_type_name_mismatch, to_json
 from kube.api.types.admissionregistration_v1 import MutatingAdmissionPolicy, Mutation
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.merge import merge
 from kube.apimachinery.managedfields.schema import Node
-from kube.apimachinery.managedfields.validation import complaint, problems
+from kube.apimachinery.managedfields.validation import find_schema_errors, format_errors
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError, PatchTestError
 from kube.apiserver.admission.evaluation import BUDGET, Activation, BudgetError, ExpressionError
@@ -21,9 +21,9 @@ _APPLY: Final = "ApplyConfiguration"
 class Mutator(CompiledPolicy):
     def __init__(self, policy: MutatingAdmissionPolicy) -> None:
         super().__init__(policy.spec)
-        self.mutations = list(_compile(self.compiler, policy.spec.mutations))
+        self.mutations = list(_compile_mutations(self.compiler, policy.spec.mutations))
 
-    def change(self, index: int, values: Mapping[str, Any], schema: Node) -> JsonTree:
+    def apply_mutation(self, index: int, values: Mapping[str, Any], schema: Node) -> JsonTree:
         """Returns the object after applying the mutation at ``index``. Raises ExpressionError."""
         kind, expression = self.mutations[index]
         if expression.fault:
@@ -32,13 +32,17 @@ class Mutator(CompiledPolicy):
             found = Activation(values, BUDGET, self.variables).run(expression)
         except BudgetError as error:
             raise ExpressionError(str(error)) from None
-        if expression.program is not None and (why := misplaced(expression.program.tree)):
+        if expression.program is not None and (why := find_type_name_mismatch(expression.program.tree)):
             raise ExpressionError(f"type mismatch: {why}")
         patch, live = to_json(found), values["object"]
-        return _applied(patch, live, schema) if kind == _APPLY else _patched(patch, live)
+        return (
+            _merge_apply_configuration(patch, live, schema)
+            if kind == _APPLY
+            else _apply_json_patch(patch, live)
+        )
 
 
-def _compile(compiler: Compiler, mutations: Iterable[Mutation]) -> Iterator[tuple[str, Expression]]:
+def _compile_mutations(compiler: Compiler, mutations: Iterable[Mutation]) -> Iterator[tuple[str, Expression]]:
     """As in Kubernetes, a mutation without a patch of its type is skipped."""
     for each in mutations:
         patch = each.apply_configuration if each.patch_type == _APPLY else each.json_patch
@@ -46,7 +50,7 @@ def _compile(compiler: Compiler, mutations: Iterable[Mutation]) -> Iterator[tupl
             yield each.patch_type, compiler.compile_patch(patch.expression, each.patch_type)
 
 
-def _patched(patch: JsonTree, live: JsonTree) -> JsonTree:
+def _apply_json_patch(patch: JsonTree, live: JsonTree) -> JsonTree:
     """Applies a JSON patch, or nothing if one of its `test` operations fails. Raises ExpressionError."""
     try:
         return json_patch.apply(live, patch)
@@ -56,13 +60,13 @@ def _patched(patch: JsonTree, live: JsonTree) -> JsonTree:
         raise ExpressionError(f"JSON Patch: {error}") from None
 
 
-def _applied(patch: JsonTree, live: JsonTree, schema: Node) -> JsonTree:
+def _merge_apply_configuration(patch: JsonTree, live: JsonTree, schema: Node) -> JsonTree:
     """Merges an ApplyConfiguration into the object. Raises ExpressionError."""
     assert isinstance(patch, dict) and isinstance(live, dict)  # noqa: PT018  # narrows both types
     patch = {**patch, "apiVersion": live["apiVersion"], "kind": live["kind"]}
-    if found := problems(schema, patch):
-        why = f"failed to convert patch object to typed object: {complaint(found)}"
-    elif atomics := list(_atomics(schema, patch, "")):
+    if found := find_schema_errors(schema, patch):
+        why = f"failed to convert patch object to typed object: {format_errors(found)}"
+    elif atomics := list(_find_atomic_paths(schema, patch, "")):
         why = (
             f"invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: {', '.join(atomics)}"
         )
@@ -71,16 +75,16 @@ def _applied(patch: JsonTree, live: JsonTree, schema: Node) -> JsonTree:
     raise ExpressionError(f"error applying patch: {why}")
 
 
-def _atomics(node: Node, value: JsonTree, path: str) -> Iterator[str]:
+def _find_atomic_paths(node: Node, value: JsonTree, path: str) -> Iterator[str]:
     """Yields the paths of atomic maps and lists in the patch, which a merge would replace entirely."""
     if isinstance(value, dict) and node.map is not None:
         if node.map.atomic:
             yield path
         for key, below in value.items():
             if key in node.map.fields:
-                yield from _atomics(node.map.fields[key], below, f"{path}.{key}")
+                yield from _find_atomic_paths(node.map.fields[key], below, f"{path}.{key}")
     elif isinstance(value, list) and node.list is not None:
         if node.list.relation == "atomic":
             yield path
         for index, element in enumerate(value):
-            yield from _atomics(node.list.element, element, f"{path}[{index}]")
+            yield from _find_atomic_paths(node.list.element, element, f"{path}[{index}]")

@@ -17,11 +17,11 @@ class ConfigurationError(Exception):
     """Raised if a misconfigured policy or binding cannot be applied to the request."""
 
 
-class Params:
+class ParamResolver:
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
 
-    def row(self, kind: ParamKind) -> Resource:
+    def resource_for_kind(self, kind: ParamKind) -> Resource:
         """Returns the resource for a paramKind. Raises ConfigurationError if there is none."""
         row = self._registry.table.by_api_version(kind.api_version, kind.kind)
         if row is None:
@@ -40,7 +40,7 @@ class Params:
         """
         if kind is None or ref is None:
             return (None,)
-        row = self.row(kind)
+        row = self.resource_for_kind(kind)
         if not row.namespaced and ref.namespace:
             raise ConfigurationError(
                 "paramRef.namespace must not be provided for a cluster-scoped `paramKind`"

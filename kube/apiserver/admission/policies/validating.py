@@ -11,79 +11,79 @@ from kube.api.types.admissionregistration_v1 import (
 )
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import StatusCause
-from kube.apiserver.admission.attributes import attributes
+from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.dynamic import GROUP, Parts
-from kube.apiserver.admission.evaluation import runner
-from kube.apiserver.admission.plugins.lookup import Lookup, refusal
-from kube.apiserver.admission.policies.hooks import Hooks
-from kube.apiserver.admission.policies.invocations import Invocation, Invocations, Misfit
+from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
+from kube.apiserver.admission.evaluation import choose_runner
+from kube.apiserver.admission.plugins.lookup import Lookup, forbidden_error
+from kube.apiserver.admission.policies.hooks import PolicyHookCache
+from kube.apiserver.admission.policies.invocations import Invocation, InvocationResolver, MisconfiguredPolicy
 from kube.apiserver.admission.policies.metrics import PolicyMetrics
 from kube.apiserver.admission.policies.validator import Denial, Outcome, Validator
-from kube.apiserver.admission.versions import Versioned, Versions
+from kube.apiserver.admission.versions import VersionConverter, VersionedRequest
 from kube.base.offload import offload
 
 _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
-_LONGEST_ANNOTATION: Final = 10 * 1024
-_MOST_FAILURES: Final = 50
+_MAX_ANNOTATION_LENGTH: Final = 10 * 1024
+_MAX_AUDITED_FAILURES: Final = 50
 """The maximum number of failures listed in the audit event of one request."""
 
 
 class Dispatcher:
-    def __init__(self, parts: Parts) -> None:
+    def __init__(self, parts: AdmissionDependencies) -> None:
         self._bindings = Lookup(parts.stores[GROUP, "validatingadmissionpolicybindings"])
-        self._hooks = Hooks(Validator)
-        self._versions = Versions(parts.registry, parts.authorizer)
-        self._invocations = Invocations(parts, self._versions)
+        self._hooks = PolicyHookCache(Validator)
+        self._versions = VersionConverter(parts.registry, parts.authorizer)
+        self._invocations = InvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "validating", "enforcement_action")
         self._clock = parts.clock
 
     async def validate(self, ctx: AdmissionContext, policies: Sequence[ValidatingAdmissionPolicy]) -> None:
         """Raises the ApiError of the first policy that denies the request."""
-        hooks = await offload(partial(self._hooks.of, policies, await self._bindings.list()))
-        subject = attributes(ctx)
-        invocations = await self._invocations.of(ctx, subject, hooks)
+        hooks = await offload(partial(self._hooks.get_hooks, policies, await self._bindings.list()))
+        subject = build_attributes(ctx)
+        invocations = await self._invocations.resolve_invocations(ctx, subject, hooks)
         if not invocations:
             return
-        namespace = await self._invocations.namespace(subject)
-        versions: dict[tuple[str, str, str], Versioned] = {}
-        denials: list[tuple[Invocation | Misfit, Denial]] = []
+        namespace = await self._invocations.get_namespace_object(subject)
+        versions: dict[tuple[str, str, str], VersionedRequest] = {}
+        denials: list[tuple[Invocation | MisconfiguredPolicy, Denial]] = []
         audited: list[dict[str, object]] = []
         annotations: dict[str, list[str]] = {}
         for each in invocations:
-            if isinstance(each, Misfit):
+            if isinstance(each, MisconfiguredPolicy):
                 denials.append((each, Denial(each.why)))
                 continue
             row = each.row
-            versioned = versions[row.gvr] = versions.get(row.gvr) or await self._versions.of(
+            versioned = versions[row.gvr] = versions.get(row.gvr) or await self._versions.convert_request(
                 ctx, subject, row
             )
-            values = {**versioned.values, "namespaceObject": namespace, "params": each.params}
+            values = {**versioned.cel_variables, "namespaceObject": namespace, "params": each.params}
             validator: Validator = each.hook.compiled
-            run = runner(asks=validator.asks)
+            run = choose_runner(asks=validator.uses_authorizer)
             start = self._clock.monotonic()
             outcome: Outcome = await run(partial(validator.validate, values))
-            self._measure(each, outcome, self._clock.monotonic() - start)
+            self._record_metrics(each, outcome, self._clock.monotonic() - start)
             if "Deny" in each.binding.spec.validation_actions:
                 denials += ((each, denial) for denial in outcome.denials)
             if "Audit" in each.binding.spec.validation_actions:
-                audited += (_failure(each.binding, denial) for denial in outcome.denials)
+                audited += (_audit_failure_record(each.binding, denial) for denial in outcome.denials)
             if "Warn" in each.binding.spec.validation_actions:
-                _warn(ctx, each, outcome.denials)
+                _warn_about_denials(ctx, each, outcome.denials)
             denials += ((each, fault) for fault in outcome.faults)
             for key, value in outcome.annotations:
                 known = annotations.setdefault(f"{each.hook.policy.metadata.name}/{key}", [])
                 if value not in known:
-                    known.append(value[:_LONGEST_ANNOTATION])
+                    known.append(value[:_MAX_ANNOTATION_LENGTH])
         for key, texts in annotations.items():
             ctx.annotate(key, ", ".join(texts))
         if audited:
-            ctx.annotate(_FAILURE, json.dumps(audited[:_MOST_FAILURES], separators=(",", ":")))
+            ctx.annotate(_FAILURE, json.dumps(audited[:_MAX_AUDITED_FAILURES], separators=(",", ":")))
         if denials:
-            raise _error(ctx, *denials[0])
+            raise _denial_error(ctx, *denials[0])
 
-    def _measure(self, invocation: Invocation, outcome: Outcome, seconds: float) -> None:
+    def _record_metrics(self, invocation: Invocation, outcome: Outcome, seconds: float) -> None:
         """As upstream, only failed checks are counted, once for each validation action of the binding."""
         names = (invocation.hook.policy.metadata.name, invocation.binding.metadata.name)
         for denial in outcome.denials:
@@ -93,7 +93,7 @@ class Dispatcher:
             self._metrics.observe(*names, seconds, fault.message, "deny")
 
 
-def _warn(ctx: AdmissionContext, invocation: Invocation, denials: Sequence[Denial]) -> None:
+def _warn_about_denials(ctx: AdmissionContext, invocation: Invocation, denials: Sequence[Denial]) -> None:
     policy, binding = invocation.hook.policy.metadata.name, invocation.binding.metadata.name
     for denial in denials:
         ctx.warn(
@@ -101,7 +101,7 @@ def _warn(ctx: AdmissionContext, invocation: Invocation, denials: Sequence[Denia
         )
 
 
-def _failure(binding: ValidatingAdmissionPolicyBinding, denial: Denial) -> dict[str, object]:
+def _audit_failure_record(binding: ValidatingAdmissionPolicyBinding, denial: Denial) -> dict[str, object]:
     return {
         "message": denial.message,
         "policy": binding.spec.policy_name,
@@ -111,11 +111,13 @@ def _failure(binding: ValidatingAdmissionPolicyBinding, denial: Denial) -> dict[
     }
 
 
-def _error(ctx: AdmissionContext, source: Invocation | Misfit, denial: Denial) -> ApiError:
+def _denial_error(
+    ctx: AdmissionContext, source: Invocation | MisconfiguredPolicy, denial: Denial
+) -> ApiError:
     where = f"ValidatingAdmissionPolicy '{source.hook.policy.metadata.name}'"
     if source.binding is not None:
         where += f" with binding '{source.binding.metadata.name}'"
     message = f"{where} denied request: {denial.message}"
-    error = refusal(ctx, message).with_causes(StatusCause(message=message))
+    error = forbidden_error(ctx, message).with_causes(StatusCause(message=message))
     reason = denial.reason or "Invalid"
     return ApiError(_CODES.get(reason, 422), reason, error.message, error.details)

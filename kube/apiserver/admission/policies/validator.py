@@ -10,7 +10,7 @@ from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy, V
 from kube.apiserver.admission.evaluation import BUDGET, Activation, BudgetError, ExpressionError
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
 
-_LONGEST_MESSAGE: Final = 5 * 1024
+_MAX_MESSAGE_BYTES: Final = 5 * 1024
 
 
 class Denial(Struct, frozen=True):
@@ -53,42 +53,44 @@ class Validator(CompiledPolicy):
         try:
             if not self.matches(values):
                 return Outcome()
-            denials = self._denials(Activation(values, BUDGET, self.variables))
-            annotations, faults = self._audit(Activation(values, BUDGET, self.variables))
+            denials = self._run_validations(Activation(values, BUDGET, self.variables))
+            annotations, faults = self._evaluate_audit_annotations(Activation(values, BUDGET, self.variables))
         except (ExpressionError, BudgetError) as error:
-            return Outcome(self._failed(str(error), 0))
+            return Outcome(self._denials_for_error(str(error), 0))
         return Outcome(denials, annotations, faults)
 
-    def _failed(self, message: str, index: int) -> list[Denial]:
+    def _denials_for_error(self, message: str, index: int) -> list[Denial]:
         return [] if self.ignores else [Denial(message, index=index)]
 
-    def _denials(self, activation: Activation) -> list[Denial]:
+    def _run_validations(self, activation: Activation) -> list[Denial]:
         """Runs the policy's validations and returns the failures. Raises BudgetError."""
         denials = []
         for index, (validation, expression, message) in enumerate(self._validations):
             try:
                 if activation.run(expression) is not True:
-                    text = _message(validation, message, activation)
+                    text = _failure_message(validation, message, activation)
                     denials.append(Denial(text, validation.reason or "Invalid", index))
             except ExpressionError as error:
-                denials += self._failed(str(error), index)
+                denials += self._denials_for_error(str(error), index)
         return denials
 
-    def _audit(self, activation: Activation) -> tuple[list[tuple[str, str]], list[Denial]]:
+    def _evaluate_audit_annotations(
+        self, activation: Activation
+    ) -> tuple[list[tuple[str, str]], list[Denial]]:
         """Evaluates the audit annotations, and returns their values and errors. Raises BudgetError."""
         annotations, faults = [], []
         for key, expression in self._annotations:
             try:
                 value = activation.run(expression)
             except ExpressionError as error:
-                faults += self._failed(str(error), 0)
+                faults += self._denials_for_error(str(error), 0)
                 continue
             if isinstance(value, str) and value.strip():
                 annotations.append((key, value.strip()))
         return annotations, faults
 
 
-def _message(validation: Validation, expression: Expression | None, activation: Activation) -> str:
+def _failure_message(validation: Validation, expression: Expression | None, activation: Activation) -> str:
     """Returns the failure message: messageExpression if usable, else message, else the failed expression."""
     if expression is not None:
         try:
@@ -98,6 +100,6 @@ def _message(validation: Validation, expression: Expression | None, activation: 
         except BudgetError as error:
             raise ExpressionError(f"failed messageExpression: {error}") from None
         text = text.strip() if isinstance(text, str) else ""
-        if text and "\n" not in text and len(text.encode()) <= _LONGEST_MESSAGE:
+        if text and "\n" not in text and len(text.encode()) <= _MAX_MESSAGE_BYTES:
             return text
     return validation.message.strip() or f"failed expression: {validation.expression.strip()}"

@@ -7,13 +7,13 @@ from kube.apimachinery.errors import bad_request, internal_error
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.dynamic import Parts
-from kube.apiserver.admission.versions import Versioned
+from kube.apiserver.admission.dynamic import AdmissionDependencies
+from kube.apiserver.admission.versions import VersionedRequest
 from kube.apiserver.admission.webhooks import reviews
 from kube.apiserver.admission.webhooks.hooks import Hook
 from kube.apiserver.admission.webhooks.metrics import CALLING_ERROR, NO_ERROR, SERVER_ERROR, WebhookMetrics
-from kube.apiserver.admission.webhooks.reviews import ReviewError, Verdict
-from kube.apiserver.webhook.errors import OutgoingError, TrustError, unsuccessful
+from kube.apiserver.admission.webhooks.reviews import ReviewError, ReviewResult
+from kube.apiserver.webhook.errors import OutgoingRequestError, TrustError, error_from_response
 from kube.base.logging import get_logger
 from kube.base.offload import offload
 
@@ -23,17 +23,19 @@ _WITHOUT_SIDE_EFFECTS: Final = ("None", "NoneOnDryRun")
 _JSON: Final = (("Content-Type", "application/json"), ("Accept", "application/json, */*"))
 
 
-class Caller:
+class WebhookCaller:
     """Calls admission webhooks. `kind` is the value of the `type` metric label."""
 
-    def __init__(self, parts: Parts, kind: Literal["admit", "validating"]) -> None:
+    def __init__(self, parts: AdmissionDependencies, kind: Literal["admit", "validating"]) -> None:
         self._client = parts.client()
         self._metrics = WebhookMetrics(parts.metrics)
         self._clock = parts.clock
-        self._chance = parts.chance
+        self._rng = parts.chance
         self._kind = kind
 
-    async def ask(self, hook: Hook, ctx: AdmissionContext, versioned: Versioned) -> Verdict | None:
+    async def call(
+        self, hook: Hook, ctx: AdmissionContext, versioned: VersionedRequest
+    ) -> ReviewResult | None:
         """Returns the webhook's response if it allows the request, or None if the call failed and
         failurePolicy is Ignore.
 
@@ -46,24 +48,24 @@ class Caller:
             if ctx.dry_run and hook.webhook.side_effects not in _WITHOUT_SIDE_EFFECTS:
                 code, error = 0, SERVER_ERROR
                 raise bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
-            verdict = await self._call(hook, versioned)
+            verdict = await self._send_review(hook, versioned)
             response = verdict.response
             for key, value in response.audit_annotations.items():
                 ctx.annotate(f"{hook.name}/{key}", value)
             for warning in response.warnings:
                 ctx.warn(warning)
             if not response.allowed:
-                refusal = reviews.rejection(hook.name, response.status)
+                refusal = reviews.build_denial_error(hook.name, response.status)
                 code, error = refusal.code, NO_ERROR
                 raise refusal
-        except (ReviewError, OutgoingError) as failure:
+        except (ReviewError, OutgoingRequestError) as failure:
             text = f"failed calling webhook {quote(hook.name)}: {failure}"
             code = 503
             if hook.webhook.failure_policy != "Ignore":
                 error = CALLING_ERROR
                 raise internal_error(text) from None
             _LOG.warning("admission webhook failed and is ignored", webhook=hook.name, error=text)
-            self._metrics.failed_open(hook.name, self._kind)
+            self._metrics.record_fail_open(hook.name, self._kind)
             return None
         finally:
             seconds = self._clock.monotonic() - start
@@ -72,13 +74,13 @@ class Caller:
             self._metrics.observe(labels, seconds, code, error)
         return verdict
 
-    async def _call(self, hook: Hook, versioned: Versioned) -> Verdict:
+    async def _send_review(self, hook: Hook, versioned: VersionedRequest) -> ReviewResult:
         """Raises ReviewError, OutgoingError."""
         webhook = hook.webhook
-        version = reviews.version_for(webhook.admission_review_versions)
-        uid = self._chance.uid()
+        version = reviews.negotiate_version(webhook.admission_review_versions)
+        uid = self._rng.uid()
         seconds = webhook.timeout_seconds or _DEFAULT_SECONDS
-        body = await offload(partial(reviews.question, versioned, version=version, uid=uid))
+        body = await offload(partial(reviews.encode_review_request, versioned, version=version, uid=uid))
         try:
             answer = await self._client.request(
                 hook.target,
@@ -91,17 +93,21 @@ class Caller:
             )
         except TrustError as error:
             raise TrustError(f"could not get REST client: {error}") from None
-        except OutgoingError as error:
-            raise OutgoingError(f"failed to call webhook: {error}", timed_out=error.timed_out) from None
+        except OutgoingRequestError as error:
+            raise OutgoingRequestError(
+                f"failed to call webhook: {error}", timed_out=error.timed_out
+            ) from None
         if not 200 <= answer.status <= 206:
-            found = unsuccessful(answer.status, "POST", answer.headers, answer.body)
-            raise OutgoingError(f"failed to call webhook: {found}")
+            found = error_from_response(answer.status, "POST", answer.headers, answer.body)
+            raise OutgoingRequestError(f"failed to call webhook: {found}")
         if not answer.body:
             kind = answer.headers.get("Content-Type", "")
             why = f"0-length response with status code: {answer.status} and content type: {kind}"
-            raise OutgoingError(f"failed to call webhook: {why}")
+            raise OutgoingRequestError(f"failed to call webhook: {why}")
         is_mutating = self._kind == "admit"
-        verdict: Verdict = await offload(
-            partial(reviews.read, answer.body, version=version, uid=uid, mutating=is_mutating)
+        verdict: ReviewResult = await offload(
+            partial(
+                reviews.decode_review_response, answer.body, version=version, uid=uid, mutating=is_mutating
+            )
         )
         return verdict

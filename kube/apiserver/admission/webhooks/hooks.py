@@ -7,10 +7,15 @@ from msgspec import Struct
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.apimachinery.errors import forbidden
-from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, ExpressionError, meets
-from kube.apiserver.admission.matching import Criteria, criteria_of
-from kube.apiserver.admission.versions import Versioned
-from kube.apiserver.webhook.target import Target, target_of
+from kube.apiserver.admission.evaluation import (
+    CONDITIONS_BUDGET,
+    Activation,
+    ExpressionError,
+    meets_conditions,
+)
+from kube.apiserver.admission.matching import MatchCriteria, build_criteria
+from kube.apiserver.admission.versions import VersionedRequest
+from kube.apiserver.webhook.target import Target, target_from_config
 
 if TYPE_CHECKING:
     from kube.api.admission.expressions import Expression
@@ -23,7 +28,7 @@ class Hook(Struct, frozen=True):
     """A unique ID built from the configuration name, the webhook name and an index for duplicate names."""
     configuration: str
     webhook: admission.MutatingWebhook | admission.ValidatingWebhook
-    criteria: Criteria
+    criteria: MatchCriteria
     target: Target
     conditions: "tuple[Expression, ...]"
     asks: bool
@@ -38,19 +43,21 @@ class Hook(Struct, frozen=True):
         """Whether the webhook is reinvoked when a later plugin changes the object."""
         return getattr(self.webhook, "reinvocation_policy", None) == "IfNeeded"
 
-    def accepts(self, versioned: Versioned) -> bool:
+    def matches_conditions(self, versioned: VersionedRequest) -> bool:
         """Whether the request meets the match conditions. Raises ApiError (403) if they cannot be evaluated."""
         if not self.conditions:
             return True
-        activation = Activation({**versioned.values, "namespaceObject": None}, CONDITIONS_BUDGET)
+        activation = Activation({**versioned.cel_variables, "namespaceObject": None}, CONDITIONS_BUDGET)
         try:
-            return meets(self.conditions, activation, ignore=self.webhook.failure_policy == "Ignore")
+            return meets_conditions(
+                self.conditions, activation, ignore=self.webhook.failure_policy == "Ignore"
+            )
         except ExpressionError as error:
             subject = versioned.attributes
             raise forbidden(subject.resource.group_resource, subject.name, error) from None
 
 
-class Hooks:
+class HookCache:
     """A cache of parsed webhook configurations."""
 
     def __init__(self) -> None:
@@ -58,7 +65,7 @@ class Hooks:
         self._parsed: dict[str, tuple[Configuration, tuple[Hook, ...]]] = {}
         self._hooks: tuple[Hook, ...] = ()
 
-    def of(self, configurations: Sequence[Configuration]) -> tuple[Hook, ...]:
+    def get_hooks(self, configurations: Sequence[Configuration]) -> tuple[Hook, ...]:
         """Returns the webhooks of all configurations. Callers must pass a new list whenever a configuration changes."""
         if configurations is not self._configurations:
             parsed = {}
@@ -66,34 +73,38 @@ class Hooks:
                 name = each.metadata.name
                 known = self._parsed.get(name)
                 parsed[name] = (
-                    known if known is not None and known[0] is each else (each, tuple(_parse(each)))
+                    known
+                    if known is not None and known[0] is each
+                    else (each, tuple(_parse_configuration(each)))
                 )
             self._parsed, self._configurations = parsed, configurations
             self._hooks = tuple(hook for name in sorted(parsed) for hook in parsed[name][1])
         return self._hooks
 
 
-def _parse(configuration: Configuration) -> Iterator[Hook]:
+def _parse_configuration(configuration: Configuration) -> Iterator[Hook]:
     name = configuration.metadata.name
     numbers: dict[str, int] = {}
     for webhook in configuration.webhooks:
         number = numbers.get(webhook.name, 0)
         numbers[webhook.name] = number + 1
-        conditions, asks = _conditions(webhook.match_conditions)
+        conditions, asks = _compile_conditions(webhook.match_conditions)
         yield Hook(
             uid=f"{name}/{webhook.name}/{number}",
             configuration=name,
             webhook=webhook,
-            criteria=criteria_of(
+            criteria=build_criteria(
                 webhook.rules, webhook.match_policy, webhook.namespace_selector, webhook.object_selector
             ),
-            target=target_of(webhook.client_config),
+            target=target_from_config(webhook.client_config),
             conditions=conditions,
             asks=asks,
         )
 
 
-def _conditions(conditions: Sequence[admission.MatchCondition]) -> "tuple[tuple[Expression, ...], bool]":
+def _compile_conditions(
+    conditions: Sequence[admission.MatchCondition],
+) -> "tuple[tuple[Expression, ...], bool]":
     """Returns the compiled match conditions, and whether any of them calls the authorizer."""
     if not conditions:
         return (), False

@@ -44,5 +44,5 @@ class WebhookMetrics:
         if error:
             self._rejections.child(*labels, error, shown).inc()
 
-    def failed_open(self, name: str, kind: str) -> None:
+    def record_fail_open(self, name: str, kind: str) -> None:
         self._failed_open.child(name, kind).inc()

@@ -13,10 +13,10 @@ from kube.api.types.admission_v1 import AdmissionResponse, AdmissionReview
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import check_content
-from kube.apimachinery.json.text import JsonSyntaxError, JsonTree, kind_of, parse
+from kube.apimachinery.json.text import JsonSyntaxError, JsonTree, json_type_name, parse
 from kube.apimachinery.meta.v1 import Status
-from kube.apimachinery.serializer import DecodeError, TypeMeta, decode, encode, peek
-from kube.apiserver.admission.versions import Versioned
+from kube.apimachinery.serializer import DecodeError, TypeMeta, decode, encode, peek_type_meta
+from kube.apiserver.admission.versions import VersionedRequest
 from kube.apiserver.webhook.review import VERSIONS
 from kube.base.cost import spend
 
@@ -27,12 +27,12 @@ class ReviewError(ValueError):
     """A webhook's response is not a valid AdmissionReview for the request."""
 
 
-class Verdict(Struct, frozen=True):
+class ReviewResult(Struct, frozen=True):
     response: AdmissionResponse
     patch: list[JsonTree]
 
 
-def version_for(accepted: Sequence[str]) -> str:
+def negotiate_version(accepted: Sequence[str]) -> str:
     """Returns the first AdmissionReview version that both sides support. Raises ReviewError."""
     for version in accepted:
         if version in VERSIONS:
@@ -42,18 +42,20 @@ def version_for(accepted: Sequence[str]) -> str:
     )
 
 
-def question(versioned: Versioned, *, version: str, uid: str) -> bytes:
-    request = replace(versioned.request, uid=uid, object=versioned.encoded, old_object=versioned.old_encoded)
+def encode_review_request(versioned: VersionedRequest, *, version: str, uid: str) -> bytes:
+    request = replace(
+        versioned.request, uid=uid, object=versioned.encoded_object, old_object=versioned.encoded_old_object
+    )
     return encode(AdmissionReview(api_version=f"{GROUP}/{version}", request=request))
 
 
-def read(data: bytes, *, version: str, uid: str, mutating: bool) -> Verdict:
+def decode_review_response(data: bytes, *, version: str, uid: str, mutating: bool) -> ReviewResult:
     """Decodes and validates the response to the request with the given `uid`. Raises ReviewError."""
     spend(2 * len(data))
     try:
         check_content(data)
-        meta = peek(data)
-        if unexpected := _unexpected(meta, version):
+        meta = peek_type_meta(data)
+        if unexpected := _check_response_kind(meta, version):
             raise DecodeError(unexpected)
         response = decode(AdmissionReview, data).response
         if response is not None:
@@ -62,13 +64,13 @@ def read(data: bytes, *, version: str, uid: str, mutating: bool) -> Verdict:
         raise ReviewError(f"failed to call webhook: {error}") from None
     complaint = "webhook response was absent" if response is None else ""
     if response is not None and version == "v1":
-        complaint = _complaint(meta, response, uid, mutating=mutating)
+        complaint = _validate_v1_response(meta, response, uid, mutating=mutating)
     if complaint or response is None:
         raise ReviewError(f"received invalid webhook response: {complaint}")
-    return Verdict(response, _patch(response.patch) if mutating else [])
+    return ReviewResult(response, _decode_patch(response.patch) if mutating else [])
 
 
-def _unexpected(meta: TypeMeta, version: str) -> str:
+def _check_response_kind(meta: TypeMeta, version: str) -> str:
     """Returns upstream's decoder error if the response has the wrong kind, or "". The kind may be omitted."""
     api_version, kind = meta.api_version or "", meta.kind or ""
     if (api_version, kind) in (("", ""), (f"{GROUP}/{version}", "AdmissionReview")):
@@ -80,7 +82,7 @@ def _unexpected(meta: TypeMeta, version: str) -> str:
     return f"no kind {quote(kind)} is registered for version {quote(api_version)} in scheme {quote(scheme)}"
 
 
-def _complaint(meta: TypeMeta, response: AdmissionResponse, uid: str, *, mutating: bool) -> str:
+def _validate_v1_response(meta: TypeMeta, response: AdmissionResponse, uid: str, *, mutating: bool) -> str:
     """Returns the validation error of a v1 response, or "". These rules do not apply to v1beta1."""
     if response.uid != uid:
         return f"expected response.uid={quote(uid)}, got {quote(response.uid)}"
@@ -97,7 +99,7 @@ def _complaint(meta: TypeMeta, response: AdmissionResponse, uid: str, *, mutatin
     return 'webhook returned invalid response.patchType of ""' if response.patch_type == "" else ""
 
 
-def _patch(data: bytes) -> list[JsonTree]:
+def _decode_patch(data: bytes) -> list[JsonTree]:
     """Raises ReviewError."""
     if not data:
         return []
@@ -108,12 +110,12 @@ def _patch(data: bytes) -> list[JsonTree]:
     else:
         if tree is None or isinstance(tree, list):
             return tree or []
-        given = "object" if isinstance(tree, dict) else kind_of(tree)
+        given = "object" if isinstance(tree, dict) else json_type_name(tree)
         why = f"json: cannot unmarshal {given} into Go value of type jsonpatch.Patch"
     raise ReviewError(f"received undecodable patch in webhook response: {why}")
 
 
-def rejection(name: str, status: Status | None) -> ApiError:
+def build_denial_error(name: str, status: Status | None) -> ApiError:
     """Converts a webhook's denial to an ApiError that carries the status from the webhook."""
     denied = f"admission webhook {quote(name)} denied the request"
     if status is None:

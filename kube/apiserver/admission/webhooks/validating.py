@@ -5,40 +5,44 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from kube.apiserver.admission.attributes import attributes
+from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.dynamic import Parts
-from kube.apiserver.admission.evaluation import runner
+from kube.apiserver.admission.dynamic import AdmissionDependencies
+from kube.apiserver.admission.evaluation import choose_runner
 from kube.apiserver.admission.matching import Matcher, is_exempt
 from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.admission.versions import Versioned, Versions
-from kube.apiserver.admission.webhooks.caller import Caller
-from kube.apiserver.admission.webhooks.hooks import Configuration, Hook, Hooks
+from kube.apiserver.admission.versions import VersionConverter, VersionedRequest
+from kube.apiserver.admission.webhooks.caller import WebhookCaller
+from kube.apiserver.admission.webhooks.hooks import Configuration, Hook, HookCache
 
 _FAILED_OPEN: Final = "failed-open.validating.webhook.admission.k8s.io/round_0_index_"
 
 
 class Dispatcher:
-    def __init__(self, parts: Parts) -> None:
-        self._hooks = Hooks()
-        self._versions = Versions(parts.registry, parts.authorizer)
+    def __init__(self, parts: AdmissionDependencies) -> None:
+        self._hooks = HookCache()
+        self._versions = VersionConverter(parts.registry, parts.authorizer)
         self._matcher = Matcher(Lookup(parts.stores["", "namespaces"]), self._versions)
-        self._caller = Caller(parts, "validating")
+        self._caller = WebhookCaller(parts, "validating")
 
     async def validate(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> None:
         """Calls all matching webhooks. If several fail, raises the error of the first in configuration order."""
-        subject = attributes(ctx)
+        subject = build_attributes(ctx)
         if is_exempt(subject):
             return
-        forms: dict[tuple[str, str, str], Versioned] = {}
-        chosen: list[tuple[Hook, Versioned]] = []
-        for hook in self._hooks.of(configurations):
-            row = await self._matcher.row(hook.criteria, ctx, subject)
+        forms: dict[tuple[str, str, str], VersionedRequest] = {}
+        chosen: list[tuple[Hook, VersionedRequest]] = []
+        for hook in self._hooks.get_hooks(configurations):
+            row = await self._matcher.match_resource(hook.criteria, ctx, subject)
             if row is not None:
-                versioned = forms[row.gvr] = forms.get(row.gvr) or await self._versions.of(ctx, subject, row)
-                if await runner(asks=hook.asks)(partial(hook.accepts, versioned)):
+                versioned = forms[row.gvr] = forms.get(row.gvr) or await self._versions.convert_request(
+                    ctx, subject, row
+                )
+                if await choose_runner(asks=hook.asks)(partial(hook.matches_conditions, versioned)):
                     chosen.append((hook, versioned))
-        calls = [self._call(hook, ctx, versioned, index) for index, (hook, versioned) in enumerate(chosen)]
+        calls = [
+            self._call_webhook(hook, ctx, versioned, index) for index, (hook, versioned) in enumerate(chosen)
+        ]
         if len(calls) == 1:
             await calls[0]
             return
@@ -46,6 +50,8 @@ class Dispatcher:
             if outcome is not None:
                 raise outcome
 
-    async def _call(self, hook: Hook, ctx: AdmissionContext, versioned: Versioned, index: int) -> None:
-        if await self._caller.ask(hook, ctx, versioned) is None:
+    async def _call_webhook(
+        self, hook: Hook, ctx: AdmissionContext, versioned: VersionedRequest, index: int
+    ) -> None:
+        if await self._caller.call(hook, ctx, versioned) is None:
             ctx.annotate(f"{_FAILED_OPEN}{index}", hook.name)

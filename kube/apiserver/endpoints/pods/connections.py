@@ -1,4 +1,4 @@
-"""Requests that open a stream to a pod: ``log``, ``exec``, ``attach`` and ``portforward``.
+"""Requests that open a stream to a pod: ``serve_log``, ``exec``, ``attach`` and ``portforward``.
 
 The backend authorizes the request and finds the pod. If the pod's kubelet runs in this process, this module
 serves its stream directly. Otherwise the request is proxied to the kubelet's server.
@@ -14,13 +14,13 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions, PodLogOptions, PodPortForwardOptions
 from kube.apiserver.backend.interface import DirectBackend
 from kube.apiserver.endpoints.options import parse_parameters
-from kube.apiserver.endpoints.pods.kubelets import FindKubelet, Kubelet, method_refusal
+from kube.apiserver.endpoints.pods.kubelets import FindKubelet, Kubelet, reject_non_get_request
 from kube.apiserver.endpoints.pods.pod_ports import PodPorts
-from kube.apiserver.endpoints.requestinfo import RequestInfo, Route, not_found
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, text
+from kube.apiserver.endpoints.requestinfo import RequestInfo, Route, not_found_error
+from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, text_response
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.registry.pods.streams import PodStream
-from kube.base.on_demand import OnDemand
+from kube.base.on_demand import LazyModule
 from kube.client.interface import Request
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Run
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods import streams
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 else:
-    streams = OnDemand("kube.apiserver.endpoints.pods.streams")
+    streams = LazyModule("kube.apiserver.endpoints.pods.streams")
 
 
 class ConnectionHandler:
@@ -46,10 +46,10 @@ class ConnectionHandler:
         self._find_kubelet = find_kubelet
         self._remote = remote
         self._handlers: dict[str, Callable[[HttpRequest, Request, UserInfo], Awaitable[Answer]]] = {
-            "attach": self._attach,
-            "exec": self._exec,
-            "log": self._log,
-            "portforward": self._port_forward,
+            "attach": self._serve_attach,
+            "exec": self._serve_exec,
+            "log": self._serve_log,
+            "portforward": self._serve_port_forward,
         }
 
     async def handle(self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo) -> Answer:
@@ -62,13 +62,13 @@ class ConnectionHandler:
             subresource=info.subresource,
         )
         if info.subresource == "proxy":
-            return await self._proxy(request, info, call, user)
+            return await self._serve_proxy(request, info, call, user)
         handler = self._handlers.get(info.subresource)
         if handler is None:
-            raise not_found()
+            raise not_found_error()
         return await handler(request, call, user)
 
-    async def _log(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_log(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
         options = parse_parameters(PodLogOptions, request.query)
         found: PodStream | None = await self._backend.connect(
             replace(call, verb="get", body=options), user, observation=request.observation
@@ -77,28 +77,28 @@ class ConnectionHandler:
             return HttpResponse(204, content_type="")
         kubelet = self._find_kubelet(found.node)
         if kubelet is None:
-            return streams.log(request, await self._remote().container_logs(request, found))
-        return streams.log(
+            return streams.serve_log(request, await self._remote().container_logs(request, found))
+        return streams.serve_log(
             request, kubelet.container_logs(found.namespace, found.name, found.container, options)
         )
 
-    async def _exec(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_exec(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
         options = parse_parameters(PodExecOptions, request.query)
 
-        def open_(kubelet: Kubelet, found: PodStream) -> Run:
+        def start_exec(kubelet: Kubelet, found: PodStream) -> Run:
             return kubelet.exec(found.namespace, found.name, found.container, options.command)
 
-        return await self._command(request, replace(call, body=options), user, open_)
+        return await self._serve_remote_command(request, replace(call, body=options), user, start_exec)
 
-    async def _attach(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_attach(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
         options = parse_parameters(PodAttachOptions, request.query)
 
-        def open_(kubelet: Kubelet, found: PodStream) -> Run:
+        def start_attach(kubelet: Kubelet, found: PodStream) -> Run:
             return kubelet.attach(found.namespace, found.name, found.container)
 
-        return await self._command(request, replace(call, body=options), user, open_)
+        return await self._serve_remote_command(request, replace(call, body=options), user, start_attach)
 
-    async def _command(
+    async def _serve_remote_command(
         self,
         request: HttpRequest,
         call: Request,
@@ -111,24 +111,26 @@ class ConnectionHandler:
         found: PodStream = await self._backend.connect(call, user, observation=request.observation)
         kubelet = self._find_kubelet(found.node)
         if kubelet is None:
-            return await self._remote().stream(request, call.subresource, found)
-        return streams.command(request, call.body, lambda: open_(kubelet, found))
+            return await self._remote().forward_stream(request, call.subresource, found)
+        return streams.serve_remote_command(request, call.body, lambda: open_(kubelet, found))
 
-    async def _port_forward(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
+    async def _serve_port_forward(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
         options = parse_parameters(PodPortForwardOptions, request.query)
         found: PodStream = await self._backend.connect(
             replace(call, body=options), user, observation=request.observation
         )
         kubelet = self._find_kubelet(found.node)
         if kubelet is None:
-            return await self._remote().stream(request, call.subresource, found)
+            return await self._remote().forward_stream(request, call.subresource, found)
 
         def connect(port: int) -> Awaitable[tuple[StreamReader, StreamWriter]]:
             return kubelet.connect(found.namespace, found.name, port)
 
-        return streams.port_forward(request, options.ports, connect, found.name)
+        return streams.serve_port_forward(request, options.ports, connect, found.name)
 
-    async def _proxy(self, request: HttpRequest, info: RequestInfo, call: Request, user: UserInfo) -> Answer:
+    async def _serve_proxy(
+        self, request: HttpRequest, info: RequestInfo, call: Request, user: UserInfo
+    ) -> Answer:
         path = "".join(f"/{part}" for part in info.rest)
         if info.path.endswith("/") and not path.endswith("/"):
             path += "/"
@@ -139,14 +141,18 @@ class ConnectionHandler:
         if not target.node:
             from kube.apiserver.endpoints.pods.proxy import Proxy  # noqa: PLC0415  # most clusters proxy nothing
 
-            return await Proxy(self._ports).pass_on(request, target, path)
+            return await Proxy(self._ports).forward_request(request, target, path)
         kubelet = self._find_kubelet(target.node)
         if kubelet is None:
-            return await self._remote().page(request, target.node, path)
-        if (refusal := method_refusal(request.method, path)) is not None:
+            return await self._remote().proxy_request(request, target.node, path)
+        if (refusal := reject_non_get_request(request.method, path)) is not None:
             return refusal
         try:
-            page = await kubelet.page(path, request.query)
+            page = await kubelet.get_endpoint_content(path, request.query)
         except RuntimeServiceError as error:
-            return text(500, str(error))
-        return text(404, "404 page not found\n") if page is None else HttpResponse(200, page[1], page[0])
+            return text_response(500, str(error))
+        return (
+            text_response(404, "404 page not found\n")
+            if page is None
+            else HttpResponse(200, page[1], page[0])
+        )

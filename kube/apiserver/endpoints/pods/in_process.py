@@ -55,7 +55,7 @@ class LocalPodStreams:
 
     async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
         found: PodStream = await self._backend.connect(request, self._user)
-        terminal = _Buffers(stdin)
+        terminal = _BufferedTerminal(stdin)
         try:
             if (kubelet := self._find_kubelet(found.node)) is None:
                 code = await self._remote().exec(found, terminal)
@@ -73,7 +73,9 @@ class LocalPodStreams:
         [port] = found.options.ports
         try:
             if (kubelet := self._find_kubelet(found.node)) is None:
-                address = await self._remote().ports.address(found.node, found.namespace, found.name, port)
+                address = await self._remote().ports.open_tunnel_address(
+                    found.node, found.namespace, found.name, port
+                )
                 from_pod, to_pod = await asyncio.open_connection(*address)
             else:
                 from_pod, to_pod = await kubelet.connect(found.namespace, found.name, port)
@@ -81,13 +83,13 @@ class LocalPodStreams:
             raise service_unavailable(f"error forwarding port {port} to pod {found.name}: {error}") from None
         try:
             async with TaskOwner("port-forward") as tasks:
-                tasks.start(_copy(reader, to_pod), name="send")
-                await _copy(from_pod, writer)
+                tasks.start(_copy_stream(reader, to_pod), name="send")
+                await _copy_stream(from_pod, writer)
         finally:
             to_pod.close()
 
 
-async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with suppress(OSError):  # one side has disconnected
         while piece := await reader.read(_PIECE):
             await write_and_drain(writer, piece)
@@ -95,7 +97,7 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         write_eof(writer)
 
 
-class _Buffers:
+class _BufferedTerminal:
     """A Terminal with fixed input that collects its output in memory."""
 
     is_tty = False
@@ -112,5 +114,5 @@ class _Buffers:
     async def write(self, data: bytes, *, error: bool = False) -> None:
         (self.stderr if error else self.stdout).extend(data)
 
-    async def resized(self) -> None:
+    async def wait_for_resize(self) -> None:
         return None

@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequen
 from typing import Protocol
 
 from kube.api.types.core_v1 import PodLogOptions
-from kube.apiserver.http.messages import HttpResponse, text
+from kube.apiserver.http.messages import HttpResponse, text_response
 from kube.cri.streaming import Run
 
 Connect = Callable[[int], Awaitable[tuple[StreamReader, StreamWriter]]]
@@ -26,7 +26,9 @@ class Kubelet(Protocol):
 
     def attach(self, namespace: str, name: str, container: str) -> Run: ...
 
-    async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:
+    async def get_endpoint_content(
+        self, path: str, query: Mapping[str, Sequence[str]]
+    ) -> tuple[str, bytes] | None:
         """Returns the content type and body of a kubelet HTTP endpoint, or None if it does not exist. Raises
         RuntimeServiceError.
         """
@@ -48,11 +50,11 @@ def no_kubelets(_: str) -> None:
     """A FindKubelet for an API server that has no nodes in its process."""
 
 
-def method_refusal(method: str, path: str) -> HttpResponse | None:
+def reject_non_get_request(method: str, path: str) -> HttpResponse | None:
     """Returns a 405 response for a non-GET request to a kubelet's log or pod routes, otherwise None."""
     route = path.strip("/").partition("/")[0]
     if method == "GET" or route not in ("containerLogs", "logs", "pods", "runningpods"):
         return None
-    answer = text(405, "Method Not Allowed")
+    answer = text_response(405, "Method Not Allowed")
     answer.headers += (("Allow", "GET"),)
     return answer

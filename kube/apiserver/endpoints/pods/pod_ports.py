@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
-from kube.apiserver.webhook.errors import OutgoingError
-from kube.apiserver.webhook.services import Address, Objects
+from kube.apiserver.webhook.errors import OutgoingRequestError
+from kube.apiserver.webhook.services import Address, ObjectLookup
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:
@@ -15,17 +15,17 @@ if TYPE_CHECKING:
 
 
 class PodPorts:
-    """Implements ``kube.apiserver.webhook.services.PodPorts``."""
+    """Implements ``kube.apiserver.webhook.services.PodPortResolver``."""
 
     def __init__(
-        self, pods: Objects, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]"
+        self, pods: ObjectLookup, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]"
     ) -> None:
         """``remote`` returns the client for kubelets in other processes. It is only called when one is needed."""
         self._pods = pods
         self._find_kubelet = find_kubelet
         self._remote = remote
 
-    async def address(self, namespace: str, pod: str, port: int) -> Address:
+    async def resolve_port(self, namespace: str, pod: str, port: int) -> Address:
         """Raises OutgoingError if nothing is listening on the port. The message explains how to start a
         server there.
         """
@@ -34,7 +34,7 @@ class PodPorts:
         kubelet = self._find_kubelet(node)
         try:
             if kubelet is None:
-                return Address(*await self._remote().ports.address(node, namespace, pod, port))
+                return Address(*await self._remote().ports.open_tunnel_address(node, namespace, pod, port))
             return Address(*await kubelet.port_address(namespace, pod, port))
         except (RuntimeServiceError, ApiError) as error:
-            raise OutgoingError(f"pod {namespace}/{pod}: {error}") from None
+            raise OutgoingRequestError(f"pod {namespace}/{pod}: {error}") from None

@@ -11,10 +11,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.apiserver.endpoints.pods.kubelets import Connect
-from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, Upgradable
-from kube.apiserver.http.upgrade import WebSocketPipe, accept_channels, receiving
+from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
+from kube.apiserver.http.upgrade import WebSocketPipe, run_receiver, upgrade_and_serve
 from kube.base.streams import write_and_drain, write_eof
-from kube.base.tasks import ended
+from kube.base.tasks import wait_for_task
 from kube.base.wire.channels import Channel, Pipe, SpdyChannels, WebSocketChannels
 
 if TYPE_CHECKING:
@@ -39,34 +39,36 @@ class PortForward:
         self._ports = ports
         self._protocol = protocol
 
-    async def upgrade(self, connection: Upgradable, request: HttpRequest, answer: HttpUpgrade) -> None:
+    async def upgrade(
+        self, connection: UpgradableConnection, request: HttpRequest, answer: HttpUpgrade
+    ) -> None:
         async def over_websocket(socket: "web.WebSocketResponse") -> None:
             if self._protocol == TUNNEL:
-                await self._over_spdy(connection, WebSocketPipe(socket))
+                await self._serve_spdy(connection, WebSocketPipe(socket))
             else:
-                await self._over_websocket(connection, socket)
+                await self._serve_websocket(connection, socket)
             await socket.close()
 
-        await accept_channels(
+        await upgrade_and_serve(
             connection,
             request,
             answer,
             self._protocol,
-            over_spdy=partial(self._over_spdy, connection),
+            over_spdy=partial(self._serve_spdy, connection),
             over_websocket=over_websocket,
         )
 
-    async def _over_spdy(self, connection: Upgradable, pipe: Pipe) -> None:
+    async def _serve_spdy(self, connection: UpgradableConnection, pipe: Pipe) -> None:
         halves: dict[str, Channel] = {}
         """Maps each request ID to a channel that is still waiting for the other half of its pair."""
-        work = _Work(connection)
+        work = _ConnectionTasks(connection)
 
         async def serve(data: Channel, error: Channel, port: int) -> None:
-            await self._forward(work, data, error, port)
-            channels.forget(data)
-            channels.forget(error)
+            await self._forward_connection(work, data, error, port)
+            channels.remove_channel(data)
+            channels.remove_channel(error)
 
-        def opened(channel: Channel) -> bool:
+        def on_channel_opened(channel: Channel) -> bool:
             headers = channel.headers
             kind, port = headers.get("streamtype"), headers.get("port", "")
             if kind not in ("data", "error") or not port.isdecimal() or not 0 < int(port) < 65536:
@@ -81,28 +83,32 @@ class PortForward:
                 work.start(serve(data, error, int(port)))
             return True
 
-        channels = SpdyChannels(pipe, opened)
+        channels = SpdyChannels(pipe, on_channel_opened)
         try:
             with suppress(ConnectionError):
                 await channels.run()
         finally:
             work.cancel()
 
-    async def _over_websocket(self, connection: Upgradable, socket: "web.WebSocketResponse") -> None:
+    async def _serve_websocket(
+        self, connection: UpgradableConnection, socket: "web.WebSocketResponse"
+    ) -> None:
         channels = WebSocketChannels(socket, self._protocol, range(2 * len(self._ports)))
-        work = _Work(connection)
+        work = _ConnectionTasks(connection)
         try:
-            with suppress(ConnectionError), receiving(connection, channels.run()):
+            with suppress(ConnectionError), run_receiver(connection, channels.run()):
                 for index, port in enumerate(self._ports):
                     data, error = channels.channels[2 * index], channels.channels[2 * index + 1]
                     await data.write(port.to_bytes(2, "little"))
                     await error.write(port.to_bytes(2, "little"))
-                    work.start(self._forward(work, data, error, port))
+                    work.start(self._forward_connection(work, data, error, port))
                 await work.wait()
         finally:
             work.cancel()
 
-    async def _forward(self, work: "_Work", data: Channel, error: Channel, port: int) -> None:
+    async def _forward_connection(
+        self, work: "_ConnectionTasks", data: Channel, error: Channel, port: int
+    ) -> None:
         """Copies data in both directions until the pod closes the connection or the client disconnects."""
         with suppress(ConnectionError):
             try:
@@ -110,18 +116,18 @@ class PortForward:
             except Exception as why:  # noqa: BLE001  # reported to the client
                 await error.write(f"error forwarding port {port} to pod {self._pod}: {why}".encode())
             else:
-                work.start(_send(data, writer))
+                work.start(_copy_to_pod(data, writer))
                 try:
                     while piece := await reader.read(_READ):
                         await data.write(piece)
                 finally:
-                    data.end()
+                    data.feed_eof()
                     writer.close()
             await data.close()
             await error.close()
 
 
-async def _send(data: Channel, writer: asyncio.StreamWriter) -> None:
+async def _copy_to_pod(data: Channel, writer: asyncio.StreamWriter) -> None:
     """Copies data from the client to the pod. The client may half-close its side first."""
     with suppress(OSError):  # the pod closed the connection
         while piece := await data.read():
@@ -129,10 +135,10 @@ async def _send(data: Channel, writer: asyncio.StreamWriter) -> None:
         write_eof(writer)
 
 
-class _Work:
+class _ConnectionTasks:
     """The tasks that serve one client's forwarded connections. They are cancelled when the client disconnects."""
 
-    def __init__(self, connection: Upgradable) -> None:
+    def __init__(self, connection: UpgradableConnection) -> None:
         self._owner = connection.tasks
         self._tasks: dict[asyncio.Task[None], None] = {}
 
@@ -143,7 +149,7 @@ class _Work:
 
     async def wait(self) -> None:
         while self._tasks:
-            await ended(next(iter(self._tasks)))
+            await wait_for_task(next(iter(self._tasks)))
 
     def cancel(self) -> None:
         for task in tuple(self._tasks):

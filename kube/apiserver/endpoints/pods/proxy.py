@@ -18,10 +18,10 @@ from kube.apiserver.endpoints.pods.pod_ports import PodPorts
 from kube.apiserver.http.forward import Streams, forward
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.proxies import ProxyTarget
-from kube.apiserver.webhook.errors import OutgoingError
-from kube.apiserver.webhook.tls import Trust, context
+from kube.apiserver.webhook.errors import OutgoingRequestError
+from kube.apiserver.webhook.tls import TlsConfig, create_context
 from kube.base.checkpoints import checkpoint
-from kube.base.outgoing.errors import connection_text
+from kube.base.outgoing.errors import format_connection_error
 
 MAX_PAGE: Final = 3 * 1024 * 1024
 """Links are not rewritten in pages larger than this."""
@@ -39,7 +39,7 @@ class Proxy:
     def __init__(self, ports: PodPorts) -> None:
         self._ports = ports
 
-    async def pass_on(self, request: HttpRequest, target: ProxyTarget, path: str) -> Answer:
+    async def forward_request(self, request: HttpRequest, target: ProxyTarget, path: str) -> Answer:
         """Proxies a request. ``path`` is the part of the URL after ``/proxy``. Raises ApiError 503 if the
         target is unreachable.
         """
@@ -57,23 +57,23 @@ class Proxy:
         try:
             answer = await forward(
                 request,
-                lambda: self._open(target),
+                lambda: self._connect(target),
                 f"{quote(path or '/', safe=_SAFE)}{mark}{query}",
                 headers.items(),
             )
-        except OutgoingError as error:
+        except OutgoingRequestError as error:
             raise service_unavailable(f"error trying to reach service: {error}") from None
         except OSError as error:
-            why = connection_text(error, own)
+            why = format_connection_error(error, own)
             raise service_unavailable(f"error trying to reach service: {why}") from None
         if isinstance(answer, HttpResponse):
-            await _fit(answer, Links(prefix, (own, request.header("Host"))))
+            await _rewrite_response(answer, LinkRewriter(prefix, (own, request.header("Host"))))
         return answer
 
-    async def _open(self, target: ProxyTarget) -> Streams:
-        host, port = await self._ports.address(target.namespace, target.pod, target.port)
+    async def _connect(self, target: ProxyTarget) -> Streams:
+        host, port = await self._ports.resolve_port(target.namespace, target.pod, target.port)
         return await asyncio.open_connection(
-            host, port, ssl=_any_server() if target.scheme == "https" else None
+            host, port, ssl=_insecure_tls_context() if target.scheme == "https" else None
         )
 
 
@@ -81,14 +81,14 @@ _SAFE: Final = "/:@!$&'()*+,;=~-._"
 
 
 @cache
-def _any_server() -> ssl.SSLContext:
+def _insecure_tls_context() -> ssl.SSLContext:
     """Returns a TLS context that skips verification. Pod certificates can come from any CA, and upstream's
     proxy does not verify them either.
     """
-    return context(Trust(insecure=True))
+    return create_context(TlsConfig(insecure=True))
 
 
-class Links:
+class LinkRewriter:
     """Rewrites a page's links to go through the proxy. ``hosts`` are the host names of the server that sent
     the page.
     """
@@ -110,7 +110,7 @@ class Links:
             return parts._replace(scheme="", netloc="").geturl()
         return parts._replace(scheme="", netloc="", path=f"{self._prefix}{parts.path}").geturl()
 
-    async def in_page(self, page: bytes) -> bytes:
+    async def rewrite_page(self, page: bytes) -> bytes:
         """Rewrites the page in chunks, so that other requests can run in between."""
         parts = []
         start = 0
@@ -118,16 +118,16 @@ class Links:
             end = start + _PART
             if end < len(page) and (tag := page.rfind(b"<", start + 1, end)) > 0:
                 end = tag  # split before a tag, unless the tag is very long
-            parts.append(_TAG.sub(self._in_tag, page[start:end]))
+            parts.append(_TAG.sub(self._rewrite_tag, page[start:end]))
             start = end
             await checkpoint()
         return b"".join(parts)
 
-    def _in_tag(self, tag: re.Match[bytes]) -> bytes:
+    def _rewrite_tag(self, tag: re.Match[bytes]) -> bytes:
         return _LINK.sub(lambda link: link[1] + self(link[2].decode("latin-1")).encode("latin-1"), tag[0])
 
 
-async def _fit(answer: HttpResponse, links: Links) -> None:
+async def _rewrite_response(answer: HttpResponse, links: LinkRewriter) -> None:
     """Rewrites the links in a response and removes its CORS headers."""
     answer.headers = [
         (name, links(value) if name.lower() == "location" else value)
@@ -143,7 +143,7 @@ async def _fit(answer: HttpResponse, links: Links) -> None:
     ):
         return
     if isinstance(answer.body, AsyncGenerator):
-        answer.body = await _page_or_rest(answer.body)
+        answer.body = await _buffer_if_small(answer.body)
     if not isinstance(answer.body, bytes) or not answer.body:
         return
     page = answer.body
@@ -156,10 +156,10 @@ async def _fit(answer: HttpResponse, links: Links) -> None:
         if unpacker.unconsumed_tail:
             return
         answer.headers = [field for field in answer.headers if field[0].lower() != "content-encoding"]
-    answer.body = await links.in_page(page)
+    answer.body = await links.rewrite_page(page)
 
 
-async def _page_or_rest(
+async def _buffer_if_small(
     pieces: AsyncGenerator[bytes, None],
 ) -> bytes | AsyncGenerator[bytes, None]:
     """Returns the whole page as bytes, or a stream of all its chunks if it exceeds ``MAX_PAGE``."""
@@ -169,11 +169,11 @@ async def _page_or_rest(
         kept.append(piece)
         size += len(piece)
         if size > MAX_PAGE:
-            return _after(b"".join(kept), pieces)
+            return _prepend_chunk(b"".join(kept), pieces)
     return b"".join(kept)
 
 
-async def _after(first: bytes, pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def _prepend_chunk(first: bytes, pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
     yield first
     async for piece in pieces:
         yield piece

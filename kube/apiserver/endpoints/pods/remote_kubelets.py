@@ -17,7 +17,7 @@ from kube.api.types.core_v1 import Node, PodLogOptions
 from kube.apimachinery.errors import (
     ApiError,
     bad_request,
-    generic,
+    generic_server_response,
     internal_error,
     not_found,
     service_unavailable,
@@ -27,10 +27,10 @@ from kube.apiserver.endpoints.pods.remote_ports import RemotePorts
 from kube.apiserver.http.forward import Streams, forward
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.streams import PodStream
-from kube.apiserver.webhook.services import Address, Objects
-from kube.apiserver.webhook.tls import Contexts, Trust
-from kube.base.outgoing.errors import connection_text
-from kube.cri.stream_client import COMMANDS, run_command, upgraded
+from kube.apiserver.webhook.services import Address, ObjectLookup
+from kube.apiserver.webhook.tls import TlsConfig, TlsContextCache
+from kube.base.outgoing.errors import format_connection_error
+from kube.cri.stream_client import COMMANDS, open_spdy_channels, run_command
 from kube.cri.streaming import Terminal
 
 DIAL_SECONDS: Final = 30.0
@@ -53,53 +53,55 @@ Dial = Callable[[str, int], Awaitable[socket | None]]
 
 
 class RemoteKubelets:
-    def __init__(self, nodes: Objects, trust: Callable[[], Trust], dial: Dial | None = None) -> None:
+    def __init__(self, nodes: ObjectLookup, trust: Callable[[], TlsConfig], dial: Dial | None = None) -> None:
         """``trust`` returns the API server's current kubelet client certificate. ``dial`` connects to nodes
         that have their own network, and returns None for other nodes.
         """
         self._dial_inside = dial
         self._nodes = nodes
         self._trust = trust
-        self._contexts = Contexts()
-        self.ports = RemotePorts(self._url, self._dial)
+        self._contexts = TlsContextCache()
+        self.ports = RemotePorts(self._kubelet_url, self._dial)
 
     async def container_logs(self, request: HttpRequest, found: PodStream) -> AsyncGenerator[bytes, None]:
         """Returns a stream of the container's log. ``request`` is the client's request. Raises ApiError."""
         options: PodLogOptions = found.options
         query = urlencode(tuple(_log_query(options)))
-        path = f"{_path('containerLogs', found)}{query and f'?{query}'}"
+        path = f"{_kubelet_path('containerLogs', found)}{query and f'?{query}'}"
         plain = HttpRequest("GET", path, CIMultiDict())
-        plain.end()
-        with request.ending_with_client():
+        plain.finish_body()
+        with request.cancel_on_disconnect():
             insecure = options.insecure_skip_tls_verify_backend
             answer = await self._forward(
                 plain, found.node, path, lambda url, why: ApiError(500, "", f'Get "{url}": {why}'), insecure
             )
         assert isinstance(answer, HttpResponse)
-        body = answer.body if isinstance(answer.body, AsyncGenerator) else _once(answer.body)
+        body = answer.body if isinstance(answer.body, AsyncGenerator) else _single_chunk_stream(answer.body)
         if answer.status == 200:
             return body
         said = b"".join([piece async for piece in body])[:_SHOWN_BYTES].decode("utf-8", "replace")
         if answer.status == 500:
             raise internal_error(said)
         raise (
-            bad_request(said) if answer.status == 400 else generic(answer.status, "get", server_message=said)
+            bad_request(said)
+            if answer.status == 400
+            else generic_server_response(answer.status, "get", server_message=said)
         )
 
-    async def stream(self, request: HttpRequest, subresource: str, found: PodStream) -> Answer:
+    async def forward_stream(self, request: HttpRequest, subresource: str, found: PodStream) -> Answer:
         """Forward an exec, attach or port-forward. Raises ApiError."""
-        path = f"{_path(_PATHS[subresource], found)}?{urlencode(tuple(_stream_query(found.options)))}"
+        path = f"{_kubelet_path(_PATHS[subresource], found)}?{urlencode(tuple(_stream_query(found.options)))}"
         return await self._forward(
             request, found.node, path, lambda _, why: ApiError(500, "", f"error dialing backend: {why}")
         )
 
     async def exec(self, found: PodStream, terminal: Terminal) -> int:
         """Runs a command for an in-process client. Raises ApiError, OSError or RuntimeServiceError."""
-        url = f"{await self._url(found.node)}{_path('exec', found)}?{urlencode(tuple(_stream_query(found.options)))}"
-        async with upgraded(url, COMMANDS, dial=self._dial) as channels:
+        url = f"{await self._kubelet_url(found.node)}{_kubelet_path('exec', found)}?{urlencode(tuple(_stream_query(found.options)))}"
+        async with open_spdy_channels(url, COMMANDS, dial=self._dial) as channels:
             return await run_command(channels, terminal)
 
-    async def page(self, request: HttpRequest, node: str, path: str) -> Answer:
+    async def proxy_request(self, request: HttpRequest, node: str, path: str) -> Answer:
         """Proxies a request to one of the kubelet's HTTP endpoints. Raises ApiError."""
         _, mark, query = request.target.partition("?")
         return await self._forward(
@@ -120,23 +122,23 @@ class RemoteKubelets:
         """Forwards a request to a node's kubelet. If it is unreachable, ``failed(url, reason)`` builds the
         error to raise.
         """
-        address = await self._address(node)
-        at = _shown(address)
+        address = await self._kubelet_address(node)
+        at = _format_address(address)
 
-        async def open_() -> Streams:
+        async def connect() -> Streams:
             async with asyncio.timeout(DIAL_SECONDS):
                 return await self._dial(*address, insecure=insecure)
 
         try:
-            return await forward(request, open_, path, [("Host", at)])
+            return await forward(request, connect, path, [("Host", at)])
         except TimeoutError:
             raise failed(f"https://{at}{path}", f"dial tcp {at}: i/o timeout") from None
         except OSError as error:
-            raise failed(f"https://{at}{path}", connection_text(error, at)) from None
+            raise failed(f"https://{at}{path}", format_connection_error(error, at)) from None
 
-    async def _url(self, node: str) -> str:
+    async def _kubelet_url(self, node: str) -> str:
         """Raises ApiError."""
-        return f"https://{_shown(await self._address(node))}"
+        return f"https://{_format_address(await self._kubelet_address(node))}"
 
     async def _dial(self, host: str, port: int, *, insecure: bool = False) -> Streams:
         """``insecure`` is for ``kubectl logs --insecure-skip-tls-verify-backend``."""
@@ -147,7 +149,7 @@ class RemoteKubelets:
             return await asyncio.open_connection(sock=inside, ssl=tls, server_hostname=host)
         return await asyncio.open_connection(host, port, ssl=tls)
 
-    async def _address(self, name: str) -> Address:
+    async def _kubelet_address(self, name: str) -> Address:
         node: Node | None = await self._nodes.get("", name)
         if node is None:
             raise not_found("nodes", name)
@@ -164,15 +166,15 @@ class RemoteKubelets:
         raise ApiError(500, "", f"no preferred addresses found; known addresses: {list(status.addresses)}")
 
 
-def _shown(address: Address) -> str:
+def _format_address(address: Address) -> str:
     return join_host_port(address.host, address.port)
 
 
-async def _once(body: Any) -> AsyncGenerator[bytes, None]:
+async def _single_chunk_stream(body: Any) -> AsyncGenerator[bytes, None]:
     yield body
 
 
-def _path(what: str, found: PodStream) -> str:
+def _kubelet_path(what: str, found: PodStream) -> str:
     return "/".join(("", what, found.namespace, found.name, *((found.container,) if found.container else ())))
 
 

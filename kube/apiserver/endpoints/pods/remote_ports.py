@@ -9,11 +9,11 @@ from socket import socket, socketpair
 from typing import Final
 
 from kube.base.cache import LruCache
-from kube.base.outgoing.errors import connection_text
-from kube.base.tasks import TaskOwner, ended
+from kube.base.outgoing.errors import format_connection_error
+from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.relay import Relay
-from kube.cri.stream_client import PORTS, Dial, Streams, forward, upgraded
+from kube.cri.relay import PodPortRelay
+from kube.cri.stream_client import PORTS, Dial, Streams, forward_port, open_spdy_channels
 
 REFUSAL_SECONDS: Final = 0.1
 """A kubelet reports a failed port connection but not a successful one, so the first connection to a port
@@ -27,16 +27,16 @@ class RemotePorts:
         """``find`` returns the URL of a node's kubelet, and ``dial`` connects to its host and port."""
         self._find = find
         self._dial = dial
-        self._relay = Relay(self._connect)
+        self._relay = PodPortRelay(self._connect)
         # Tunnel errors are not logged, because the client sees either the error or a closed connection.
         self._tunnels = TaskOwner("tunnels to pods", on_error=lambda *_: None)
         self._open: LruCache[tuple[str, int], None] = LruCache(_CACHE_SIZE)
 
-    async def address(self, node: str, namespace: str, pod: str, port: int) -> tuple[str, int]:
+    async def open_tunnel_address(self, node: str, namespace: str, pod: str, port: int) -> tuple[str, int]:
         """Returns a local address that tunnels to the port for a few seconds. Raises ApiError, or
         RuntimeServiceError if the port is closed.
         """
-        return await self._relay.address(f"{node}/{namespace}/{pod}", port)
+        return await self._relay.get_local_address(f"{node}/{namespace}/{pod}", port)
 
     async def aclose(self) -> None:
         await self._relay.aclose()
@@ -47,24 +47,24 @@ class RemotePorts:
         node, pod = target.split("/", 1)
         url = await self._find(node)
         near, far = socketpair()
-        tunnel = self._tunnels.start(self._carry(f"{url}/portForward/{pod}", port, far), name=target)
+        tunnel = self._tunnels.start(self._run_tunnel(f"{url}/portForward/{pod}", port, far), name=target)
         if (target, port) not in self._open:
-            if await ended(tunnel, REFUSAL_SECONDS) and (why := tunnel.exception()) is not None:
+            if await wait_for_task(tunnel, REFUSAL_SECONDS) and (why := tunnel.exception()) is not None:
                 near.close()
                 raise why
             self._open[target, port] = None
         return await asyncio.open_connection(sock=near)
 
-    async def _carry(self, url: str, port: int, far: socket) -> None:
+    async def _run_tunnel(self, url: str, port: int, far: socket) -> None:
         """Raises RuntimeServiceError."""
         reader, writer = await asyncio.open_connection(sock=far)
         try:
-            async with upgraded(url, PORTS, dial=self._dial) as channels:
-                await forward(channels, port, reader, writer)
+            async with open_spdy_channels(url, PORTS, dial=self._dial) as channels:
+                await forward_port(channels, port, reader, writer)
         except TimeoutError:
             raise RuntimeServiceError("the kubelet did not respond") from None
         except OSError as error:
-            raise RuntimeServiceError(connection_text(error, url.split("/")[2])) from None
+            raise RuntimeServiceError(format_connection_error(error, url.split("/")[2])) from None
         finally:
             writer.close()
             with suppress(OSError):

@@ -13,8 +13,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions
-from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, Upgradable
-from kube.apiserver.http.upgrade import accept_channels, receiving
+from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
+from kube.apiserver.http.upgrade import run_receiver, upgrade_and_serve
 from kube.base.wire.channels import Channel, Pipe, SpdyChannels, WebSocketChannels
 from kube.cri.streaming import Run
 
@@ -55,7 +55,7 @@ class RemoteTerminal:
         if channel is not None and data:
             await channel.write(data)
 
-    async def resized(self) -> tuple[int, int] | None:
+    async def wait_for_resize(self) -> tuple[int, int] | None:
         channel = self._channels.get("resize")
         data = b"" if channel is None else await channel.read()
         try:
@@ -76,39 +76,45 @@ class RemoteCommand:
         self._options = options
         self._protocol = protocol
 
-    def wanted(self) -> tuple[str, ...]:
+    def required_channels(self) -> tuple[str, ...]:
         options = self._options
         stderr = options.stderr and not options.tty
         flags = (options.stdin, options.stdout, stderr, True, options.tty)
         return tuple(name for name, is_used in zip(CHANNELS, flags, strict=True) if is_used)
 
-    async def upgrade(self, connection: Upgradable, request: HttpRequest, answer: HttpUpgrade) -> None:
-        await accept_channels(
+    async def upgrade(
+        self, connection: UpgradableConnection, request: HttpRequest, answer: HttpUpgrade
+    ) -> None:
+        await upgrade_and_serve(
             connection,
             request,
             answer,
             self._protocol,
-            over_spdy=partial(self._over_spdy, connection),
-            over_websocket=partial(self._over_websocket, connection),
+            over_spdy=partial(self._serve_spdy, connection),
+            over_websocket=partial(self._serve_websocket, connection),
         )
 
-    async def _over_websocket(self, connection: Upgradable, socket: "web.WebSocketResponse") -> None:
-        numbers = {name: CHANNELS.index(name) for name in self.wanted()}
+    async def _serve_websocket(
+        self, connection: UpgradableConnection, socket: "web.WebSocketResponse"
+    ) -> None:
+        numbers = {name: CHANNELS.index(name) for name in self.required_channels()}
         channels = WebSocketChannels(socket, self._protocol, numbers.values())
         with suppress(ConnectionError):
             await channels.send(min(number for number in numbers.values() if number), b"")
-            with receiving(connection, channels.run()):
-                await self._serve({name: channels.channels[number] for name, number in numbers.items()})
+            with run_receiver(connection, channels.run()):
+                await self._run_and_report_status(
+                    {name: channels.channels[number] for name, number in numbers.items()}
+                )
             await socket.close()
 
-    async def _over_spdy(self, connection: Upgradable, pipe: Pipe) -> None:
+    async def _serve_spdy(self, connection: UpgradableConnection, pipe: Pipe) -> None:
         found: dict[str, Channel] = {}
         complete = asyncio.Event()
-        wanted = self.wanted()
+        wanted = self.required_channels()
         if not self._protocol.startswith(("v3.", "v4.")):
             wanted = tuple(name for name in wanted if name != "resize")
 
-        def opened(channel: Channel) -> bool:
+        def on_channel_opened(channel: Channel) -> bool:
             name = channel.headers.get("streamtype", "")
             if name not in CHANNELS or name in found:
                 return False
@@ -117,21 +123,21 @@ class RemoteCommand:
                 complete.set()
             return True
 
-        channels = SpdyChannels(pipe, opened)
-        with suppress(ConnectionError, TimeoutError), receiving(connection, channels.run()):
+        channels = SpdyChannels(pipe, on_channel_opened)
+        with suppress(ConnectionError, TimeoutError), run_receiver(connection, channels.run()):
             async with asyncio.timeout(CREATION_SECONDS):
                 await complete.wait()
-            await self._serve(found)
+            await self._run_and_report_status(found)
             await channels.go_away()
 
-    async def _serve(self, channels: Mapping[str, Channel]) -> None:
+    async def _run_and_report_status(self, channels: Mapping[str, Channel]) -> None:
         try:
             code = await self._run(RemoteTerminal(channels, is_tty=self._options.tty))
         except ConnectionError:
             raise
         except Exception as error:  # noqa: BLE001  # reported to the client
             why = f"error executing command in container: {error}"
-            status = _failure(f"Internal error occurred: {why}", "InternalError", code=500)
+            status = _failure_status(f"Internal error occurred: {why}", "InternalError", code=500)
         else:
             status = {"metadata": {}, "status": "Success"}
             if code:
@@ -139,12 +145,12 @@ class RemoteCommand:
                 why = f"error executing command [{command}], exit code {code}"
                 details = {"causes": [{"reason": "ExitCode", "message": str(code)}]}
                 why = f"command terminated with non-zero exit code: {why}"
-                status = _failure(why, "NonZeroExitCode", details=details)
+                status = _failure_status(why, "NonZeroExitCode", details=details)
         if self._protocol.startswith(("v4.", "v5.")):
             await channels["error"].write(json.dumps(status).encode())
         elif "message" in status:
             await channels["error"].write(status["message"].encode())
 
 
-def _failure(message: str, reason: str, **more: Any) -> dict[str, Any]:
+def _failure_status(message: str, reason: str, **more: Any) -> dict[str, Any]:
     return {"metadata": {}, "status": "Failure", "message": message, "reason": reason, **more}

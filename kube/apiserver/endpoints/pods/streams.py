@@ -9,11 +9,18 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kube.apimachinery.errors import bad_request
-from kube.apimachinery.gofmt import plain
+from kube.apimachinery.gofmt import format_value
 from kube.apiserver.endpoints.pods import portforward, remotecommand
 from kube.apiserver.endpoints.pods.kubelets import Connect
-from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, Upgradable, text
-from kube.apiserver.http.upgrade import check_handshake
+from kube.apiserver.http.messages import (
+    Answer,
+    HttpRequest,
+    HttpResponse,
+    HttpUpgrade,
+    UpgradableConnection,
+    text_response,
+)
+from kube.apiserver.http.upgrade import validate_websocket_handshake
 from kube.cri.streaming import Run
 
 if TYPE_CHECKING:
@@ -23,48 +30,50 @@ _LOG_PROTOCOLS: Final = ("binary.k8s.io", "base64.binary.k8s.io")
 _SPDY_HEADER: Final = "X-Stream-Protocol-Version"
 
 
-def log(request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> Answer:
+def serve_log(request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> Answer:
     if request.upgrade != "websocket":
         return HttpResponse(200, pieces, "text/plain")
-    protocol = agreed_protocol(request, _LOG_PROTOCOLS, ())
+    protocol = negotiate_subprotocol(request, _LOG_PROTOCOLS, ())
     if isinstance(protocol, HttpResponse):
         return protocol
     return HttpUpgrade(partial(_send_log, pieces, protocol))
 
 
-def command(request: HttpRequest, options: "remotecommand.Command", open_: Callable[[], Run]) -> Answer:
+def serve_remote_command(
+    request: HttpRequest, options: "remotecommand.Command", open_: Callable[[], Run]
+) -> Answer:
     """Serves exec or attach. ``open_`` raises LookupError if the container is not running."""
     if not (options.stdin or options.stdout or options.stderr):
-        return text(400, "you must specify at least 1 of stdin, stdout, stderr")
+        return text_response(400, "you must specify at least 1 of stdin, stdout, stderr")
     try:
         run = open_()
     except LookupError as error:
-        return text(500, str(error.args[0]))
-    protocol = agreed_protocol(request, remotecommand.WEBSOCKET_PROTOCOLS, remotecommand.SPDY_PROTOCOLS)
+        return text_response(500, str(error.args[0]))
+    protocol = negotiate_subprotocol(request, remotecommand.WEBSOCKET_PROTOCOLS, remotecommand.SPDY_PROTOCOLS)
     if isinstance(protocol, HttpResponse):
         return protocol
     return HttpUpgrade(remotecommand.RemoteCommand(run, options, protocol).upgrade)
 
 
-def port_forward(request: HttpRequest, ports: Sequence[int], connect: Connect, pod: str) -> Answer:
+def serve_port_forward(request: HttpRequest, ports: Sequence[int], connect: Connect, pod: str) -> Answer:
     """Serves port-forward. ``ports`` come from the query and are only needed for WebSockets without SPDY."""
-    protocol = agreed_protocol(request, portforward.WEBSOCKET_PROTOCOLS, portforward.SPDY_PROTOCOLS)
+    protocol = negotiate_subprotocol(request, portforward.WEBSOCKET_PROTOCOLS, portforward.SPDY_PROTOCOLS)
     if isinstance(protocol, HttpResponse):
         return protocol
     if request.upgrade == "websocket" and protocol != portforward.TUNNEL and not ports:
-        return text(400, 'query parameter "port" is required')
+        return text_response(400, 'query parameter "port" is required')
     return HttpUpgrade(portforward.PortForward(connect, pod, ports, protocol).upgrade)
 
 
 async def _send_log(
     pieces: AsyncGenerator[bytes, None],
     protocol: str,
-    connection: Upgradable,
+    connection: UpgradableConnection,
     request: HttpRequest,
     answer: HttpUpgrade,
 ) -> None:
     """Sends an empty WebSocket message, then one message per log chunk."""
-    from kube.apiserver.http.websocket import accept  # noqa: PLC0415  # aiohttp takes 0.1 s to import
+    from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
     async def serve(socket: "web.WebSocketResponse") -> None:
         async def send(piece: bytes) -> None:
@@ -73,17 +82,17 @@ async def _send_log(
             else:
                 await socket.send_bytes(piece)
 
-        with connection.working(), suppress(ConnectionError):
+        with connection.cancel_on_disconnect(), suppress(ConnectionError):
             async with aclosing(pieces):
                 await send(b"")
                 async for piece in pieces:
                     await send(piece)
             await socket.close()
 
-    await accept(connection, request, answer.headers, serve, protocol=protocol)
+    await accept_websocket(connection, request, answer.headers, serve, protocol=protocol)
 
 
-def agreed_protocol(
+def negotiate_subprotocol(
     request: HttpRequest, websocket: Sequence[str], spdy: Sequence[str]
 ) -> str | HttpResponse:
     """Returns the first subprotocol offered by the client that the server supports, or an error response if
@@ -96,7 +105,7 @@ def agreed_protocol(
         raise bad_request("Upgrade request required")
     is_websocket = request.upgrade == "websocket"
     if is_websocket:
-        check_handshake(request)
+        validate_websocket_handshake(request)
     name, known = ("Sec-WebSocket-Protocol", websocket) if is_websocket else (_SPDY_HEADER, spdy)
     offered = [each.strip() for value in request.headers.getall(name, ()) for each in value.split(",")]
     for protocol in offered:
@@ -105,12 +114,13 @@ def agreed_protocol(
     if is_websocket:
         if not offered:
             return ""
-        return text(
-            403, f"requested protocol(s) are not supported: {plain(offered)}; supports {plain(known)}"
+        return text_response(
+            403,
+            f"requested protocol(s) are not supported: {format_value(offered)}; supports {format_value(known)}",
         )
     if not offered:
-        return text(400, f"unable to upgrade: header {_SPDY_HEADER} does not exist in request")
-    why = f"client supports {plain(offered)}, server accepts {plain(known)}"
-    answer = text(403, f"unable to upgrade: unable to negotiate protocol: {why}")
+        return text_response(400, f"unable to upgrade: header {_SPDY_HEADER} does not exist in request")
+    why = f"client supports {format_value(offered)}, server accepts {format_value(known)}"
+    answer = text_response(403, f"unable to upgrade: unable to negotiate protocol: {why}")
     answer.headers += [("X-Accepted-Stream-Protocol-Versions", protocol) for protocol in known]
     return answer

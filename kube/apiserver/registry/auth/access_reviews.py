@@ -11,14 +11,14 @@ from msgspec.structs import replace
 
 from kube.api.types import authorization_v1 as v1
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.validation_base.field import Field, errors_of
+from kube.api.validation_base.field import Field, collect_errors
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.errors import invalid as invalid_object
 from kube.apimachinery.field import Path, aggregate, invalid
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, settled
+from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
 from kube.apiserver.authorization.rbac import Policy
-from kube.apiserver.registry.auth.review_selectors import selectors, validate_selectors
+from kube.apiserver.registry.auth.review_selectors import selectors_to_strings, validate_selectors
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import Action, ObjectResult
 
@@ -41,16 +41,18 @@ class SubjectAccessReviews(Action):
         self._authorizer = authorizer
         self._offload = offload
 
-    async def checked(self, _: Context, obj: Any) -> Any:
-        await self._offload(_check, _validate_review, obj)
+    async def validate_body(self, _: Context, obj: Any) -> Any:
+        await self._offload(_validate_or_raise, _validate_review, obj)
         return obj
 
     async def create(self, _: Context, obj: Any) -> ObjectResult:
-        return await self._answer(obj, _subject(obj.spec), obj.spec)
+        return await self._evaluate_review(obj, _user_from_spec(obj.spec), obj.spec)
 
-    async def _answer(self, obj: Any, user: UserInfo, spec: v1.SubjectAccessReviewSpec) -> ObjectResult:
-        attributes, error = await self._offload(_attributes, user, spec)
-        verdict = await settled(lambda: self._authorizer.authorize(attributes))
+    async def _evaluate_review(
+        self, obj: Any, user: UserInfo, spec: v1.SubjectAccessReviewSpec
+    ) -> ObjectResult:
+        attributes, error = await self._offload(_attributes_from_spec, user, spec)
+        verdict = await run_with_authz_webhooks(lambda: self._authorizer.authorize(attributes))
         status = v1.SubjectAccessReviewStatus(
             allowed=verdict.decision is Decision.ALLOW,
             denied=verdict.decision is Decision.DENY,
@@ -63,8 +65,10 @@ class SubjectAccessReviews(Action):
 class LocalSubjectAccessReviews(SubjectAccessReviews):
     """Serves LocalSubjectAccessReviews, which check a user's access within one namespace."""
 
-    async def checked(self, ctx: Context, obj: v1.LocalSubjectAccessReview) -> v1.LocalSubjectAccessReview:
-        await self._offload(_check, _validate_local, obj)
+    async def validate_body(
+        self, ctx: Context, obj: v1.LocalSubjectAccessReview
+    ) -> v1.LocalSubjectAccessReview:
+        await self._offload(_validate_or_raise, _validate_local_review, obj)
         asked = obj.spec.resource_attributes
         if asked is not None and asked.namespace != ctx.namespace:
             raise bad_request(f"spec.resourceAttributes.namespace must match namespace: {ctx.namespace}")
@@ -74,12 +78,12 @@ class LocalSubjectAccessReviews(SubjectAccessReviews):
 class SelfSubjectAccessReviews(SubjectAccessReviews):
     """Serves SelfSubjectAccessReviews, which check the caller's own access."""
 
-    async def checked(self, _: Context, obj: v1.SelfSubjectAccessReview) -> v1.SelfSubjectAccessReview:
-        await self._offload(_check, _validate_own, obj)
+    async def validate_body(self, _: Context, obj: v1.SelfSubjectAccessReview) -> v1.SelfSubjectAccessReview:
+        await self._offload(_validate_or_raise, _validate_self_review, obj)
         return obj
 
     async def create(self, ctx: Context, obj: v1.SelfSubjectAccessReview) -> ObjectResult:
-        return await self._answer(obj, ctx.user, _own_spec(obj))
+        return await self._evaluate_review(obj, ctx.user, _spec_from_self_review(obj))
 
 
 class SelfSubjectRulesReviews(Action):
@@ -91,7 +95,7 @@ class SelfSubjectRulesReviews(Action):
         self._rules = rules
         self._gap = gap
 
-    async def checked(self, _: Context, obj: v1.SelfSubjectRulesReview) -> v1.SelfSubjectRulesReview:
+    async def validate_body(self, _: Context, obj: v1.SelfSubjectRulesReview) -> v1.SelfSubjectRulesReview:
         if not obj.spec.namespace:
             raise bad_request("no namespace on request")
         return obj
@@ -113,7 +117,7 @@ class SelfSubjectRulesReviews(Action):
         return ObjectResult(v1.SelfSubjectRulesReview(status=status), created=True)
 
 
-def access_reviews(
+def access_review_handlers(
     authorizer: Authorizer, rules: Policy, gap: Callable[[UserInfo], str] = lambda _: "", *, offload: Offload
 ) -> dict[tuple[str, str], Any]:
     """Returns the REST handlers of `authorization.k8s.io`, keyed by group and resource."""
@@ -125,18 +129,18 @@ def access_reviews(
     }
 
 
-def _subject(spec: v1.SubjectAccessReviewSpec) -> UserInfo:
+def _user_from_spec(spec: v1.SubjectAccessReviewSpec) -> UserInfo:
     return UserInfo(username=spec.user, uid=spec.uid, groups=spec.groups, extra=spec.extra)
 
 
-def _own_spec(obj: v1.SelfSubjectAccessReview) -> v1.SubjectAccessReviewSpec:
+def _spec_from_self_review(obj: v1.SelfSubjectAccessReview) -> v1.SubjectAccessReviewSpec:
     return v1.SubjectAccessReviewSpec(
         resource_attributes=obj.spec.resource_attributes,
         non_resource_attributes=obj.spec.non_resource_attributes,
     )
 
 
-def _attributes(user: UserInfo, spec: v1.SubjectAccessReviewSpec) -> tuple[Attributes, str]:
+def _attributes_from_spec(user: UserInfo, spec: v1.SubjectAccessReviewSpec) -> tuple[Attributes, str]:
     """Returns the authorization attributes described by a review, and a message about any ignored parts."""
     asked = spec.resource_attributes
     if asked is not None:
@@ -148,7 +152,7 @@ def _attributes(user: UserInfo, spec: v1.SubjectAccessReviewSpec) -> tuple[Attri
 
 
 def _resource_attributes(user: UserInfo, asked: v1.ResourceAttributes) -> tuple[Attributes, str]:
-    field_selector, label_selector, error = selectors(asked)
+    field_selector, label_selector, error = selectors_to_strings(asked)
     attributes = Attributes(
         user=user,
         verb=asked.verb,
@@ -164,9 +168,9 @@ def _resource_attributes(user: UserInfo, asked: v1.ResourceAttributes) -> tuple[
     return attributes, error
 
 
-def _check(validate: Callable[[Any, Field], None], obj: Any) -> None:
+def _validate_or_raise(validate: Callable[[Any, Field], None], obj: Any) -> None:
     """Raises ApiError (422)."""
-    if errors := errors_of(validate, obj):
+    if errors := collect_errors(validate, obj):
         raise invalid_object(f".{GROUP}", "", errors)  # upstream's error has an empty kind here
 
 
@@ -175,41 +179,41 @@ def _validate_review(obj: v1.SubjectAccessReview, field: Field) -> None:
     _validate_metadata(obj.metadata, field)
 
 
-def _validate_own(obj: v1.SelfSubjectAccessReview, field: Field) -> None:
-    _validate_spec(_own_spec(obj), field.child("spec"), has_subject=False)
+def _validate_self_review(obj: v1.SelfSubjectAccessReview, field: Field) -> None:
+    _validate_spec(_spec_from_self_review(obj), field.child("spec"), has_subject=False)
     _validate_metadata(obj.metadata, field)
 
 
-def _validate_local(obj: v1.LocalSubjectAccessReview, field: Field) -> None:
+def _validate_local_review(obj: v1.LocalSubjectAccessReview, field: Field) -> None:
     at, asked, path = field.child("spec"), obj.spec.resource_attributes, obj.spec.non_resource_attributes
     _validate_spec(obj.spec, at)
     _validate_metadata(replace(obj.metadata, namespace=""), field)
     if asked is not None and asked.namespace != obj.metadata.namespace:
         at.child("resourceAttributes", "namespace").invalid(asked.namespace, "must match metadata.namespace")
     if path is not None:
-        at.child("nonResourceAttributes").invalid(_printed(path), "disallowed on this kind of request")
+        at.child("nonResourceAttributes").invalid(_as_go_struct(path), "disallowed on this kind of request")
 
 
 def _validate_metadata(meta: ObjectMeta, field: Field) -> None:
     if replace(meta, managed_fields=()) != ObjectMeta():
-        field.add(invalid(Path("metadata"), meta, "must be empty"))
+        field.add_error(invalid(Path("metadata"), meta, "must be empty"))
 
 
 def _validate_spec(spec: v1.SubjectAccessReviewSpec, field: Field, *, has_subject: bool = True) -> None:
     resource, path = spec.resource_attributes, spec.non_resource_attributes
     if resource is not None and path is not None:
         why = "cannot be specified in combination with resourceAttributes"
-        field.child("nonResourceAttributes").invalid(_printed(path), why)
+        field.child("nonResourceAttributes").invalid(_as_go_struct(path), why)
     if resource is None and path is None:
         why = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
         field.child("resourceAttributes").invalid(None, why)
     if has_subject and not spec.user and not spec.groups:
         field.child("user").invalid(spec.user, "at least one of user or group must be specified")
-    field.child("groups").max_items(spec.groups, MAX_GROUPS)
+    field.child("groups").check_max_items(spec.groups, MAX_GROUPS)
     if resource is not None:
         validate_selectors(resource, field.child("resourceAttributes"))
 
 
-def _printed(path: v1.NonResourceAttributes) -> dict[str, str]:
+def _as_go_struct(path: v1.NonResourceAttributes) -> dict[str, str]:
     """Returns the attributes as Go prints them, with field names instead of JSON names."""
     return {"Path": path.path, "Verb": path.verb}

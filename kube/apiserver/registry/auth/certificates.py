@@ -46,8 +46,8 @@ class CertificateStatusStrategy(StatusStrategy):
     ) -> CertificateSigningRequest:
         conditions = new.status.conditions
         for decision in _DECISIONS:
-            conditions = _with_stored(conditions, old.status.conditions, decision)
-        conditions = _with_times(conditions, old, from_seconds(ctx.now))
+            conditions = _restore_stored_conditions(conditions, old.status.conditions, decision)
+        conditions = _fill_condition_timestamps(conditions, old, from_seconds(ctx.now))
         return replace(old, metadata=new.metadata, status=replace(new.status, conditions=conditions))
 
 
@@ -59,11 +59,11 @@ class CertificateApprovalStrategy(StatusStrategy):
     def prepare_for_update(
         self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
     ) -> CertificateSigningRequest:
-        conditions = _with_times(new.status.conditions, old, from_seconds(ctx.now))
+        conditions = _fill_condition_timestamps(new.status.conditions, old, from_seconds(ctx.now))
         return replace(old, metadata=new.metadata, status=replace(old.status, conditions=conditions))
 
 
-def _with_stored(new: Conditions, old: Conditions, kind: str) -> Conditions:
+def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:
     """Restores the stored conditions of type `kind`, unless their number has changed, which validation rejects."""
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):
@@ -71,7 +71,7 @@ def _with_stored(new: Conditions, old: Conditions, kind: str) -> Conditions:
     return tuple(stored.pop(0) if each.type == kind else each for each in new)
 
 
-def _with_times(
+def _fill_condition_timestamps(
     conditions: tuple[CertificateSigningRequestCondition, ...], old: CertificateSigningRequest, now: Time
 ) -> tuple[CertificateSigningRequestCondition, ...]:
     before = {each.type: each for each in old.status.conditions}

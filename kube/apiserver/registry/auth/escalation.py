@@ -18,7 +18,7 @@ from kube.apimachinery.gofmt import quote, quote_all
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.version import GroupResource
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, settled
+from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
 from kube.apiserver.authorization.rbac import GROUP, Policy
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.store import Store
@@ -43,31 +43,33 @@ class EscalationGuard:
         self._authorizer = authorizer
         self._rules = rules
 
-    async def confirm(self, ctx: Context, obj: AnyRole | AnyBinding, roles: Mapping[str, Store]) -> None:
+    async def confirm_no_escalation(
+        self, ctx: Context, obj: AnyRole | AnyBinding, roles: Mapping[str, Store]
+    ) -> None:
         """Raises ApiError 403 if the user lacks a permission being granted, or 404 if the referenced role
         does not exist.
         """
         if MASTERS in ctx.user.groups:
             return
         if isinstance(obj, Role | ClusterRole):
-            await self._confirm_role(ctx, obj)
+            await self._check_role(ctx, obj)
         else:
-            await self._confirm_binding(
+            await self._check_binding(
                 ctx, obj, roles["Role" if obj.role_ref.kind == "Role" else "ClusterRole"]
             )
 
-    async def _confirm_role(self, ctx: Context, role: AnyRole) -> None:
-        if await self._may(ctx, "escalate", ctx.resource.plural, ctx.name):
+    async def _check_role(self, ctx: Context, role: AnyRole) -> None:
+        if await self._is_authorized(ctx, "escalate", ctx.resource.plural, ctx.name):
             return
-        self._confirm(ctx, role.metadata.name, role.rules)
+        self._require_rules_held(ctx, role.metadata.name, role.rules)
         aggregates = isinstance(role, ClusterRole) and role.aggregation_rule is not None
-        if aggregates and self._missing(ctx, _EVERYTHING):
+        if aggregates and self._find_missing_rules(ctx, _EVERYTHING):
             why = "must have cluster-admin privileges to use the aggregationRule"
-            raise self._forbidden(ctx, role.metadata.name, why)
+            raise self._forbidden_error(ctx, role.metadata.name, why)
 
-    async def _confirm_binding(self, ctx: Context, binding: AnyBinding, roles: Store) -> None:
+    async def _check_binding(self, ctx: Context, binding: AnyBinding, roles: Store) -> None:
         name = binding.role_ref.name
-        if await self._may(ctx, "bind", roles.resource.plural, name):
+        if await self._is_authorized(ctx, "bind", roles.resource.plural, name):
             return
         namespace = ctx.namespace if roles.resource.namespaced else ""
         try:
@@ -77,9 +79,9 @@ class EscalationGuard:
                 raise
             # Upstream names the binding's resource here.
             raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
-        self._confirm(ctx, binding.metadata.name, role.rules)
+        self._require_rules_held(ctx, binding.metadata.name, role.rules)
 
-    async def _may(self, ctx: Context, verb: str, plural: str, name: str) -> bool:
+    async def _is_authorized(self, ctx: Context, verb: str, plural: str, name: str) -> bool:
         asked = Attributes(
             user=ctx.user,
             verb=verb,
@@ -89,44 +91,48 @@ class EscalationGuard:
             resource=plural,
             name=name,
         )
-        verdict = await settled(lambda: self._authorizer.authorize(asked))
+        verdict = await run_with_authz_webhooks(lambda: self._authorizer.authorize(asked))
         return verdict.decision is Decision.ALLOW
 
-    def _confirm(self, ctx: Context, name: str, rules: Sequence[PolicyRule]) -> None:
-        missing = self._missing(ctx, rules)
+    def _require_rules_held(self, ctx: Context, name: str, rules: Sequence[PolicyRule]) -> None:
+        missing = self._find_missing_rules(ctx, rules)
         if missing:
             user = ctx.user
             why = (
                 f"user {quote(user.username)} (groups={quote_all(user.groups)}) is attempting to grant RBAC "
-                "permissions not currently held:\n" + "\n".join(sorted({compact(rule) for rule in missing}))
+                "permissions not currently held:\n"
+                + "\n".join(sorted({format_rule(rule) for rule in missing}))
             )
-            raise self._forbidden(ctx, name, why)
+            raise self._forbidden_error(ctx, name, why)
 
-    def _missing(self, ctx: Context, rules: Sequence[PolicyRule]) -> list[PolicyRule]:
+    def _find_missing_rules(self, ctx: Context, rules: Sequence[PolicyRule]) -> list[PolicyRule]:
         held = self._rules.rules_for(ctx.user, ctx.namespace)
         owned = [
             PolicyRule(verbs=verbs, api_groups=groups, resources=resources, resource_names=names)
             for verbs, groups, resources, names in held.resources
         ]
         owned += [PolicyRule(verbs=verbs, non_resource_urls=urls) for verbs, urls in held.paths]
-        return compacted(uncovered(owned, rules))
+        return compact_rules(find_uncovered_rules(owned, rules))
 
     @staticmethod
-    def _forbidden(ctx: Context, name: str, why: str) -> ApiError:
+    def _forbidden_error(ctx: Context, name: str, why: str) -> ApiError:
         return forbidden(GroupResource(GROUP, ctx.resource.plural), name, why)
 
 
 # -- rule comparison
 
 
-def uncovered(owned: Sequence[PolicyRule], wanted: Iterable[PolicyRule]) -> list[PolicyRule]:
+def find_uncovered_rules(owned: Sequence[PolicyRule], wanted: Iterable[PolicyRule]) -> list[PolicyRule]:
     """Splits the wanted rules into single permissions, and returns those that no owned rule covers."""
     return [
-        piece for rule in wanted for piece in _pieces(rule) if not any(_covers(each, piece) for each in owned)
+        piece
+        for rule in wanted
+        for piece in _break_down_rule(rule)
+        if not any(_rule_covers(each, piece) for each in owned)
     ]
 
 
-def _pieces(rule: PolicyRule) -> Iterator[PolicyRule]:
+def _break_down_rule(rule: PolicyRule) -> Iterator[PolicyRule]:
     for group in rule.api_groups:
         for resource in rule.resources:
             for verb in rule.verbs:
@@ -140,7 +146,7 @@ def _pieces(rule: PolicyRule) -> Iterator[PolicyRule]:
             yield PolicyRule(verbs=(verb,), non_resource_urls=(url,))
 
 
-def _covers(rule: PolicyRule, piece: PolicyRule) -> bool:
+def _rule_covers(rule: PolicyRule, piece: PolicyRule) -> bool:
     if ALL not in rule.verbs and piece.verbs[0] not in rule.verbs:
         return False
     if piece.non_resource_urls:
@@ -167,7 +173,7 @@ def _path_covers(url: str, wanted: str) -> bool:
     return url.endswith(ALL) and wanted.startswith(url[:-1])
 
 
-def compacted(pieces: Iterable[PolicyRule]) -> list[PolicyRule]:
+def compact_rules(pieces: Iterable[PolicyRule]) -> list[PolicyRule]:
     """Merges rules that differ only in their verbs."""
     found: dict[tuple[tuple[str, ...], ...], PolicyRule] = {}
     for piece in pieces:
@@ -177,7 +183,7 @@ def compacted(pieces: Iterable[PolicyRule]) -> list[PolicyRule]:
     return list(found.values())
 
 
-def compact(rule: PolicyRule) -> str:
+def format_rule(rule: PolicyRule) -> str:
     """Formats a rule on one line: ``{APIGroups:["apps"], Resources:["deployments"], Verbs:["get"
     "list"]}``.
     """
@@ -191,7 +197,7 @@ def compact(rule: PolicyRule) -> str:
     return "{" + ", ".join(f"{name}:{quote_all(values)}" for name, values in fields if values) + "}"
 
 
-class GuardedStrategy(Strategy):
+class EscalationCheckStrategy(Strategy):
     """The strategy for roles and bindings, which checks for escalation. ``roles`` maps Role and ClusterRole
     to their stores.
     """
@@ -201,17 +207,17 @@ class GuardedStrategy(Strategy):
         self._guard = guard
         self._roles = roles
 
-    async def check_rights(self, ctx: Context, new: Any, old: Any) -> None:
-        if old is None or not _is_collected(new, old):
-            await self._guard.confirm(ctx, new, self._roles)
+    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
+        if old is None or not _only_changes_gc_fields(new, old):
+            await self._guard.confirm_no_escalation(ctx, new, self._roles)
 
 
-def _is_collected(new: Any, old: Any) -> bool:
+def _only_changes_gc_fields(new: Any, old: Any) -> bool:
     """Whether an update changes only the fields that garbage collection writes."""
 
-    def bare(obj: Any) -> Any:
+    def without_gc_fields(obj: Any) -> Any:
         meta: ObjectMeta = obj.metadata
         kept = replace(meta, owner_references=(), finalizers=(), managed_fields=(), resource_version="")
         return replace(obj, metadata=kept)
 
-    return bool(bare(new) == bare(old))
+    return bool(without_gc_fields(new) == without_gc_fields(old))

@@ -30,7 +30,7 @@ class TokenReviews(Action):
     def __init__(self, tokens: BearerAuthenticator) -> None:
         self._tokens = tokens
 
-    async def checked(self, ctx: Context, obj: v1.TokenReview) -> v1.TokenReview:
+    async def validate_body(self, ctx: Context, obj: v1.TokenReview) -> v1.TokenReview:
         if ctx.namespace:
             raise bad_request(f"namespace is not allowed on this type: {ctx.namespace}")
         if not obj.spec.token:
@@ -42,10 +42,10 @@ class TokenReviews(Action):
         return obj
 
     async def create(self, _: Context, obj: v1.TokenReview) -> ObjectResult:
-        status = await self._status(obj.spec.token, obj.spec.audiences or self._tokens.audiences)
+        status = await self._review_token(obj.spec.token, obj.spec.audiences or self._tokens.audiences)
         return ObjectResult(replace(obj, status=status), created=True)
 
-    async def _status(self, token: str, audiences: tuple[str, ...]) -> v1.TokenReviewStatus:
+    async def _review_token(self, token: str, audiences: tuple[str, ...]) -> v1.TokenReviewStatus:
         try:
             found = await self._tokens.authenticate_token(token, audiences)
         except InvalidCredentialsError as error:
@@ -63,7 +63,7 @@ class SelfSubjectReviews(Action):
         return ObjectResult(v1.SelfSubjectReview(metadata=meta, status=status), created=True)
 
 
-def identity_reviews(tokens: BearerAuthenticator) -> dict[tuple[str, str], Any]:
+def identity_review_handlers(tokens: BearerAuthenticator) -> dict[tuple[str, str], Any]:
     """Returns the REST handlers of `authentication.k8s.io`, keyed by group and resource."""
     return {
         (GROUP, "tokenreviews"): TokenReviews(tokens),

@@ -20,7 +20,7 @@ from kube.base.cost import spend
 AnySelector = FieldSelectorAttributes | LabelSelectorAttributes
 AnyRequirement = FieldSelectorRequirement | LabelSelectorRequirement
 
-_WORK: Final = 50
+_COST_PER_VALUE: Final = 50
 """The cost of processing one selector value, in `kube.base.cost` units."""
 
 _OPERATORS: Final = {
@@ -34,10 +34,10 @@ _OPERATORS: Final = {
 def validate_selectors(asked: ResourceAttributes, field: Field) -> None:
     for name, selector in (("fieldSelector", asked.field_selector), ("labelSelector", asked.label_selector)):
         if selector is not None:
-            _validate(selector, field.child(name))
+            _validate_selector(selector, field.child(name))
 
 
-def _validate(selector: AnySelector, field: Field) -> None:
+def _validate_selector(selector: AnySelector, field: Field) -> None:
     requirements = field.child("requirements")
     asked: Sequence[AnyRequirement] = selector.requirements
     if selector.raw_selector and selector.requirements:
@@ -46,8 +46,8 @@ def _validate(selector: AnySelector, field: Field) -> None:
         )
     if not selector.raw_selector and not selector.requirements:
         requirements.required(f"when {field} is specified, requirements or rawSelector is required")
-    for at, requirement in requirements.each(asked):
-        spend(_WORK * (1 + len(requirement.values)))
+    for at, requirement in requirements.iter_items(asked):
+        spend(_COST_PER_VALUE * (1 + len(requirement.values)))
         if isinstance(requirement, FieldSelectorRequirement) and not requirement.key:
             at.child("key").required("must be specified")
         validate_requirement(requirement, at, any_operator=True)
@@ -55,16 +55,20 @@ def _validate(selector: AnySelector, field: Field) -> None:
             validate_key_and_values(requirement.key, requirement.values, at)
 
 
-def selectors(asked: ResourceAttributes) -> tuple[str, str, str]:
+def selectors_to_strings(asked: ResourceAttributes) -> tuple[str, str, str]:
     """Returns a review's field selector and label selector as strings, and a message about any ignored parts.
     Ignoring a requirement is safe, because it only broadens the access being checked.
     """
-    of_fields, first = _text("fieldSelector", asked.field_selector, fields.parse, _fields)
-    of_labels, second = _text("labelSelector", asked.label_selector, labels.parse, _labels)
+    of_fields, first = _selector_to_string(
+        "fieldSelector", asked.field_selector, fields.parse, _format_field_requirements
+    )
+    of_labels, second = _selector_to_string(
+        "labelSelector", asked.label_selector, labels.parse, _format_label_requirements
+    )
     return of_fields, of_labels, "; ".join(filter(None, (first, second)))
 
 
-def _text(
+def _selector_to_string(
     name: str,
     selector: AnySelector | None,
     parse: Callable[[str], object],
@@ -75,7 +79,7 @@ def _text(
     if selector is not None:
         spend(
             10 * len(selector.raw_selector)
-            + _WORK * sum(1 + len(each.values) for each in selector.requirements)
+            + _COST_PER_VALUE * sum(1 + len(each.values) for each in selector.requirements)
         )
     if selector is not None and selector.requirements:
         text, is_whole = read(selector.requirements)
@@ -88,7 +92,7 @@ def _text(
     return text, "" if is_whole else f"spec.resourceAttributes.{name} {partly}ignored due to parse error"
 
 
-def _fields(requirements: Sequence[AnyRequirement]) -> tuple[str, bool]:
+def _format_field_requirements(requirements: Sequence[AnyRequirement]) -> tuple[str, bool]:
     """Returns the field selector string and whether it is complete. Only single-value In and NotIn
     requirements are supported.
     """
@@ -100,11 +104,11 @@ def _fields(requirements: Sequence[AnyRequirement]) -> tuple[str, bool]:
     return str(fields.Selector(known)), len(known) == len(requirements)
 
 
-def _labels(requirements: Sequence[AnyRequirement]) -> tuple[str, bool]:
+def _format_label_requirements(requirements: Sequence[AnyRequirement]) -> tuple[str, bool]:
     known = []
     for each in requirements:
         try:
-            known.append(labels.requirement(each.key, _OPERATORS.get(each.operator, ""), each.values))
+            known.append(labels.new_requirement(each.key, _OPERATORS.get(each.operator, ""), each.values))
         except labels.SelectorError:
             continue
     return str(labels.Selector(known)), len(known) == len(requirements)

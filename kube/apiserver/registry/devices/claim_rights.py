@@ -15,14 +15,20 @@ from kube.api.types.resource_v1 import AllocatedDeviceStatus, AllocationResult, 
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import Field
 from kube.apiserver.authentication.interface import NODE_NAME, SERVICE_ACCOUNT_PREFIX
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, forbidden_to, settled
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    Authorizer,
+    Decision,
+    build_forbidden_error,
+    run_with_authz_webhooks,
+)
 from kube.apiserver.registry.context import Context
 
 _ON_ITS_NODE: Final = "associated-node:"
 _ON_ANY_NODE: Final = "arbitrary-node:"
 
 
-async def check_rights(
+async def authorize_status_update(
     ctx: Context, authorizer: Authorizer, new: ResourceClaimStatus, old: ResourceClaimStatus, field: Field
 ) -> None:
     """Adds an error to ``field``, the path of the status, for each permission that the user lacks."""
@@ -36,7 +42,7 @@ async def check_rights(
     if not (
         semantic_equal(new.allocation, old.allocation) and semantic_equal(new.reserved_for, old.reserved_for)
     ):
-        why = await _refusal(authorizer, replace(asked, subresource="binding"), [ctx.verb])
+        why = await _denial_message(authorizer, replace(asked, subresource="binding"), [ctx.verb])
         if why:
             field.child("allocation").forbidden(
                 "changing status.allocation or status.reservedFor requires"
@@ -45,11 +51,11 @@ async def check_rights(
     if new.allocation is None:
         return
     verbs = [_ON_ANY_NODE + ctx.verb]
-    if _is_on_node_of(ctx, new.allocation):
+    if _is_caller_on_allocated_node(ctx, new.allocation):
         verbs.insert(0, _ON_ITS_NODE + ctx.verb)
     for driver in changed_drivers(new.devices, old.devices):
         of_driver = replace(asked, subresource="driver", namespace=ctx.namespace, name=driver)
-        why = await _refusal(authorizer, of_driver, verbs)
+        why = await _denial_message(authorizer, of_driver, verbs)
         if why:
             field.child("devices").forbidden(
                 'changing status.devices requires resource="resourceclaims/driver",'
@@ -57,16 +63,16 @@ async def check_rights(
             )
 
 
-async def _refusal(authorizer: Authorizer, asked: Attributes, verbs: Sequence[str]) -> str:
+async def _denial_message(authorizer: Authorizer, asked: Attributes, verbs: Sequence[str]) -> str:
     """Returns "" if the user is authorized for any of the verbs, otherwise the denial message for the first verb."""
     refusals: list[str] = []
     for verb in verbs:
         asked = replace(asked, verb=verb)
-        verdict = await settled(partial(authorizer.authorize, asked))
+        verdict = await run_with_authz_webhooks(partial(authorizer.authorize, asked))
         if verdict.decision is Decision.ALLOW:
             return ""
         reason = ": ".join(filter(None, (verdict.error, verdict.reason)))
-        refusals.append(forbidden_to(asked, reason).message)
+        refusals.append(build_forbidden_error(asked, reason).message)
     return refusals[0]
 
 
@@ -80,14 +86,14 @@ def changed_drivers(new: Sequence[AllocatedDeviceStatus], old: Sequence[Allocate
     return sorted({driver for driver, *_ in differing})
 
 
-def _is_on_node_of(ctx: Context, allocation: AllocationResult) -> bool:
+def _is_caller_on_allocated_node(ctx: Context, allocation: AllocationResult) -> bool:
     """Returns whether the user is a service account whose pod runs on the single node that the allocation selects."""
-    node = _only_node(allocation.node_selector)
+    node = _single_selected_node(allocation.node_selector)
     is_account = ctx.user.username.startswith(SERVICE_ACCOUNT_PREFIX)
     return bool(node) and is_account and tuple(ctx.user.extra.get(NODE_NAME, ())) == (node,)
 
 
-def _only_node(selector: NodeSelector | None) -> str:
+def _single_selected_node(selector: NodeSelector | None) -> str:
     """Returns the node name if the selector selects exactly one node by name, otherwise ""."""
     if selector is None or len(selector.node_selector_terms) != 1:
         return ""

@@ -22,15 +22,17 @@ from kube.apimachinery.errors import invalid
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.context import Context, Undo
-from kube.apiserver.registry.devices.claim_rights import check_rights
+from kube.apiserver.registry.devices.claim_rights import authorize_status_update
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
 ADMIN_ACCESS: Final = "resource.kubernetes.io/admin-access"
-_WHY: Final = f"admin access to devices requires the `{ADMIN_ACCESS}: true` label on the containing namespace"
+_ADMIN_ACCESS_MESSAGE: Final = (
+    f"admin access to devices requires the `{ADMIN_ACCESS}: true` label on the containing namespace"
+)
 
 
-class DeviceClaimStrategy(Strategy):
+class ResourceClaimStrategy(Strategy):
     """The strategy for ResourceClaims and ResourceClaimTemplates."""
 
     def __init__(self, resource: Resource, namespaces: Store, authorizer: Authorizer) -> None:
@@ -44,10 +46,12 @@ class DeviceClaimStrategy(Strategy):
             spec = claim.spec.spec if isinstance(claim, ResourceClaimTemplate) else claim.spec
             exact = (each.exactly for each in spec.devices.requests)
             wanted = (each is not None and each.admin_access for each in exact)
-            await self.confirm(ctx, new, Field().child("spec", "devices", "requests"), wanted)
+            await self.check_admin_access(ctx, new, Field().child("spec", "devices", "requests"), wanted)
         return new
 
-    async def confirm(self, ctx: Context, obj: Any, field: Field, wanted: Iterable[bool | None]) -> None:
+    async def check_admin_access(
+        self, ctx: Context, obj: Any, field: Field, wanted: Iterable[bool | None]
+    ) -> None:
         """Raises ApiError (422) if admin access is requested in a namespace that does not allow it.
         ``wanted`` holds the adminAccess flag of each item in ``field``.
         """
@@ -56,26 +60,26 @@ class DeviceClaimStrategy(Strategy):
             return
         entry = await self._namespaces.storage.get(self._namespaces.unchecked_key("", ctx.namespace))
         if entry.object.metadata.labels.get(ADMIN_ACCESS) != "true":
-            field.index(at).child("adminAccess").forbidden(_WHY)
-            self.refuse(obj, field)
+            field.index(at).child("adminAccess").forbidden(_ADMIN_ACCESS_MESSAGE)
+            self.raise_if_invalid(obj, field)
 
-    def refuse(self, obj: Any, field: Field) -> None:
+    def raise_if_invalid(self, obj: Any, field: Field) -> None:
         """Raises ApiError (422) if there are errors."""
         if field.errors:
             raise invalid(f"{obj.kind}.{self.resource.group}", obj.metadata.name, field.errors)
 
 
-class DeviceClaimStatusStrategy(StatusStrategy):
-    parent: DeviceClaimStrategy
+class ResourceClaimStatusStrategy(StatusStrategy):
+    parent: ResourceClaimStrategy
 
     async def allocate(self, ctx: Context, new: ResourceClaim, old: ResourceClaim, _: Undo) -> ResourceClaim:
         if old.status.allocation is None and new.status.allocation is not None:
             wanted = (each.admin_access for each in new.status.allocation.devices.results)
             field = Field().child("status", "allocation", "devices", "results")
-            await self.parent.confirm(ctx, new, field, wanted)
+            await self.parent.check_admin_access(ctx, new, field, wanted)
         field = Field().child("status")
-        await check_rights(ctx, self.parent.authorizer, new.status, old.status, field)
-        self.parent.refuse(new, field)
+        await authorize_status_update(ctx, self.parent.authorizer, new.status, old.status, field)
+        self.parent.raise_if_invalid(new, field)
         return new
 
 
@@ -83,10 +87,10 @@ class TaintedDevicesStrategy(Strategy):
     """The strategy for ResourceSlices and DeviceTaintRules. A taint's `timeAdded` defaults to the current time."""
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
-        return super().prepare_for_create(ctx, _dated(obj, ctx.now))
+        return super().prepare_for_create(ctx, _default_taint_times(obj, ctx.now))
 
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
-        return super().prepare_for_update(ctx, _dated(new, ctx.now), old)
+        return super().prepare_for_update(ctx, _default_taint_times(new, ctx.now), old)
 
 
 class DeviceTaintRuleStrategy(TaintedDevicesStrategy):
@@ -99,13 +103,15 @@ class DeviceTaintRuleStrategy(TaintedDevicesStrategy):
         return updated
 
 
-def _dated(obj: ResourceSlice | DeviceTaintRule, now: float) -> ResourceSlice | DeviceTaintRule:
-    def date(taint: DeviceTaint) -> DeviceTaint:
+def _default_taint_times(obj: ResourceSlice | DeviceTaintRule, now: float) -> ResourceSlice | DeviceTaintRule:
+    def with_time_added(taint: DeviceTaint) -> DeviceTaint:
         return taint if taint.time_added else replace(taint, time_added=from_seconds(now))
 
     if isinstance(obj, DeviceTaintRule):
-        return replace(obj, spec=replace(obj.spec, taint=date(obj.spec.taint)))
+        return replace(obj, spec=replace(obj.spec, taint=with_time_added(obj.spec.taint)))
     if all(taint.time_added for device in obj.spec.devices for taint in device.taints):
         return obj
-    devices = tuple(replace(device, taints=tuple(map(date, device.taints))) for device in obj.spec.devices)
+    devices = tuple(
+        replace(device, taints=tuple(map(with_time_added, device.taints))) for device in obj.spec.devices
+    )
     return replace(obj, spec=replace(obj.spec, devices=devices))

@@ -25,12 +25,12 @@ def with_app_armor_fields(ctx: Context, pod: Pod, spec: PodSpec) -> PodSpec:
         return spec
     return replace(
         spec,
-        init_containers=tuple(_converted(ctx, pod, each) for each in spec.init_containers),
-        containers=tuple(_converted(ctx, pod, each) for each in spec.containers),
+        init_containers=tuple(_annotation_to_profile_field(ctx, pod, each) for each in spec.init_containers),
+        containers=tuple(_annotation_to_profile_field(ctx, pod, each) for each in spec.containers),
     )
 
 
-def _converted(ctx: Context, pod: Pod, container: Container) -> Container:
+def _annotation_to_profile_field(ctx: Context, pod: Pod, container: Container) -> Container:
     key = f"{APPARMOR_PREFIX}{container.name}"
     annotation = pod.metadata.annotations.get(key)
     context = container.security_context

@@ -22,7 +22,7 @@ from kube.apimachinery.time import Time, from_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import Action, StatusResult
 from kube.apiserver.registry.store import Store
-from kube.base.cache import once_for_equals
+from kube.base.cache import memoize_recent_calls
 
 _SCHEDULED: Final = PodCondition(type=POD_SCHEDULED, status="True")
 _BINDINGS: Final = "pods/binding"
@@ -35,7 +35,7 @@ class BindingRest(Action):
     def __init__(self, pods: Store) -> None:
         self._pods = pods
 
-    async def checked(self, ctx: Context, binding: Binding) -> Binding:
+    async def validate_body(self, ctx: Context, binding: Binding) -> Binding:
         """Validates the Binding. As upstream, an invalid Binding raises ApiError 500."""
         if ctx.name not in ("", binding.metadata.name):
             raise bad_request("name in URL does not match name in Binding object")
@@ -50,18 +50,21 @@ class BindingRest(Action):
         or is being deleted.
         """
         clears = "ClearingNominatedNodeNameAfterBinding" in ctx.features
-        bound, preconditions = partial(_bound, binding, ctx.now, clears), _preconditions(binding.metadata)
-        await self._pods.rewrite(ctx, ctx.namespace, binding.metadata.name, bound, preconditions)
+        bound, preconditions = (
+            partial(_bind_pod, binding, ctx.now, clears),
+            _preconditions_from_metadata(binding.metadata),
+        )
+        await self._pods.update_directly(ctx, ctx.namespace, binding.metadata.name, bound, preconditions)
         return _BOUND
 
 
-def _preconditions(meta: ObjectMeta) -> Preconditions | None:
+def _preconditions_from_metadata(meta: ObjectMeta) -> Preconditions | None:
     if not meta.uid and not meta.resource_version:
         return None
     return Preconditions(uid=meta.uid or None, resource_version=meta.resource_version or None)
 
 
-def _bound(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -> Pod:
+def _bind_pod(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -> Pod:
     meta, spec = pod.metadata, pod.spec
     if meta.deletion_timestamp is not None:
         why = f"pod {meta.name} is being deleted, cannot be assigned to a host"
@@ -78,15 +81,15 @@ def _bound(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -> P
             annotations={**meta.annotations, **more.annotations},
             labels={**meta.labels, **more.labels},
         )
-    status = _scheduled(pod.status, from_seconds(now))
+    status = _with_scheduled_condition(pod.status, from_seconds(now))
     if not clears_nomination:
         status = replace(status, nominated_node_name=pod.status.nominated_node_name)
     bound = with_field(spec, "node_name", binding.target.name)
     return replace(pod, metadata=meta, spec=bound, status=status)
 
 
-@once_for_equals
-def _scheduled(status: PodStatus, now: Time) -> PodStatus:
+@memoize_recent_calls
+def _with_scheduled_condition(status: PodStatus, now: Time) -> PodStatus:
     """Returns the status of a bound pod. Memoized, so that pods bound in the same second share one object."""
     status = with_condition(status, _SCHEDULED, now)
     return replace(status, nominated_node_name="") if status.nominated_node_name else status

@@ -47,12 +47,12 @@ class EvictionRest(Action):
         self._pods = pods
         self._budgets = budgets
 
-    async def checked(self, ctx: Context, eviction: Eviction) -> Eviction:
+    async def validate_body(self, ctx: Context, eviction: Eviction) -> Eviction:
         if ctx.name != eviction.metadata.name:
             raise bad_request("name in URL does not match name in Eviction object")
         return eviction
 
-    def asks_for_dry_run(self, eviction: Eviction) -> bool:
+    def requests_dry_run(self, eviction: Eviction) -> bool:
         return eviction.delete_options is not None and bool(eviction.delete_options.dry_run)
 
     async def create(self, ctx: Context, eviction: Eviction) -> StatusResult:
@@ -63,14 +63,16 @@ class EvictionRest(Action):
         if ctx.dry_run:
             options = replace(options, dry_run=("All",))
         ctx = replace(ctx, subresource="")
-        retries = CONFLICT_ATTEMPTS if _version_of(options) is None else 1
+        retries = CONFLICT_ATTEMPTS if _precondition_version(options) is None else 1
         while True:
             retries -= 1
             pod: Pod = (await self._pods.get(ctx)).object
-            if not _needs_no_budget(pod):
+            if not _can_ignore_pdb(pod):
                 break
             try:
-                await self._delete(ctx, pod, _pinned(options, pod) if _may_become_ready(pod) else options)
+                await self._mark_and_delete_pod(
+                    ctx, pod, _with_version_precondition(options, pod) if _may_become_ready(pod) else options
+                )
             except ApiError as error:
                 if not (errors.is_conflict(error) and retries):
                     raise
@@ -80,80 +82,82 @@ class EvictionRest(Action):
         return _EVICTED
 
     async def _evict(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
-        budget = await self._budget_of(pod)
+        budget = await self._find_pdb(pod)
         if budget is None:
-            await self._delete(ctx, pod, options)
+            await self._mark_and_delete_pod(ctx, pod, options)
             return
-        if not _may_go_unhealthy(pod, budget):
-            await self._decrement(ctx, budget, pod.metadata.name)
-            await self._delete(ctx, pod, options)
+        if not _can_evict_unhealthy_pod(pod, budget):
+            await self._consume_disruption(ctx, budget, pod.metadata.name)
+            await self._mark_and_delete_pod(ctx, pod, options)
             return
         try:
-            await self._delete(ctx, pod, _pinned(options, pod))
+            await self._mark_and_delete_pod(ctx, pod, _with_version_precondition(options, pod))
         except ApiError as error:
-            if errors.is_conflict(error) and _version_of(options) is None:
-                raise _still_processed(budget) from None
+            if errors.is_conflict(error) and _precondition_version(options) is None:
+                raise _pdb_not_synced_error(budget) from None
             raise
 
-    async def _budget_of(self, pod: Pod) -> PodDisruptionBudget | None:
+    async def _find_pdb(self, pod: Pod) -> PodDisruptionBudget | None:
         """Returns the PodDisruptionBudget that selects the pod, if any. Raises ApiError (500) if there are several."""
         meta = pod.metadata
         listed = await self._budgets.storage.get_list(
             ListOptions(selection=Selection(namespace=meta.namespace))
         )
-        found = [entry.object for entry in listed.entries if _covers(entry.object, meta.labels)]
+        found = [entry.object for entry in listed.entries if _pdb_selects_pod(entry.object, meta.labels)]
         if len(found) > 1:
             raise ApiError(500, "", _TOO_MANY_BUDGETS)
         return found[0] if found else None
 
-    async def _decrement(self, ctx: Context, budget: PodDisruptionBudget, pod: str) -> None:
+    async def _consume_disruption(self, ctx: Context, budget: PodDisruptionBudget, pod: str) -> None:
         """Uses up one allowed disruption and records the pod in the PodDisruptionBudget's `disruptedPods`."""
 
-        def decremented(held: PodDisruptionBudget) -> PodDisruptionBudget:
-            _check(held)
-            return replace(held, status=_decremented(held, pod, ctx.now))
+        def check_and_decrement(held: PodDisruptionBudget) -> PodDisruptionBudget:
+            _check_disruption_allowed(held)
+            return replace(held, status=_status_after_eviction(held, pod, ctx.now))
 
         meta = budget.metadata
-        await self._budgets.rewrite(ctx, meta.namespace, meta.name, decremented)
+        await self._budgets.update_directly(ctx, meta.namespace, meta.name, check_and_decrement)
 
-    async def _delete(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
+    async def _mark_and_delete_pod(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
         """Adds the DisruptionTarget condition to the pod, then deletes it."""
         if not ctx.dry_run and pod.metadata.deletion_timestamp is None:
-            options = await self._mark(ctx, pod, options)
+            options = await self._mark_disruption_target(ctx, pod, options)
         await self._pods.delete(ctx, options)
 
-    async def _mark(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> meta_v1.DeleteOptions:
+    async def _mark_disruption_target(
+        self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions
+    ) -> meta_v1.DeleteOptions:
         asked = options.preconditions
         if asked is not None and asked.uid is not None and asked.uid != pod.metadata.uid:
             return options  # the deletion will fail on the UID precondition
-        wanted = _version_of(options)
+        wanted = _precondition_version(options)
 
-        def marked(old: Pod) -> Pod:
+        def add_condition(old: Pod) -> Pod:
             if wanted is not None and old.metadata.resource_version != wanted:
                 raise errors.conflict("pods", ctx.name)
             return replace(old, status=with_condition(old.status, _TARGETED, from_seconds(ctx.now)))
 
-        written = await self._pods.rewrite(ctx, ctx.namespace, ctx.name, marked)
+        written = await self._pods.update_directly(ctx, ctx.namespace, ctx.name, add_condition)
         if wanted is None or asked is None:
             return options
         version = written.object.metadata.resource_version
         return replace(options, preconditions=replace(asked, resource_version=version))
 
 
-def _version_of(options: meta_v1.DeleteOptions) -> str | None:
+def _precondition_version(options: meta_v1.DeleteOptions) -> str | None:
     return None if options.preconditions is None else options.preconditions.resource_version
 
 
-def _pinned(options: meta_v1.DeleteOptions, pod: Pod) -> meta_v1.DeleteOptions:
+def _with_version_precondition(options: meta_v1.DeleteOptions, pod: Pod) -> meta_v1.DeleteOptions:
     """Adds the pod's current resourceVersion as a precondition, unless the caller has specified a version."""
-    if _version_of(options) is not None:
+    if _precondition_version(options) is not None:
         return options
     held = options.preconditions or meta_v1.Preconditions()
     version = pod.metadata.resource_version
     return replace(options, preconditions=replace(held, resource_version=version))
 
 
-def _needs_no_budget(pod: Pod) -> bool:
+def _can_ignore_pdb(pod: Pod) -> bool:
     return pod.status.phase in (SUCCEEDED, FAILED, PENDING) or pod.metadata.deletion_timestamp is not None
 
 
@@ -161,7 +165,7 @@ def _may_become_ready(pod: Pod) -> bool:
     return pod.status.phase not in (SUCCEEDED, FAILED) and pod.metadata.deletion_timestamp is None
 
 
-def _may_go_unhealthy(pod: Pod, budget: PodDisruptionBudget) -> bool:
+def _can_evict_unhealthy_pod(pod: Pod, budget: PodDisruptionBudget) -> bool:
     """Returns whether the pod is not ready and can be evicted without counting against the PodDisruptionBudget."""
     if is_pod_ready(pod):
         return False
@@ -171,42 +175,42 @@ def _may_go_unhealthy(pod: Pod, budget: PodDisruptionBudget) -> bool:
     return status.current_healthy >= status.desired_healthy > 0
 
 
-def _covers(budget: PodDisruptionBudget, pod_labels: Mapping[str, str]) -> bool:
+def _pdb_selects_pod(budget: PodDisruptionBudget, pod_labels: Mapping[str, str]) -> bool:
     if not labels.may_match(budget.spec.selector, pod_labels):
         return False
     selector = labels.from_stored_selector(budget.spec.selector)
     return not selector.empty and selector.matches(pod_labels)
 
 
-def _refusal(retry_after: int, why: str) -> ApiError:
+def _pdb_violation_error(retry_after: int, why: str) -> ApiError:
     cause = meta_v1.StatusCause(reason="DisruptionBudget", message=why)
     return too_many_requests(_VIOLATION, retry_after).with_causes(cause)
 
 
-def _invalid_budget(name: str, why: str, detail: str) -> ApiError:
+def _invalid_pdb_error(name: str, why: str, detail: str) -> ApiError:
     message = f"The disruption budget {name} does not allow evicting pods currently: {detail}"
     return forbidden(_BUDGETS, name, why).with_causes(
         meta_v1.StatusCause(reason="DisruptionBudget", message=message)
     )
 
 
-def _still_processed(budget: PodDisruptionBudget) -> ApiError:
-    return _refusal(
+def _pdb_not_synced_error(budget: PodDisruptionBudget) -> ApiError:
+    return _pdb_violation_error(
         10, f"The disruption budget {budget.metadata.name} is still being processed by the server."
     )
 
 
-def _check(budget: PodDisruptionBudget) -> None:
+def _check_disruption_allowed(budget: PodDisruptionBudget) -> None:
     """Raises ApiError (429, 403) unless the PodDisruptionBudget allows another disruption."""
     name, status = budget.metadata.name, budget.status
     if status.observed_generation < budget.metadata.generation:
-        raise _still_processed(budget)
+        raise _pdb_not_synced_error(budget)
     if status.disruptions_allowed < 0:
         why = "pdb disruptions allowed is negative"
-        raise _invalid_budget(name, why, why)
+        raise _invalid_pdb_error(name, why, why)
     if len(status.disrupted_pods) > MAX_DISRUPTED_PODS:
         why = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
-        raise _invalid_budget(name, why, "too many pending evictions not confirmed by PDB controller")
+        raise _invalid_pdb_error(name, why, "too many pending evictions not confirmed by PDB controller")
     if status.disruptions_allowed:
         return
     what = f"The disruption budget {name}"
@@ -217,10 +221,10 @@ def _check(budget: PodDisruptionBudget) -> None:
         why = f"{what} needs {status.desired_healthy} healthy pods and has {status.current_healthy} currently"
     else:
         why = f"{what} does not allow evicting pods currently"
-    raise _refusal(0, why)
+    raise _pdb_violation_error(0, why)
 
 
-def _decremented(budget: PodDisruptionBudget, pod: str, now: float) -> PodDisruptionBudgetStatus:
+def _status_after_eviction(budget: PodDisruptionBudget, pod: str, now: float) -> PodDisruptionBudgetStatus:
     status = budget.status
     left = status.disruptions_allowed - 1
     when = from_seconds(now)

@@ -35,20 +35,20 @@ class ProxyTarget(msgspec.Struct, frozen=True):
     node: str = ""
 
 
-class _Name(NamedTuple):
+class _SchemeNamePort(NamedTuple):
     scheme: str
     name: str
     port: str
 
 
-def split_name(text: str, kind: str) -> _Name:
+def split_scheme_name_port(text: str, kind: str) -> _SchemeNamePort:
     """Splits `[scheme:]name[:port]` into its parts. Raises ApiError 400."""
     parts = text.split(":")
     if len(parts) < 3:
         parts = ["", *parts, ""][:3]
     if len(parts) != 3 or not parts[1] or parts[0] not in _SCHEMES:
         raise bad_request(f"invalid {kind} request {quote(text)}")
-    return _Name(*parts)
+    return _SchemeNamePort(*parts)
 
 
 class PodProxyRest:
@@ -56,7 +56,7 @@ class PodProxyRest:
         self._pods = pods
 
     async def connect(self, ctx: Context, _options: object, _path: str) -> ProxyTarget:
-        scheme, name, port = split_name(ctx.name, "pod")
+        scheme, name, port = split_scheme_name_port(ctx.name, "pod")
         pod: Pod = (await self._pods.get(replace(ctx, name=name))).object
         declared = [each for container in pod.spec.containers for each in container.ports]
         if not pod.status.pod_ips:
@@ -74,7 +74,7 @@ class ServiceProxyRest:
 
     async def connect(self, ctx: Context, _options: object, _path: str) -> ProxyTarget:
         """Picks a random ready pod behind the Service. Raises ApiError 503 if there are no ready pods."""
-        scheme, name, port = split_name(ctx.name, "service")
+        scheme, name, port = split_scheme_name_port(ctx.name, "service")
         of_service = replace(ctx, name=name)
         if port.isdecimal():
             service: Service = (await self._services.get(of_service)).object
@@ -82,22 +82,22 @@ class ServiceProxyRest:
             if not names:
                 raise service_unavailable(f"no service port {port} found for service {quote(name)}")
             port = names[0]
-        if not self._slices.holds_state:
+        if not self._slices.is_populated:
             await self._slices.start()
         slices = (entry.object for entry in self._slices.peek_all(ctx.namespace))
-        found = list(_endpoints(slices, name, port))
+        found = list(_ready_endpoints(slices, name, port))
         ctx.chance.shuffle(found)
         for endpoint, number in found:
             target, ip = endpoint.target_ref, endpoint.addresses[0]
             if (
                 target is not None
                 and target.namespace == ctx.namespace
-                and await self._is_pod(ctx, target.name, ip)
+                and await self._pod_has_ip(ctx, target.name, ip)
             ):
                 return ProxyTarget(scheme or "http", ip, number, ctx.namespace, target.name)
         raise service_unavailable(f"no endpoints available for service {quote(name)}")
 
-    async def _is_pod(self, ctx: Context, name: str, ip: str) -> bool:
+    async def _pod_has_ip(self, ctx: Context, name: str, ip: str) -> bool:
         """Returns whether the IP really belongs to the pod, since users can put any address in an EndpointSlice."""
         try:
             pod: Pod = (await self._pods.get(replace(ctx, name=name))).object
@@ -108,7 +108,9 @@ class ServiceProxyRest:
         return any(each.ip == ip for each in pod.status.pod_ips)
 
 
-def _endpoints(slices: Iterable[EndpointSlice], service: str, port: str) -> Iterator[tuple[Endpoint, int]]:
+def _ready_endpoints(
+    slices: Iterable[EndpointSlice], service: str, port: str
+) -> Iterator[tuple[Endpoint, int]]:
     """Yields each ready endpoint for the named Service port, with its target port number."""
     for each in slices:
         if each.metadata.labels.get("kubernetes.io/service-name") == service:
@@ -123,7 +125,7 @@ class NodeProxyRest:
         self._nodes = nodes
 
     async def connect(self, ctx: Context, _options: object, _path: str) -> ProxyTarget:
-        scheme, name, port = split_name(ctx.name, "node")
+        scheme, name, port = split_scheme_name_port(ctx.name, "node")
         node = (await self._nodes.get(replace(ctx, name=name))).object
         own = node.status.daemon_endpoints.kubelet_endpoint.port or KUBELET_PORT
         if port and port != str(own):

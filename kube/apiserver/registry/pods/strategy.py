@@ -19,7 +19,7 @@ from kube.api.validation_base.equality import semantic_equal
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apimachinery.time import from_seconds
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.given_lists import GIVEN_EMPTY
+from kube.apiserver.registry.given_lists import EXPLICIT_EMPTY
 from kube.apiserver.registry.pods.app_armor import with_app_armor_fields
 from kube.apiserver.registry.pods.label_keys import with_label_keys_merged
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy, with_generation
@@ -51,7 +51,7 @@ class PodStrategy(Strategy):
         if obj.spec.scheduling_gates:
             status = with_condition(status, _GATED, from_seconds(ctx.now))
         meta = obj.metadata if obj.metadata.generation == 1 else replace(obj.metadata, generation=1)
-        obj = _with_valid_grace(obj)
+        obj = _fix_negative_grace_period(obj)
         spec = with_label_keys_merged(
             obj, in_constraints="MatchLabelKeysInPodTopologySpreadSelectorMerge" in ctx.features
         )
@@ -66,7 +66,7 @@ class PodStrategy(Strategy):
             new = replace(new, status=old.status)
         if new.spec.resources is None and old.spec.resources is not None:  # older clients drop the field
             new = replace(new, spec=replace(new.spec, resources=old.spec.resources))
-        return _counted(_with_valid_grace(new), old)
+        return _bump_generation_if_changed(_fix_negative_grace_period(new), old)
 
     def check_graceful_delete(self, ctx: Context, obj: Pod, options: DeleteOptions) -> int | None:
         """Returns the grace period, which is 0 for a pod that is unscheduled or has finished."""
@@ -80,7 +80,7 @@ class PodStrategy(Strategy):
         return period if period >= 0 else 1
 
 
-def _with_valid_grace(pod: Pod) -> Pod:
+def _fix_negative_grace_period(pod: Pod) -> Pod:
     """Replaces a pod's negative grace period with one second. Pod templates are not adjusted."""
     period = pod.spec.termination_grace_period_seconds
     if period is None or period >= 0:
@@ -88,7 +88,7 @@ def _with_valid_grace(pod: Pod) -> Pod:
     return replace(pod, spec=replace(pod.spec, termination_grace_period_seconds=1))
 
 
-def _counted(new: Pod, old: Pod) -> Pod:
+def _bump_generation_if_changed(new: Pod, old: Pod) -> Pod:
     """Returns ``new``, with its generation incremented if its spec has changed."""
     if semantic_equal(new.spec, old.spec):
         return new
@@ -104,28 +104,28 @@ class PodStatusStrategy(StatusStrategy):
         meta = new.metadata
         if meta.owner_references != old.metadata.owner_references:
             meta = replace(meta, owner_references=old.metadata.owner_references)
-        return replace(old, metadata=meta, status=_with_kept_facts(new.status, old.status))
+        return replace(old, metadata=meta, status=_preserve_omitted_status(new.status, old.status))
 
 
-def _with_kept_facts(new: PodStatus, old: PodStatus) -> PodStatus:
+def _preserve_omitted_status(new: PodStatus, old: PodStatus) -> PodStatus:
     changes: dict[str, Any] = {}
     if not new.qos_class and old.qos_class:
         changes["qos_class"] = old.qos_class
     if not new.observed_generation and old.observed_generation:
         changes["observed_generation"] = old.observed_generation
-    if new.resource_claim_statuses is GIVEN_EMPTY:
+    if new.resource_claim_statuses is EXPLICIT_EMPTY:
         changes["resource_claim_statuses"] = ()
     elif old.resource_claim_statuses and not new.resource_claim_statuses:
         changes["resource_claim_statuses"] = old.resource_claim_statuses
     if old.extended_resource_claim_status is not None and new.extended_resource_claim_status is None:
         changes["extended_resource_claim_status"] = old.extended_resource_claim_status
-    conditions = _with_kept_generations(new.conditions, old.conditions)
+    conditions = _preserve_observed_generations(new.conditions, old.conditions)
     if conditions is not new.conditions:
         changes["conditions"] = conditions
     return replace(new, **changes) if changes else new
 
 
-def _with_kept_generations(
+def _preserve_observed_generations(
     new: tuple[PodCondition, ...], old: tuple[PodCondition, ...]
 ) -> tuple[PodCondition, ...]:
     for condition in new:
@@ -148,7 +148,7 @@ def _with_kept_generations(
     return tuple(kept) if changed else new
 
 
-def _own_metadata(new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
+def _reset_metadata_for_status(new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
     """Returns the old metadata, except for the fields that any update may set (upstream's ResetObjectMetaForStatus)."""
     return replace(
         old,
@@ -164,7 +164,9 @@ class EphemeralContainersStrategy(StatusStrategy):
 
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
         spec = replace(old.spec, ephemeral_containers=new.spec.ephemeral_containers)
-        return _counted(replace(old, metadata=_own_metadata(new.metadata, old.metadata), spec=spec), old)
+        return _bump_generation_if_changed(
+            replace(old, metadata=_reset_metadata_for_status(new.metadata, old.metadata), spec=spec), old
+        )
 
 
 class ResizeStrategy(StatusStrategy):
@@ -172,24 +174,28 @@ class ResizeStrategy(StatusStrategy):
 
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
         """Keeps only resource changes. Changes to the container list are left in, so that validation rejects them."""
-        spec = _resized(new.spec, old.spec)
+        spec = _apply_resize(new.spec, old.spec)
         if spec is None:
-            return _counted(new, old)
-        return _counted(replace(old, metadata=_own_metadata(new.metadata, old.metadata), spec=spec), old)
+            return _bump_generation_if_changed(new, old)
+        return _bump_generation_if_changed(
+            replace(old, metadata=_reset_metadata_for_status(new.metadata, old.metadata), spec=spec), old
+        )
 
 
-def _resized(new: PodSpec, old: PodSpec) -> PodSpec | None:
+def _apply_resize(new: PodSpec, old: PodSpec) -> PodSpec | None:
     if len(new.containers) != len(old.containers) or len(new.init_containers) != len(old.init_containers):
         return None
     return replace(
         old,
-        containers=_with_sizes(new.containers, old.containers),
-        init_containers=_with_sizes(new.init_containers, old.init_containers),
+        containers=_copy_container_resources(new.containers, old.containers),
+        init_containers=_copy_container_resources(new.init_containers, old.init_containers),
         resources=new.resources,
     )
 
 
-def _with_sizes(new: tuple[Container, ...], old: tuple[Container, ...]) -> tuple[Container, ...]:
+def _copy_container_resources(
+    new: tuple[Container, ...], old: tuple[Container, ...]
+) -> tuple[Container, ...]:
     if any(after.name != before.name for after, before in zip(new, old, strict=True)):
         return new
     return tuple(

@@ -37,7 +37,7 @@ class LogRest:
         if errors := _log_option_errors(options):
             raise invalid("PodLogOptions", ctx.name, errors)
         pod = (await self._pods.get(ctx)).object
-        container = valid_container(pod, options.container)
+        container = resolve_container_name(pod, options.container)
         if not pod.spec.node_name:
             return None
         return PodStream(pod.spec.node_name, ctx.namespace, ctx.name, container, options)
@@ -53,13 +53,13 @@ class StreamRest:
         pod = (await self._pods.get(ctx)).object
         container = ""
         if ctx.subresource != "portforward":
-            container = valid_container(pod, options.container)
+            container = resolve_container_name(pod, options.container)
         if not pod.spec.node_name:
             raise bad_request(f"pod {ctx.name} does not have a host assigned")
         return PodStream(pod.spec.node_name, ctx.namespace, ctx.name, container, options)
 
 
-def valid_container(pod: Pod, container: str) -> str:
+def resolve_container_name(pod: Pod, container: str) -> str:
     """Validates the container name, defaulting to the pod's only container. Raises ApiError 400."""
     spec, name = pod.spec, pod.metadata.name
     names = [each.name for each in (*spec.init_containers, *spec.containers)]

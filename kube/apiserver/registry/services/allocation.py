@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Service
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
-from kube.apiserver.registry.services.number_allocator import AllocationError, NumberAllocator, Span
+from kube.apiserver.registry.services.number_allocator import AllocationError, NumberAllocator, NumberRange
 from kube.apiserver.storage.interface import ListOptions, Selection, Storage, StoredEvent, WatchOptions
 
 ALLOCATED_PORT: Final = "provided port is already allocated"
@@ -34,12 +34,12 @@ class ServiceRange(msgspec.Struct, frozen=True):
     last_node_port: int = 32767
 
 
-def _static_ports(size: int) -> int:
+def _static_band_size(size: int) -> int:
     """Returns the size of the static node port band: 1/32 of the range, between 16 and 128 ports (KEP-3668)."""
     return 0 if size < 32 else min(max(16, size // 32), 128)
 
 
-class _HeldPorts:
+class _NodePortTracker:
     """A watch sink that tracks the node ports of all stored Services, including those written by other API servers."""
 
     def __init__(self, allocator: NumberAllocator) -> None:
@@ -47,7 +47,7 @@ class _HeldPorts:
         self._held: dict[int, int] = {}
         self.ended = False
 
-    def begin(self) -> None:
+    def activate(self) -> None:
         """Makes the allocator treat the tracked ports as in use."""
         self._allocator.held = self._held
 
@@ -58,7 +58,7 @@ class _HeldPorts:
             before = event.entry if gone else event.prev_entry
             for port in () if gone else node_ports(event.entry.object):
                 held[port] = held.get(port, 0) + 1
-                self._allocator.give_back(port)
+                self._allocator.unreserve(port)
             for port in () if before is None else node_ports(before.object):
                 held[port] -= 1
                 if not held[port]:
@@ -83,30 +83,30 @@ class ServiceAllocator:
         self._ports_text = f"{ranges.first_node_port}-{ranges.last_node_port}"
         count = ranges.last_node_port - ranges.first_node_port + 1
         self.ports = NumberAllocator(
-            Span(ranges.first_node_port, ranges.last_node_port, _static_ports(count))
+            NumberRange(ranges.first_node_port, ranges.last_node_port, _static_band_size(count))
         )
-        self._held: _HeldPorts | None = None
+        self._held: _NodePortTracker | None = None
 
     async def load_ports(self) -> None:
         """Wait until the node ports of all stored services are known. Raises ApiError."""
         if self._held is not None and not self._held.ended:
             await self._services.get_list(_UP_TO_DATE)
             return
-        held = _HeldPorts(self.ports)
+        held = _NodePortTracker(self.ports)
         watch = await self._services.watch(WatchOptions(), held)
         if self._held is None or self._held.ended:
             self._held = held
-            held.begin()
+            held.activate()
         else:  # a concurrent request already started the watch
             watch.cancel()
 
-    def port_error(self) -> AllocationError:
+    def port_out_of_range_error(self) -> AllocationError:
         return AllocationError(
             f"provided port is not in the valid range. The range of valid ports is {self._ports_text}"
         )
 
 
-class Operation:
+class AllocationTransaction:
     """The allocations made for one Service write. Node ports that a Service stops using are freed when the
     watch sees the change.
     """
@@ -118,47 +118,47 @@ class Operation:
         self._ips: list[str] = []
         self._ports: list[int] = []
 
-    async def take_ip(self, ip: str) -> None:
+    async def allocate_ip(self, ip: str) -> None:
         """Raises AllocationError, ApiError."""
         if self._ctx.dry_run:
-            await self._allocator.ips.try_take(ip)
+            await self._allocator.ips.dry_run_allocate(ip)
             return
-        await self._allocator.ips.take(self._ctx, self._service, ip)
+        await self._allocator.ips.allocate(self._ctx, self._service, ip)
         self._ips.append(ip)
 
-    async def next_ip(self, family: str) -> str:
+    async def allocate_next_ip(self, family: str) -> str:
         """Raises AllocationError, ApiError."""
         if self._ctx.dry_run:
-            return self._allocator.ips.example(family)
-        ip = await self._allocator.ips.next(self._ctx, self._service, family)
+            return self._allocator.ips.placeholder_ip(family)
+        ip = await self._allocator.ips.allocate_next(self._ctx, self._service, family)
         self._ips.append(ip)
         return ip
 
-    def take_port(self, port: int) -> None:
+    def allocate_port(self, port: int) -> None:
         """Raises AllocationError."""
         ports, now = self._allocator.ports, self._ctx.now
         if self._ctx.dry_run:
             if port in self._ports or not ports.is_free(port, now):
                 raise AllocationError(ALLOCATED_PORT)
         elif port not in ports:
-            raise self._allocator.port_error()
-        elif not ports.take(port, now):
+            raise self._allocator.port_out_of_range_error()
+        elif not ports.reserve(port, now):
             raise AllocationError(ALLOCATED_PORT)
         self._ports.append(port)
 
-    def next_port(self) -> int:
+    def allocate_next_port(self) -> int:
         """Raises AllocationError."""
         if self._ctx.dry_run:
             port = max(self._ports) + 1 if self._ports else _FIRST_EXAMPLE
         else:
-            port = self._allocator.ports.next(self._ctx.chance, self._ctx.now)
+            port = self._allocator.ports.reserve_next(self._ctx.chance, self._ctx.now)
         self._ports.append(port)
         return port
 
-    async def undo(self) -> None:
+    async def rollback(self) -> None:
         """Releases the allocations after the Service write has failed."""
         for port in () if self._ctx.dry_run else self._ports:
-            self._allocator.ports.give_back(port)
+            self._allocator.ports.unreserve(port)
         for ip in self._ips:
             await self._allocator.ips.release(ip)
 

@@ -24,7 +24,7 @@ _SPEC: Final = Path("spec")
 _POLICY: Final = _SPEC.child("ipFamilyPolicy")
 
 
-def with_families(
+def default_ip_families(
     spec: ServiceSpec, old: ServiceSpec | None, name: str, configured: tuple[str, ...]
 ) -> ServiceSpec:
     """Returns the spec with ipFamilyPolicy and ipFamilies defaulted. ``configured`` lists the cluster's IP
@@ -32,7 +32,7 @@ def with_families(
 
     Raises ApiError (422).
     """
-    if spec.type == EXTERNAL_NAME or (old is not None and _keeps_preference(spec, old)):
+    if spec.type == EXTERNAL_NAME or (old is not None and _is_unchanged_prefer_dual(spec, old)):
         return spec
     headless = spec.cluster_ip == CLUSTER_IP_NONE
     selectorless = headless and not spec.selector
@@ -47,12 +47,12 @@ def with_families(
     errors = field.errors
     if errors:
         raise invalid_object("Service", name, errors)
-    changes: dict[str, Any] = _reduced(spec, old, policy, errors)
-    families = _inferred(replace(spec, **changes), configured, errors)
+    changes: dict[str, Any] = _single_stack_changes(spec, old, policy, errors)
+    families = _infer_ip_families(replace(spec, **changes), configured, errors)
     if errors:
         raise invalid_object("Service", name, errors)
     if not selectorless:
-        _check_configured(policy, families, configured, errors)
+        _check_families_configured(policy, families, configured, errors)
     if errors:
         raise invalid_object("Service", name, errors)
     families = families or configured[:1]
@@ -61,7 +61,7 @@ def with_families(
     return replace(spec, **{**changes, "ip_families": families})
 
 
-def _keeps_preference(spec: ServiceSpec, old: ServiceSpec) -> bool:
+def _is_unchanged_prefer_dual(spec: ServiceSpec, old: ServiceSpec) -> bool:
     """Returns whether a PreferDualStack Service's IP settings are unchanged. An unrelated update must not
     upgrade it to dual-stack.
     """
@@ -71,7 +71,7 @@ def _keeps_preference(spec: ServiceSpec, old: ServiceSpec) -> bool:
     )
 
 
-def _reduced(
+def _single_stack_changes(
     spec: ServiceSpec, old: ServiceSpec | None, policy: str, errors: list[FieldError]
 ) -> dict[str, Any]:
     """Returns the changes that drop the secondary IP and family on a switch to SingleStack, if the client
@@ -98,7 +98,9 @@ def _reduced(
     return changes
 
 
-def _inferred(spec: ServiceSpec, configured: tuple[str, ...], errors: list[FieldError]) -> tuple[str, ...]:
+def _infer_ip_families(
+    spec: ServiceSpec, configured: tuple[str, ...], errors: list[FieldError]
+) -> tuple[str, ...]:
     """Returns spec.ipFamilies, extended with the families of the specified cluster IPs."""
     families = spec.ip_families
     for at, ip in enumerate(spec.cluster_ips):
@@ -115,7 +117,7 @@ def _inferred(spec: ServiceSpec, configured: tuple[str, ...], errors: list[Field
     return families
 
 
-def _check_configured(
+def _check_families_configured(
     policy: str, families: tuple[str, ...], configured: tuple[str, ...], errors: list[FieldError]
 ) -> None:
     if policy == REQUIRE_DUAL and len(configured) < 2:

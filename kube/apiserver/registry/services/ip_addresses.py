@@ -29,7 +29,7 @@ _MANAGED_FIELDS: Final = Raw(
 """Precomputed managedFields, because every allocated IPAddress has the same fields."""
 
 
-def name_of(ip: str) -> str:
+def ip_address_name(ip: str) -> str:
     """Returns the IPAddress object name for an IP, which is its canonical form. Old Services may hold
     non-canonical IPs.
     """
@@ -39,11 +39,11 @@ def name_of(ip: str) -> str:
     return ip if parsed is None else str(parsed)
 
 
-def family_of(ip: str) -> str:
+def ip_family(ip: str) -> str:
     return "IPv6" if ":" in ip else "IPv4"
 
 
-def ip_address(ip: str, service: Service, now: float) -> IPAddress:
+def build_ip_address(ip: str, service: Service, now: float) -> IPAddress:
     """Builds the IPAddress that allocates an IP to a Service. ``now`` is a Unix timestamp."""
     entry = ManagedFieldsEntry(
         manager="kube-apiserver",
@@ -56,7 +56,7 @@ def ip_address(ip: str, service: Service, now: float) -> IPAddress:
     meta = service.metadata
     parent = ParentReference(resource="services", namespace=meta.namespace, name=meta.name)
     return IPAddress(
-        metadata=ObjectMeta(name=name_of(ip), labels=_LABELS[family_of(ip)], managed_fields=(entry,)),
+        metadata=ObjectMeta(name=ip_address_name(ip), labels=_LABELS[ip_family(ip)], managed_fields=(entry,)),
         spec=IPAddressSpec(parent_ref=parent),
     )
 
@@ -77,20 +77,20 @@ def is_managed(address: IPAddress) -> bool:
     return address.metadata.labels.get(MANAGED_BY) == ALLOCATOR
 
 
-def has_labels(address: IPAddress) -> bool:
+def has_allocator_labels(address: IPAddress) -> bool:
     """Returns whether the IPAddress has the labels that the allocator sets."""
     held = address.metadata.labels
-    return all(held.get(name) == value for name, value in _LABELS[family_of(address.metadata.name)].items())
+    return all(held.get(name) == value for name, value in _LABELS[ip_family(address.metadata.name)].items())
 
 
-def addresses_of(service: Service) -> tuple[str, ...]:
+def cluster_ips(service: Service) -> tuple[str, ...]:
     """Returns a Service's cluster IPs. The result is empty for a headless Service."""
     spec = service.spec
     return tuple(ip for ip in spec.cluster_ips or (spec.cluster_ip,) if ip not in ("", CLUSTER_IP_NONE))
 
 
-def has_address(service: Service | None, address: IPAddress) -> bool:
+def service_owns_address(service: Service | None, address: IPAddress) -> bool:
     """Returns whether the IPAddress refers to the Service and the Service uses that IP."""
     if service is None or not refers_to(address, service):
         return False
-    return any(name_of(ip) == address.metadata.name for ip in addresses_of(service))
+    return any(ip_address_name(ip) == address.metadata.name for ip in cluster_ips(service))

@@ -15,8 +15,8 @@ from kube.api.validation.checks import parse_cidr, parse_ip
 from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.services.ip_addresses import family_of, ip_address, name_of
-from kube.apiserver.registry.services.number_allocator import FULL, AllocationError, Span
+from kube.apiserver.registry.services.ip_addresses import build_ip_address, ip_address_name, ip_family
+from kube.apiserver.registry.services.number_allocator import FULL, AllocationError, NumberRange
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import Storage
@@ -25,7 +25,7 @@ from kube.store.errors import StoreError
 ALLOCATED: Final = "provided IP is already allocated"
 OUT_OF_NETWORK: Final = "the provided network does not match the current range"
 
-_Spans = dict[str, list[Span]]
+_Spans = dict[str, list[NumberRange]]
 """Maps each IP family to its address ranges."""
 
 
@@ -48,32 +48,32 @@ class IPAllocator:
     def __init__(
         self, default: str, addresses: Store, ranges: Storage, prepare: Callable[[], Awaitable[None]] | None
     ) -> None:
-        self._default = {family_of(cidr): cidr for cidr in default.split(",")}
+        self._default = {ip_family(cidr): cidr for cidr in default.split(",")}
         self.families = tuple(self._default)
         """The cluster's IP families, the primary one first."""
         self._addresses = addresses
         self.ranges = ranges
         self._prepare = prepare
 
-    async def take(self, ctx: Context, service: Service, ip: str) -> None:
+    async def allocate(self, ctx: Context, service: Service, ip: str) -> None:
         """Allocate this IP to a Service. Raises AllocationError, ApiError."""
-        await self._prepared()
-        if not _contains(await self._spans(), ip):
+        await self._wait_until_ready()
+        if not _ranges_contain(await self._usable_ranges(), ip):
             raise AllocationError(OUT_OF_NETWORK)
-        if not await self.write(ctx, service, ip):
+        if not await self.create_ip_address(ctx, service, ip):
             raise AllocationError(ALLOCATED)
 
-    async def next(self, ctx: Context, service: Service, family: str) -> str:
+    async def allocate_next(self, ctx: Context, service: Service, family: str) -> str:
         """Allocate any free IP of a family to a Service. Raises AllocationError, ApiError."""
-        await self._prepared()
+        await self._wait_until_ready()
         addresses = self._addresses
         address = IPv4Address if family == "IPv4" else IPv6Address
-        for span in (await self._spans())[family]:
-            for number in span.search(ctx.chance):
+        for span in (await self._usable_ranges())[family]:
+            for number in span.iter_candidates(ctx.chance):
                 ip = str(address(number))
                 if addresses.storage.peek(addresses.unchecked_key("", ip)) is not None:
                     continue
-                if await self.write(ctx, service, ip):
+                if await self.create_ip_address(ctx, service, ip):
                     return ip
         raise AllocationError(FULL)
 
@@ -82,31 +82,33 @@ class IPAllocator:
         it up later.
         """
         with suppress(StorageError, StoreError, ApiError):
-            await self._addresses.storage.delete(self._addresses.unchecked_key("", name_of(ip)))
+            await self._addresses.storage.delete(self._addresses.unchecked_key("", ip_address_name(ip)))
 
-    async def try_take(self, ip: str) -> None:
-        """The dry-run version of ``take``, which only checks that the IP is in range. Raises AllocationError."""
-        if not _contains(await self._spans(), ip):
-            valid = self._default.get(family_of(ip), "")
+    async def dry_run_allocate(self, ip: str) -> None:
+        """The dry-run version of ``allocate``, which only checks that the IP is in range. Raises
+        AllocationError.
+        """
+        if not _ranges_contain(await self._usable_ranges(), ip):
+            valid = self._default.get(ip_family(ip), "")
             raise AllocationError(
                 f"the provided IP ({ip}) is not in the valid range. The range of valid IPs is {valid}"
             )
 
-    def example(self, family: str) -> str:
+    def placeholder_ip(self, family: str) -> str:
         """Returns the placeholder IP that a dry run shows instead of allocating an address."""
         return self._default[family].partition("/")[0]
 
-    async def _prepared(self) -> None:
+    async def _wait_until_ready(self) -> None:
         """Raises ApiError."""
         if self._prepare is not None:
             await self._prepare()
         await self._addresses.storage.start()
 
-    async def write(self, ctx: Context, service: Service, ip: str) -> bool:
+    async def create_ip_address(self, ctx: Context, service: Service, ip: str) -> bool:
         """Creates the IPAddress. Returns False if it already exists. Raises InvalidAddressError or ApiError."""
         if not service.metadata.name:
             raise InvalidAddressError(ip)
-        wanted = ip_address(ip, service, ctx.now)
+        wanted = build_ip_address(ip, service, ctx.now)
         try:
             await self._addresses.add(ctx, wanted)
         except ApiError as error:
@@ -115,7 +117,7 @@ class IPAllocator:
             raise
         return True
 
-    def covers(self, ip: str) -> bool:
+    def is_in_any_range(self, ip: str) -> bool:
         """Returns whether the IP is in any cached ServiceCIDR, including those that are not ready or are
         being deleted.
         """
@@ -123,9 +125,9 @@ class IPAllocator:
             *self._default.values(),
             *(cidr for entry in self.ranges.peek_all() for cidr in entry.object.spec.cidrs),
         }
-        return _contains(_spans_of(cidrs), ip)
+        return _ranges_contain(_ranges_by_family(cidrs), ip)
 
-    async def _spans(self) -> _Spans:
+    async def _usable_ranges(self) -> _Spans:
         """Returns the address ranges available for allocation, starting with the default range. Raises ApiError."""
         await self.ranges.start()
         memo = self.ranges.memo
@@ -134,35 +136,35 @@ class IPAllocator:
             stored = [entry.object for entry in self.ranges.peek_all()]
             for found in sorted(stored, key=_is_usable):
                 usable.update(dict.fromkeys(found.spec.cidrs, _is_usable(found)))
-            memo[IPAllocator] = _spans_of(cidr for cidr, is_usable in usable.items() if is_usable)
+            memo[IPAllocator] = _ranges_by_family(cidr for cidr, is_usable in usable.items() if is_usable)
         spans: _Spans = memo[IPAllocator]
         return spans
 
 
-def _spans_of(cidrs: Iterable[str]) -> _Spans:
+def _ranges_by_family(cidrs: Iterable[str]) -> _Spans:
     """Converts CIDRs to address ranges by IP family, skipping invalid CIDRs."""
     spans: _Spans = {"IPv4": [], "IPv6": []}
     for network in map(parse_cidr, cidrs):
         if network is not None:
-            spans[f"IPv{network.version}"].append(addresses_in(str(network)))
+            spans[f"IPv{network.version}"].append(cidr_to_range(str(network)))
     return spans
 
 
-def _contains(spans: _Spans, ip: str) -> bool:
+def _ranges_contain(spans: _Spans, ip: str) -> bool:
     address = parse_ip(ip)
     return address is not None and any(
         span.first <= int(address) <= span.last for span in spans[f"IPv{address.version}"]
     )
 
 
-def addresses_in(cidr: str) -> Span:
+def cidr_to_range(cidr: str) -> NumberRange:
     """Returns a CIDR's usable addresses. The static band at the bottom is 1/16 of them, between 16 and 256
     (KEP-3070).
     """
     network = ip_network(cidr)
     first, last = int(network.network_address) + 1, int(network.broadcast_address) - (network.version == 4)
     size = last - first + 1
-    return Span(first, last, 0 if size < 16 else min(max(16, size // 16), 256))
+    return NumberRange(first, last, 0 if size < 16 else min(max(16, size // 16), 256))
 
 
 def _is_usable(found: ServiceCIDR) -> bool:

@@ -13,7 +13,7 @@ from kube.api.types.networking_v1 import IPAddress, ParentReference
 from kube.apiserver.registry.services import ip_addresses
 
 
-class Fault(Struct, frozen=True):
+class RepairAction(Struct, frozen=True):
     """A repair action. ``step`` says whether to recreate the IPAddress, delete it, or only report the
     problem. ``reason`` and ``note`` go in the Event.
     """
@@ -23,33 +23,33 @@ class Fault(Struct, frozen=True):
     note: str = ""
 
 
-def fault_of_service(
+def diagnose_service_ip(
     service: Service, ip: str, address: IPAddress | None, parent: Service | None, *, in_range: bool
-) -> Fault | None:
+) -> RepairAction | None:
     """Checks one cluster IP of a Service. ``parent`` is the Service that the IPAddress refers to."""
-    family, meta = ip_addresses.family_of(ip), service.metadata
+    family, meta = ip_addresses.ip_family(ip), service.metadata
     if not in_range:
         note = (
             f"Cluster IP [{family}]: {ip} is not within any configured Service CIDR; please recreate service"
         )
-        return Fault("report", "ClusterIPOutOfRange", note)
+        return RepairAction("report", "ClusterIPOutOfRange", note)
     if address is None:
-        return Fault(
+        return RepairAction(
             "write", "ClusterIPNotAllocated", f"Cluster IP [{family}]: {ip} is not allocated; repairing"
         )
     if not ip_addresses.refers_to(address, service):
-        if ip_addresses.has_address(parent, address):
+        if ip_addresses.service_owns_address(parent, address):
             note = f"Cluster IP [{family}]:{ip} was assigned to multiple services; please recreate service"
-            return Fault("report", "ClusterIPAlreadyAllocated", note)
+            return RepairAction("report", "ClusterIPAlreadyAllocated", note)
         of = f"Service {meta.namespace}/{meta.name}"
         note = f"the ClusterIP [{family}]: {ip} for {of} has a wrong reference; repairing"
-        return Fault("write", "ClusterIPNotAllocated", note)
-    return None if ip_addresses.has_labels(address) else Fault("write")
+        return RepairAction("write", "ClusterIPNotAllocated", note)
+    return None if ip_addresses.has_allocator_labels(address) else RepairAction("write")
 
 
-def fault_of_address(address: IPAddress, parent: Service | None) -> Fault | None:
+def diagnose_ip_address(address: IPAddress, parent: Service | None) -> RepairAction | None:
     """Checks an allocator-managed IPAddress that is past its grace period. Returns None if it is consistent."""
-    if ip_addresses.has_address(parent, address):
+    if ip_addresses.service_owns_address(parent, address):
         return None
     name, of = address.metadata.name, address.spec.parent_ref or ParentReference()
     if of.group or of.resource != "services":
@@ -58,8 +58,8 @@ def fault_of_address(address: IPAddress, parent: Service | None) -> Fault | None
             f"Namespace:{of.namespace},Name:{of.name},}}"
         )
         note = f"IPAddress {name} appears to have been modified, not referencing a Service {reference}: cleaning up"
-        return Fault("delete", "IPAddressNotAllocated", note)
+        return RepairAction("delete", "IPAddressNotAllocated", note)
     about = f"IPAddress: {name} for Service {of.namespace}/{of.name}"
     if parent is None:
-        return Fault("delete", "IPAddressNotAllocated", f"{about} appears to have leaked: cleaning up")
-    return Fault("delete", "IPAddressWrongReference", f"{about} has a wrong reference; cleaning up")
+        return RepairAction("delete", "IPAddressNotAllocated", f"{about} appears to have leaked: cleaning up")
+    return RepairAction("delete", "IPAddressWrongReference", f"{about} has a wrong reference; cleaning up")

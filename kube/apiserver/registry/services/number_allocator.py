@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 RESERVED_SECONDS: Final = 120.0
 """How long a reservation lasts: enough for the request to finish and its object to appear in the watch."""
@@ -14,7 +14,7 @@ class AllocationError(Exception):
     """A value cannot be allocated. The message matches upstream's."""
 
 
-class Span(NamedTuple):
+class NumberRange(NamedTuple):
     """The inclusive range ``first`` to ``last``. The lowest ``static`` numbers are only assigned
     automatically when the rest are taken.
     """
@@ -23,7 +23,7 @@ class Span(NamedTuple):
     last: int
     static: int
 
-    def search(self, chance: Chance) -> Iterator[int]:
+    def iter_candidates(self, chance: SeededRandom) -> Iterator[int]:
         """Yields all numbers in allocation order: the dynamic band, then the static band, each from a random offset."""
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):
@@ -34,7 +34,7 @@ class Span(NamedTuple):
 
 
 class NumberAllocator:
-    def __init__(self, span: Span) -> None:
+    def __init__(self, span: NumberRange) -> None:
         self.span = span
         self.held: Mapping[int, int] = {}
         """Maps each number in use to the count of stored objects that hold it."""
@@ -47,19 +47,19 @@ class NumberAllocator:
     def is_free(self, number: int, now: float) -> bool:
         return number not in self.held and self._reserved.get(number, now) <= now
 
-    def take(self, number: int, now: float) -> bool:
+    def reserve(self, number: int, now: float) -> bool:
         """Reserves a number. Returns False if it is in use. ``now`` is a Unix timestamp."""
         is_free = self.is_free(number, now)
         if is_free:
             self._reserved[number] = now + RESERVED_SECONDS
         return is_free
 
-    def next(self, chance: Chance, now: float) -> int:
+    def reserve_next(self, chance: SeededRandom, now: float) -> int:
         """Reserves a random free number. Raises AllocationError if the range is full."""
-        for number in self.span.search(chance):
-            if self.take(number, now):
+        for number in self.span.iter_candidates(chance):
+            if self.reserve(number, now):
                 return number
         raise AllocationError(FULL)
 
-    def give_back(self, number: int) -> None:
+    def unreserve(self, number: int) -> None:
         self._reserved.pop(number, None)

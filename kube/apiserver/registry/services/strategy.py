@@ -19,9 +19,9 @@ from kube.apimachinery.field import FieldError, Path, invalid
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.registry.context import Context, Undo
-from kube.apiserver.registry.services.allocation import Operation, ServiceAllocator
-from kube.apiserver.registry.services.families import with_families
-from kube.apiserver.registry.services.ip_addresses import addresses_of
+from kube.apiserver.registry.services.allocation import AllocationTransaction, ServiceAllocator
+from kube.apiserver.registry.services.families import default_ip_families
+from kube.apiserver.registry.services.ip_addresses import cluster_ips
 from kube.apiserver.registry.services.ip_allocator import InvalidAddressError
 from kube.apiserver.registry.services.number_allocator import AllocationError
 from kube.apiserver.registry.store import Store
@@ -45,21 +45,21 @@ class ServiceStrategy(Strategy):
         name = new.metadata.name
         if _has_node_ports(new.spec):
             await self._allocator.load_ports()
-        operation = Operation(self._allocator, ctx, new)
-        undo.append(operation.undo)
+        operation = AllocationTransaction(self._allocator, ctx, new)
+        undo.append(operation.rollback)
         if old is None:
-            spec = with_families(_normalized(new.spec), None, name, self.ips.families)
-            spec = await _with_cluster_ips(spec, operation, name)
-            spec = _with_new_ports(spec, operation, name)
+            spec = default_ip_families(_normalize_cluster_ips(new.spec), None, name, self.ips.families)
+            spec = await _allocate_cluster_ips(spec, operation, name)
+            spec = _allocate_node_ports(spec, operation, name)
         else:
-            spec = _normalized_update(_with_known_values(new.spec, old.spec), old.spec)
-            spec = with_families(spec, old.spec, name, self.ips.families)
+            spec = _normalize_updated_cluster_ips(_keep_allocated_values(new.spec, old.spec), old.spec)
+            spec = default_ip_families(spec, old.spec, name, self.ips.families)
             if not _needs_cluster_ip(old.spec):
-                spec = await _with_cluster_ips(spec, operation, name)
+                spec = await _allocate_cluster_ips(spec, operation, name)
             elif len(spec.ip_families) > len(old.spec.ip_families) == 1:
-                spec = await _with_cluster_ips(spec, operation, name, held=1)
-            spec = _with_changed_ports(spec, old.spec, operation, name)
-        spec = _with_health_port(spec, None if old is None else old.spec, operation)
+                spec = await _allocate_cluster_ips(spec, operation, name, held=1)
+            spec = _update_node_ports(spec, old.spec, operation, name)
+        spec = _allocate_health_check_port(spec, None if old is None else old.spec, operation)
         return replace(new, spec=spec)
 
     def prepare_for_update(self, ctx: Context, new: Service, old: Service) -> Service:
@@ -71,8 +71,8 @@ class ServiceStrategy(Strategy):
 
     async def after_update(self, _: Context, new: Service, old: Service) -> None:
         """Releases the cluster IPs that the Service no longer uses."""
-        for ip in addresses_of(old):
-            if ip not in addresses_of(new):
+        for ip in cluster_ips(old):
+            if ip not in cluster_ips(new):
                 await self.ips.release(ip)
 
     async def after_delete(self, ctx: Context, obj: Service) -> None:
@@ -84,11 +84,11 @@ class ServiceStrategy(Strategy):
         # On failure, the endpoints controller deletes them.
         with suppress(StorageError, StoreError, ApiError):
             await endpoints.delete(request, DeleteOptions())
-        for ip in addresses_of(obj):
+        for ip in cluster_ips(obj):
             await self.ips.release(ip)
 
 
-def _refuse(name: str, error: FieldError) -> ApiError:
+def _invalid_service_error(name: str, error: FieldError) -> ApiError:
     return invalid_object("Service", name, [error])
 
 
@@ -113,13 +113,13 @@ def _needs_health_port(spec: ServiceSpec) -> bool:
 # -- keeping clusterIP and clusterIPs in sync
 
 
-def _normalized(spec: ServiceSpec) -> ServiceSpec:
+def _normalize_cluster_ips(spec: ServiceSpec) -> ServiceSpec:
     if spec.cluster_ip and not spec.cluster_ips:
         return replace(spec, cluster_ips=(spec.cluster_ip,))
     return spec
 
 
-def _normalized_update(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
+def _normalize_updated_cluster_ips(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
     """If the client changed clusterIP but not clusterIPs, updates clusterIPs to match."""
     if new.cluster_ip == old.cluster_ip:
         return new
@@ -130,7 +130,7 @@ def _normalized_update(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
     return new
 
 
-def _with_known_values(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
+def _keep_allocated_values(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
     """Returns the new spec with the previously allocated values that the client omitted."""
     changes: dict[str, Any] = {}
     if _needs_cluster_ip(old) and _needs_cluster_ip(new):
@@ -139,13 +139,15 @@ def _with_known_values(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
         if not new.cluster_ips and ip == old.cluster_ip:
             changes["cluster_ips"] = old.cluster_ips
     if _needs_node_port(old) and _needs_node_port(new):
-        changes["ports"] = _with_known_ports(new.ports, old.ports)
+        changes["ports"] = _keep_allocated_node_ports(new.ports, old.ports)
     if _needs_health_port(old) and _needs_health_port(new) and not new.health_check_node_port:
         changes["health_check_node_port"] = old.health_check_node_port
     return replace(new, **changes)
 
 
-def _with_known_ports(new: tuple[ServicePort, ...], old: tuple[ServicePort, ...]) -> tuple[ServicePort, ...]:
+def _keep_allocated_node_ports(
+    new: tuple[ServicePort, ...], old: tuple[ServicePort, ...]
+) -> tuple[ServicePort, ...]:
     asked = {port.node_port for port in new}
     used = {port.node_port for port in old if port.node_port in asked}
     known = {port.name: port.node_port for port in old}
@@ -162,7 +164,9 @@ def _with_known_ports(new: tuple[ServicePort, ...], old: tuple[ServicePort, ...]
 # -- cluster IPs
 
 
-async def _with_cluster_ips(spec: ServiceSpec, operation: Operation, name: str, held: int = 0) -> ServiceSpec:
+async def _allocate_cluster_ips(
+    spec: ServiceSpec, operation: AllocationTransaction, name: str, held: int = 0
+) -> ServiceSpec:
     """Allocates one IP per family, skipping the first ``held`` families, which already have IPs."""
     if not _needs_cluster_ip(spec) or spec.cluster_ips[:1] == (services.CLUSTER_IP_NONE,):
         return spec
@@ -171,37 +175,39 @@ async def _with_cluster_ips(spec: ServiceSpec, operation: Operation, name: str, 
     for at, family in tuple(enumerate(spec.ip_families))[held:]:
         try:
             if asked[at]:
-                await operation.take_ip(asked[at])
+                await operation.allocate_ip(asked[at])
             else:
-                ips[at] = await operation.next_ip(family)
+                ips[at] = await operation.allocate_next_ip(family)
         except AllocationError as error:
             if not asked[at] and not isinstance(error, InvalidAddressError):
                 raise internal_error(
                     f"failed to allocate a serviceIP for Service {quote(name)}: {error}"
                 ) from None
             why = f"failed to allocate IP {asked[at]}".rstrip()
-            raise _refuse(name, invalid(_CLUSTER_IPS, asked, f"{why}: {error}")) from None
+            raise _invalid_service_error(name, invalid(_CLUSTER_IPS, asked, f"{why}: {error}")) from None
     return replace(spec, cluster_ip=ips[0], cluster_ips=tuple(ips))
 
 
 # -- node ports
 
 
-def _take_port(port: int, at: int, operation: Operation, name: str) -> None:
+def _allocate_requested_port(port: int, at: int, operation: AllocationTransaction, name: str) -> None:
     try:
-        operation.take_port(port)
+        operation.allocate_port(port)
     except AllocationError as error:
-        raise _refuse(name, invalid(_PORTS.index(at).child("nodePort"), port, str(error))) from None
+        raise _invalid_service_error(
+            name, invalid(_PORTS.index(at).child("nodePort"), port, str(error))
+        ) from None
 
 
-def _next_port(operation: Operation) -> int:
+def _allocate_any_port(operation: AllocationTransaction) -> int:
     try:
-        return operation.next_port()
+        return operation.allocate_next_port()
     except AllocationError as error:
         raise internal_error(f"failed to allocate a nodePort: {error}") from None
 
 
-def _with_new_ports(spec: ServiceSpec, operation: Operation, name: str) -> ServiceSpec:
+def _allocate_node_ports(spec: ServiceSpec, operation: AllocationTransaction, name: str) -> ServiceSpec:
     """Allocates the node ports of a new Service. Ports with the same number share a node port, regardless of
     protocol.
     """
@@ -220,19 +226,21 @@ def _with_new_ports(spec: ServiceSpec, operation: Operation, name: str) -> Servi
                 (each.node_port for each in spec.ports if each.port == port.port and each.node_port), 0
             )
             if node_port:
-                _take_port(node_port, at, operation, name)
+                _allocate_requested_port(node_port, at, operation, name)
             else:
-                node_port = _next_port(operation)
+                node_port = _allocate_any_port(operation)
             given[port.port] = node_port
         elif not node_port:
             node_port = shared
         elif node_port != shared:
-            _take_port(node_port, at, operation, name)
+            _allocate_requested_port(node_port, at, operation, name)
         ports.append(port if port.node_port == node_port else replace(port, node_port=node_port))
     return replace(spec, ports=tuple(ports))
 
 
-def _with_changed_ports(spec: ServiceSpec, old: ServiceSpec, operation: Operation, name: str) -> ServiceSpec:
+def _update_node_ports(
+    spec: ServiceSpec, old: ServiceSpec, operation: AllocationTransaction, name: str
+) -> ServiceSpec:
     if not _has_node_ports(spec):
         return spec
     held = {port.node_port for port in old.ports}
@@ -240,28 +248,30 @@ def _with_changed_ports(spec: ServiceSpec, old: ServiceSpec, operation: Operatio
     for at, port in enumerate(spec.ports):
         node_port = port.node_port
         if node_port and node_port not in held:
-            _take_port(node_port, at, operation, name)
+            _allocate_requested_port(node_port, at, operation, name)
             held.add(node_port)
         elif not node_port and _needs_node_port(spec):
-            node_port = _next_port(operation)
+            node_port = _allocate_any_port(operation)
         ports.append(port if port.node_port == node_port else replace(port, node_port=node_port))
     return replace(spec, ports=tuple(ports))
 
 
-def _with_health_port(spec: ServiceSpec, old: ServiceSpec | None, operation: Operation) -> ServiceSpec:
+def _allocate_health_check_port(
+    spec: ServiceSpec, old: ServiceSpec | None, operation: AllocationTransaction
+) -> ServiceSpec:
     if not _needs_health_port(spec) or (old is not None and _needs_health_port(old)):
         return spec
     asked = spec.health_check_node_port
     if asked:
         try:
-            operation.take_port(asked)
+            operation.allocate_port(asked)
         except AllocationError as error:
             raise internal_error(
                 f"failed to allocate requested HealthCheck NodePort {asked}: {error}"
             ) from None
         return spec
     try:
-        return replace(spec, health_check_node_port=operation.next_port())
+        return replace(spec, health_check_node_port=operation.allocate_next_port())
     except AllocationError as error:
         raise internal_error(f"failed to allocate a HealthCheck NodePort 0: {error}") from None
 
@@ -281,7 +291,7 @@ def _without_type_dependent_fields(new: ServiceSpec, old: ServiceSpec) -> Servic
             changes["ip_family_policy"] = None
         if new.internal_traffic_policy == old.internal_traffic_policy:
             changes["internal_traffic_policy"] = None
-    if _needs_node_port(old) and not _has_node_ports(new) and _same_node_ports(new, old):
+    if _needs_node_port(old) and not _has_node_ports(new) and _has_no_new_node_ports(new, old):
         changes["ports"] = tuple(replace(port, node_port=0) if port.node_port else port for port in new.ports)
     if (
         _needs_health_port(old)
@@ -289,17 +299,17 @@ def _without_type_dependent_fields(new: ServiceSpec, old: ServiceSpec) -> Servic
         and new.health_check_node_port == old.health_check_node_port
     ):
         changes["health_check_node_port"] = 0
-    changes |= _balancer_fields(new, old)
+    changes |= _load_balancer_fields_to_clear(new, old)
     return replace(new, **changes) if changes else new
 
 
-def _same_node_ports(new: ServiceSpec, old: ServiceSpec) -> bool:
+def _has_no_new_node_ports(new: ServiceSpec, old: ServiceSpec) -> bool:
     """Returns whether the update introduces no new node ports."""
     held = {port.node_port for port in old.ports}
     return all(port.node_port in held for port in new.ports if port.node_port)
 
 
-def _balancer_fields(new: ServiceSpec, old: ServiceSpec) -> dict[str, Any]:
+def _load_balancer_fields_to_clear(new: ServiceSpec, old: ServiceSpec) -> dict[str, Any]:
     changes: dict[str, Any] = {}
     if old.type == services.LOAD_BALANCER != new.type:
         for name in ("allocate_load_balancer_node_ports", "load_balancer_class"):

@@ -95,7 +95,7 @@ def decode_meta(page: bytes) -> Meta | str:
     return Meta(page_bytes, root, freelist, pages, transaction)
 
 
-def inline_leaf(elements: list[tuple[bytes, bytes]]) -> bytes:
+def encode_inline_leaf(elements: list[tuple[bytes, bytes]]) -> bytes:
     return encode_leaf(0, 0, elements)
 
 

@@ -1,5 +1,5 @@
-"""Reads a bbolt file. Malformed data always raises ``DamagedError`` with its offset, and never causes another
-exception or an infinite loop.
+"""Reads a bbolt file. Malformed data always raises ``CorruptFileError`` with its offset, and never causes
+another exception or an infinite loop.
 """
 
 from array import array
@@ -26,7 +26,7 @@ _ROOT_PARENT: Final = 1
 _MISPLACED: Final = "an element is outside of its page, or overlaps another element"
 
 
-class DamagedError(Exception):
+class CorruptFileError(Exception):
     """The file is corrupt at byte ``offset``."""
 
     def __init__(self, offset: int, detail: str) -> None:
@@ -35,23 +35,23 @@ class DamagedError(Exception):
         self.detail = detail
 
 
-def _meta_at(data: memoryview, offset: int) -> Meta | str:
+def _read_meta_at(data: memoryview, offset: int) -> Meta | str:
     return decode_meta(bytes(data[offset : offset + META_BYTES]))
 
 
 def newest_meta(data: memoryview) -> Meta:
     """Returns the valid meta page with the higher transaction ID. Raises DamagedError."""
-    first = _meta_at(data, 0)
+    first = _read_meta_at(data, 0)
     second: Meta | str = "it is not found"
     places = _META_PLACES if isinstance(first, str) else (first.page_bytes,)
     for place in places:
-        found = _meta_at(data, place)
+        found = _read_meta_at(data, place)
         if isinstance(found, Meta) and found.page_bytes == place:
             second = found
             break
     if isinstance(first, str):
         if isinstance(second, str):
-            raise DamagedError(0, f"both meta pages are damaged; the first one: {first}")
+            raise CorruptFileError(0, f"both meta pages are damaged; the first one: {first}")
         return second
     return first if isinstance(second, str) or first.transaction >= second.transaction else second
 
@@ -65,7 +65,7 @@ class Database:
         self.meta = newest_meta(data)
         self.size = self.meta.pages * self.meta.page_bytes
         if self.size > len(data):
-            raise DamagedError(
+            raise CorruptFileError(
                 len(data),
                 f"the file ends here, but should have {self.meta.pages} pages of {self.meta.page_bytes} "
                 "bytes",
@@ -80,40 +80,42 @@ class Database:
         root = Bucket(self, self.meta.root, _ROOT_PARENT, None, 0)
         for name, value, flags, offset in root.elements():
             if not flags & BUCKET_ELEMENT:
-                raise DamagedError(offset, "an entry of the root bucket is not a bucket")
-            yield name, self.bucket(value, offset)
+                raise CorruptFileError(offset, "an entry of the root bucket is not a bucket")
+            yield name, self.open_bucket(value, offset)
 
-    def bucket(self, value: memoryview, offset: int) -> "Bucket":
+    def open_bucket(self, value: memoryview, offset: int) -> "Bucket":
         """Opens the bucket stored in the ``value`` of the element at ``offset``. Raises DamagedError."""
         if len(value) < BUCKET.size:
-            raise DamagedError(offset, f"{len(value)} bytes are too few for a bucket")
+            raise CorruptFileError(offset, f"{len(value)} bytes are too few for a bucket")
         root, _ = BUCKET.unpack_from(value)
         inline = None if root else value[BUCKET.size :]
         return Bucket(self, root, offset, inline, offset)
 
-    def node(self, page: int, parent: int) -> tuple[memoryview, int, int, int]:
+    def read_node(self, page: int, parent: int) -> tuple[memoryview, int, int, int]:
         """Returns a node's bytes, page type, element count and file offset.
 
         ``parent`` is the offset of the element that refers to the node. Raises DamagedError.
         """
         page_bytes, pages = self.meta.page_bytes, self.meta.pages
         if not 2 <= page < pages:
-            raise DamagedError(parent, f"this refers to page {page}, but there are only {pages}")
+            raise CorruptFileError(parent, f"this refers to page {page}, but there are only {pages}")
         offset = page * page_bytes
         found, kind, count, further = PAGE.unpack_from(self._data, offset)
         if found != page:
-            raise DamagedError(offset, f"page {page} has the number {found}")
+            raise CorruptFileError(offset, f"page {page} has the number {found}")
         if kind not in {BRANCH, LEAF}:
-            raise DamagedError(offset, f"page {page} is neither a branch nor a leaf, but of type {kind:#x}")
+            raise CorruptFileError(
+                offset, f"page {page} is neither a branch nor a leaf, but of type {kind:#x}"
+            )
         if page + further >= pages:
-            raise DamagedError(
+            raise CorruptFileError(
                 offset, f"page {page} continues over {further} more pages, but there are only {pages} in all"
             )
         parents = self._parents
         if parents[page] != parent:
             for each in range(page, page + further + 1):
                 if parents[each]:
-                    raise DamagedError(offset, f"page {each} is used more than once")
+                    raise CorruptFileError(offset, f"page {each} is used more than once")
                 parents[each] = parent
         return self._data[offset : offset + (further + 1) * page_bytes], kind, count, offset
 
@@ -144,8 +146,8 @@ class Bucket:
     def elements(self) -> Iterator[tuple[bytes, memoryview, int, int]]:
         """Yields (key, value, flags, offset) for each element. Raises DamagedError."""
         last: bytes | None = None
-        for node, count, offset in self._leaves():
-            free = _behind_fixed(node, count, LEAF_ELEMENT.size, offset)
+        for node, count, offset in self._iter_leaves():
+            free = _element_headers_end(node, count, LEAF_ELEMENT.size, offset)
             fixed = node[PAGE.size : free]
             at = PAGE.size
             for flags, position, key_bytes, value_bytes in LEAF_ELEMENT.iter_unpack(fixed):
@@ -153,60 +155,62 @@ class Bucket:
                 middle = begin + key_bytes
                 end = middle + value_bytes
                 if begin < free or end > len(node):
-                    raise DamagedError(offset + at, _MISPLACED)
+                    raise CorruptFileError(offset + at, _MISPLACED)
                 free = end
                 key = bytes(node[begin:middle])
                 if last is not None and key <= last:
-                    raise DamagedError(offset + at, "the keys are not sorted")
+                    raise CorruptFileError(offset + at, "the keys are not sorted")
                 last = key
                 yield key, node[middle:end], flags, offset + at
                 at += LEAF_ELEMENT.size
 
-    def _leaves(self) -> Iterator[tuple[memoryview, int, int]]:
+    def _iter_leaves(self) -> Iterator[tuple[memoryview, int, int]]:
         """Yields (bytes, element count, offset) for each leaf, in key order."""
         if self._inline is not None:
-            yield self._inline_leaf(self._inline)
+            yield self._read_inline_leaf(self._inline)
             return
         waiting = [(self._root, self._parent)]
         while waiting:
-            node, kind, count, offset = self._database.node(*waiting.pop())
+            node, kind, count, offset = self._database.read_node(*waiting.pop())
             if kind == LEAF:
                 yield node, count, offset
                 continue
-            waiting += reversed(_children(node, count, offset))
+            waiting += reversed(_read_branch_children(node, count, offset))
 
-    def _inline_leaf(self, page: memoryview) -> tuple[memoryview, int, int]:
+    def _read_inline_leaf(self, page: memoryview) -> tuple[memoryview, int, int]:
         offset = self._inline_offset
         if len(page) < PAGE.size:
-            raise DamagedError(offset, "an inline bucket has no page")
+            raise CorruptFileError(offset, "an inline bucket has no page")
         _, kind, count, _ = PAGE.unpack_from(page)
         if kind != LEAF:
-            raise DamagedError(offset, f"the page of an inline bucket is not a leaf, but of type {kind:#x}")
+            raise CorruptFileError(
+                offset, f"the page of an inline bucket is not a leaf, but of type {kind:#x}"
+            )
         return page, count, offset
 
 
-def _children(node: memoryview, count: int, offset: int) -> list[tuple[int, int]]:
+def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tuple[int, int]]:
     """Returns (page ID, offset of the referring element) for each child of a branch. Raises DamagedError."""
     if not count:
-        raise DamagedError(offset, "a branch has no children")
-    free = _behind_fixed(node, count, BRANCH_ELEMENT.size, offset)
+        raise CorruptFileError(offset, "a branch has no children")
+    free = _element_headers_end(node, count, BRANCH_ELEMENT.size, offset)
     children: list[tuple[int, int]] = []
     at, last = PAGE.size, b""
     for position, key_bytes, child in BRANCH_ELEMENT.iter_unpack(node[PAGE.size : free]):
         begin = at + position
         if begin < free or begin + key_bytes > len(node):
-            raise DamagedError(offset + at, _MISPLACED)
+            raise CorruptFileError(offset + at, _MISPLACED)
         free = begin + key_bytes
         key = bytes(node[begin : begin + key_bytes])
         if children and key <= last:
-            raise DamagedError(offset + at, "the keys are not sorted")
+            raise CorruptFileError(offset + at, "the keys are not sorted")
         last = key
         children.append((child, offset + at))
         at += BRANCH_ELEMENT.size
     return children
 
 
-def _behind_fixed(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
+def _element_headers_end(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
     """Returns the offset at which the element headers end. The elements' data must follow in order without
     overlapping, or a small file could expand to any size.
 
@@ -214,5 +218,5 @@ def _behind_fixed(node: memoryview, count: int, element_bytes: int, offset: int)
     """
     end = PAGE.size + count * element_bytes
     if end > len(node):
-        raise DamagedError(offset, f"{count} elements do not fit into its pages")
+        raise CorruptFileError(offset, f"{count} elements do not fit into its pages")
     return end

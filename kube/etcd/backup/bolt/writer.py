@@ -21,9 +21,9 @@ from kube.etcd.backup.bolt.pages import (
     PAGE_BYTES,
     Meta,
     encode_branch,
+    encode_inline_leaf,
     encode_leaf,
     encode_meta,
-    inline_leaf,
 )
 
 LEAF_BYTES: Final = 4 * PAGE_BYTES
@@ -51,7 +51,7 @@ class Bucket(Protocol):
     def items(self) -> Iterator[tuple[bytes, bytes]]: ...
 
 
-class _Tree:
+class _TreeLayout:
     """The page layout of one bucket's B+tree."""
 
     def __init__(self) -> None:
@@ -72,22 +72,22 @@ class _Tree:
         size = LEAF_ELEMENT.size + key_bytes + value_bytes
         self.inline_bytes += size
         if self._count and (self._used + size > LEAF_BYTES or self._count == _MAX_ELEMENTS):
-            self._end_leaf()
+            self._finish_leaf()
         self._used += size
         self._count += 1
         self._longest_key = max(self._longest_key, key_bytes)
 
-    def _end_leaf(self) -> None:
+    def _finish_leaf(self) -> None:
         self.counts.append(self._count)
-        self.pages.append(pages_for(self._used))
+        self.pages.append(pages_needed(self._used))
         self._used, self._count = PAGE.size, 0
 
-    def place(self, first: int) -> int:
+    def assign_pages(self, first: int) -> int:
         """Assigns pages starting at ``first``: leaves, then branches, with the root last. Returns the next
         free page.
         """
         if self._count or not self.counts:
-            self._end_leaf()
+            self._finish_leaf()
         self.first = first
         behind = first + sum(self.pages)
         width = len(self.counts)
@@ -102,10 +102,10 @@ class _Tree:
     @property
     def branch_pages(self) -> int:
         """The number of pages per branch node. It exceeds 1 only if two keys do not fit in one page."""
-        return pages_for(PAGE.size + 2 * (BRANCH_ELEMENT.size + self._longest_key))
+        return pages_needed(PAGE.size + 2 * (BRANCH_ELEMENT.size + self._longest_key))
 
 
-def pages_for(size: int) -> int:
+def pages_needed(size: int) -> int:
     return -(-size // PAGE_BYTES)
 
 
@@ -115,8 +115,8 @@ class BulkWriter:
     def __init__(self, buckets: Sequence[Bucket]) -> None:
         """``buckets`` are the top-level buckets, sorted by name."""
         self._buckets = buckets
-        self._trees: list[_Tree] = []
-        self._root = _Tree()
+        self._trees: list[_TreeLayout] = []
+        self._root = _TreeLayout()
         self.size = 0
         """The size of the file in bytes; known after ``lay_out``."""
 
@@ -124,19 +124,19 @@ class BulkWriter:
         """Runs the first pass, which assigns pages. Yields periodically so that the caller can do other work."""
         behind = _FREELIST_PAGE + 1
         for bucket in self._buckets:
-            tree = _Tree()
+            tree = _TreeLayout()
             for count, (key_bytes, value_bytes) in enumerate(bucket.sizes(), 1):
                 tree.add(key_bytes, value_bytes)
                 if not count % STEP:
                     yield
             inline = tree.inline_bytes <= _INLINE_BYTES
             if not inline:
-                behind = tree.place(behind)
+                behind = tree.assign_pages(behind)
             self._trees.append(tree)
             self._root.add(len(bucket.name), BUCKET.size + (tree.inline_bytes if inline else 0))
-        self.size = self._root.place(behind) * PAGE_BYTES
+        self.size = self._root.assign_pages(behind) * PAGE_BYTES
 
-    def nodes(self) -> Iterator[tuple[int, bytes]]:
+    def encode_nodes(self) -> Iterator[tuple[int, bytes]]:
         """Runs the second pass. Yields (element count, padded bytes) for each node in file order."""
         last = self.size // PAGE_BYTES
         meta = Meta(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 0)
@@ -146,14 +146,16 @@ class BulkWriter:
         headers: list[tuple[bytes, bytes]] = []
         for bucket, tree in zip(self._buckets, self._trees, strict=True):
             if tree.root:
-                yield from _written(tree, bucket.items(), 0)
+                yield from _encode_tree(tree, bucket.items(), 0)
                 headers.append((bucket.name, BUCKET.pack(tree.root, 0)))
             else:
-                headers.append((bucket.name, BUCKET.pack(0, 0) + inline_leaf(list(bucket.items()))))
-        yield from _written(self._root, iter(headers), BUCKET_ELEMENT)
+                headers.append((bucket.name, BUCKET.pack(0, 0) + encode_inline_leaf(list(bucket.items()))))
+        yield from _encode_tree(self._root, iter(headers), BUCKET_ELEMENT)
 
 
-def _written(tree: _Tree, items: Iterator[tuple[bytes, bytes]], flags: int) -> Iterator[tuple[int, bytes]]:
+def _encode_tree(
+    tree: _TreeLayout, items: Iterator[tuple[bytes, bytes]], flags: int
+) -> Iterator[tuple[int, bytes]]:
     page = tree.first
     nodes: list[tuple[bytes, int]] = []
     for count, pages in zip(tree.counts, tree.pages, strict=True):

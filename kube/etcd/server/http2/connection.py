@@ -42,7 +42,7 @@ class Limits(Struct, frozen=True, kw_only=True):
     min_ping_interval: float = 5.0
 
 
-def _nobody(stream: Stream, headers: Headers) -> None:  # noqa: ARG001  # a placeholder handler
+def _no_request_handler(stream: Stream, headers: Headers) -> None:  # noqa: ARG001  # a placeholder handler
     raise RuntimeError("this connection has no handler for requests")
 
 
@@ -61,7 +61,7 @@ class Connection:
         self.streams: dict[int, Stream] = {}
         self.closed = False
         """Once true, no more input is read, and the transport must be closed after ``output`` is written."""
-        self.opened: Callable[[Stream, Headers], None] = _nobody
+        self.opened: Callable[[Stream, Headers], None] = _no_request_handler
         self._wake = wake
         self._now = now
         self._limits = limits
@@ -111,14 +111,14 @@ class Connection:
         """Sends the server's settings. Must be called before any other method."""
         limits = self._limits
         self._write(
-            frames.settings(
+            frames.encode_settings(
                 {
                     Setting.MAX_CONCURRENT_STREAMS: limits.max_concurrent_streams,
                     Setting.INITIAL_WINDOW_SIZE: limits.stream_window,
                     Setting.MAX_HEADER_LIST_SIZE: limits.max_header_list,
                 }
             )
-            + frames.window_update(0, limits.connection_window - frames.DEFAULT_WINDOW)
+            + frames.encode_window_update(0, limits.connection_window - frames.DEFAULT_WINDOW)
         )
 
     def receive(self, data: bytes) -> None:
@@ -126,21 +126,21 @@ class Connection:
             return
         self._receiving = True
         try:
-            self._read(self._buffer + data if self._buffer else data)
+            self._read_frames(self._buffer + data if self._buffer else data)
         except ConnectionFault as fault:
             self.fail(fault.code, fault.why)
         finally:
             self._receiving = False
 
-    def pause(self) -> None:
+    def pause_writing(self) -> None:
         """Stops sending data because the transport's write buffer is full."""
         self._paused = True
 
-    def resume(self) -> None:
+    def resume_writing(self) -> None:
         self._paused = False
-        self._pump()
+        self._send_queued_data()
 
-    def lost(self) -> None:
+    def on_transport_lost(self) -> None:
         """Resets all streams because the transport has closed."""
         self.closed = True
         streams, self.streams = self.streams, {}
@@ -149,24 +149,24 @@ class Connection:
         for stream in streams.values():
             stream.ended = True
             if stream.receiver is not None:
-                stream.receiver.reset(ErrorCode.CANCEL)
+                stream.receiver.on_reset(ErrorCode.CANCEL)
 
     def ping(self) -> None:
         """Sends a PING, which the peer must acknowledge."""
-        self._write(frames.frame(frames.PING, 0, 0, bytes(8)))
+        self._write(frames.encode_frame(frames.PING, 0, 0, bytes(8)))
 
     def shut_down(self) -> None:
         """Stops accepting new streams, and sets ``closed`` when the last stream has ended."""
         if not self._closing and not self.closed:
             self._closing = True
-            self._write(frames.goaway(self._last_stream, ErrorCode.NO_ERROR))
+            self._write(frames.encode_goaway(self._last_stream, ErrorCode.NO_ERROR))
             self.closed = not self.streams
 
     def fail(self, code: ErrorCode, why: str) -> None:
         """Closes the connection with a GOAWAY that carries the error."""
         if not self.closed:
-            self._write(frames.goaway(self._last_stream, code, why.encode()))
-            self.lost()
+            self._write(frames.encode_goaway(self._last_stream, code, why.encode()))
+            self.on_transport_lost()
 
     # ---- sending
 
@@ -185,7 +185,7 @@ class Connection:
             self.send_trailers(stream, tail)
             return
         self._send_window -= size
-        header = frames.header
+        header = frames.encode_header
         self._write(
             header(len(head), frames.HEADERS, frames.END_HEADERS, id_)
             + head
@@ -194,11 +194,11 @@ class Connection:
             + header(len(tail), frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, id_)
             + tail
         )
-        self._finish(stream)
+        self._finish_stream(stream)
 
     def send_headers(self, stream: Stream, block: bytes) -> None:
         if not stream.ended:
-            self._write(frames.frame(frames.HEADERS, frames.END_HEADERS, stream.id, block))
+            self._write(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream.id, block))
 
     def send_data(self, stream: Stream, data: bytes) -> None:
         """Sends as much as flow control allows and queues the rest. The caller must keep ``stream.queued`` bounded."""
@@ -214,13 +214,13 @@ class Connection:
         ):
             self._send_window -= size
             stream.send_window -= size
-            self._write(frames.frame(frames.DATA, 0, stream.id, data))
+            self._write(frames.encode_frame(frames.DATA, 0, stream.id, data))
             return
         stream.queue.append(data)
         stream.queued += size
         self._queued += size
-        self._offer(stream)
-        self._pump()
+        self._mark_sendable(stream)
+        self._send_queued_data()
 
     def send_trailers(self, stream: Stream, block: bytes) -> None:
         """Sends trailers after any queued data, which ends the stream."""
@@ -228,37 +228,40 @@ class Connection:
             return
         stream.trailers = block
         if not stream.queue:
-            self._end(stream)
+            self._write_trailers(stream)
 
     def is_congested(self) -> bool:
-        """Returns whether too much data is queued. Callers should then ``wait`` before producing more."""
+        """Returns whether too much data is queued. Callers should then ``wait_for_capacity`` before producing
+        more.
+        """
         return self._queued + (self._unwritten if self.output else 0) > _QUEUED
 
-    def wait(self, turn: Callable[[], bool]) -> None:
+    def wait_for_capacity(self, turn: Callable[[], bool]) -> None:
         """Queues ``turn`` to be called when the connection is not congested. ``turn`` returns False if its
         caller has stopped waiting.
 
-        The caller must call ``let_next`` when it is done, as must the transport after writing ``output``.
+        The caller must call ``wake_next_waiter`` when it is done, as must the transport after writing
+        ``output``.
         """
         self._waiting.append(turn)
 
-    def let_next(self) -> None:
+    def wake_next_waiter(self) -> None:
         while self._waiting and not self.is_congested():
             if self._waiting.popleft()():
                 return
 
     def abort(self, stream: Stream, code: ErrorCode) -> None:
         if not stream.ended:
-            self._write(frames.rst_stream(stream.id, code))
-            self._forget(stream)
+            self._write(frames.encode_rst_stream(stream.id, code))
+            self._remove_stream(stream)
 
-    def consumed(self, stream: Stream, size: int) -> None:
+    def acknowledge_data(self, stream: Stream, size: int) -> None:
         """Records that the receiver has processed ``size`` bytes, and sends a WINDOW_UPDATE if enough have
         accumulated.
         """
         stream.unconsumed += size
         if stream.unconsumed * 2 >= self._limits.stream_window and not stream.remote_closed:
-            self._write(frames.window_update(stream.id, stream.unconsumed))
+            self._write(frames.encode_window_update(stream.id, stream.unconsumed))
             stream.receive_window += stream.unconsumed
             stream.unconsumed = 0
 
@@ -271,11 +274,11 @@ class Connection:
         self._unwritten += len(data)
         self._ping_strikes = 0
 
-    def _offer(self, stream: Stream) -> None:
+    def _mark_sendable(self, stream: Stream) -> None:
         if stream.send_window > 0 and not stream.ended:
             self._blocked[stream] = None
 
-    def _pump(self) -> None:
+    def _send_queued_data(self) -> None:
         """Sends queued data round-robin, one frame per stream, as far as flow control allows."""
         blocked = self._blocked
         while blocked and self._send_window > 0 and not self._paused:
@@ -283,33 +286,33 @@ class Connection:
             del blocked[stream]
             if not stream.queue:
                 continue
-            payload = stream.take(min(stream.send_window, self._send_window, self._max_frame))
+            payload = stream.pop_queued_bytes(min(stream.send_window, self._send_window, self._max_frame))
             stream.send_window -= len(payload)
             self._send_window -= len(payload)
             self._queued -= len(payload)
-            self._write(frames.frame(frames.DATA, 0, stream.id, payload))
+            self._write(frames.encode_frame(frames.DATA, 0, stream.id, payload))
             if stream.queue:
-                self._offer(stream)
+                self._mark_sendable(stream)
             elif stream.trailers is not None:
-                self._end(stream)
+                self._write_trailers(stream)
             if stream.receiver is not None:
-                stream.receiver.drained()
-        self.let_next()
+                stream.receiver.on_drained()
+        self.wake_next_waiter()
 
-    def _end(self, stream: Stream) -> None:
+    def _write_trailers(self, stream: Stream) -> None:
         assert stream.trailers is not None
         flags = frames.END_HEADERS | frames.END_STREAM
-        self._write(frames.frame(frames.HEADERS, flags, stream.id, stream.trailers))
-        self._finish(stream)
+        self._write(frames.encode_frame(frames.HEADERS, flags, stream.id, stream.trailers))
+        self._finish_stream(stream)
 
-    def _finish(self, stream: Stream) -> None:
+    def _finish_stream(self, stream: Stream) -> None:
         """Closes a stream whose response is complete. If the peer is still sending, resets the stream."""
         self._answered += 1
         if not stream.remote_closed:
-            self._write(frames.rst_stream(stream.id, ErrorCode.NO_ERROR))
-        self._forget(stream)
+            self._write(frames.encode_rst_stream(stream.id, ErrorCode.NO_ERROR))
+        self._remove_stream(stream)
 
-    def _forget(self, stream: Stream) -> None:
+    def _remove_stream(self, stream: Stream) -> None:
         stream.ended = True
         stream.queue.clear()
         self._queued -= stream.queued
@@ -317,11 +320,11 @@ class Connection:
         self.streams.pop(stream.id, None)
         self._blocked.pop(stream, None)
         if not stream.remote_closed:
-            self._remember(stream.id)
+            self._record_early_close(stream.id)
         if self._closing and not self.streams:
             self.closed = True
 
-    def _remember(self, id_: int) -> None:
+    def _record_early_close(self, id_: int) -> None:
         """Records that this side closed the stream while the peer was still sending."""
         self._ended_early[id_] = None
         if len(self._ended_early) > _MAX_ENDED_STREAMS:
@@ -329,7 +332,7 @@ class Connection:
 
     # ---- frames
 
-    def _read(self, data: bytes) -> None:
+    def _read_frames(self, data: bytes) -> None:
         position, size = 0, len(data)
         if self._preface_left:
             expected = self._preface_left[:size]
@@ -356,7 +359,7 @@ class Connection:
                 try:
                     handler(flags, stream, data[start:end])
                 except StreamFault as fault:
-                    self._reset_by_fault(fault)
+                    self._handle_stream_error(fault)
             position = end
             if self.closed:
                 return
@@ -372,14 +375,14 @@ class Connection:
                 raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "the first frame is not SETTINGS")
             self.greeted = True
 
-    def _reset_by_fault(self, fault: StreamFault) -> None:
+    def _handle_stream_error(self, fault: StreamFault) -> None:
         stream = self.streams.get(fault.stream)
         if stream is None:
-            self._write(frames.rst_stream(fault.stream, fault.code))
+            self._write(frames.encode_rst_stream(fault.stream, fault.code))
             return
         self.abort(stream, fault.code)
         if stream.receiver is not None:
-            stream.receiver.reset(fault.code)
+            stream.receiver.on_reset(fault.code)
 
     def _on_data(self, flags: int, id_: int, payload: bytes) -> None:
         size = len(payload)
@@ -390,7 +393,7 @@ class Connection:
             )
         window = self._limits.connection_window
         if self._receive_window * 2 < window:
-            self._write(frames.window_update(0, window - self._receive_window))
+            self._write(frames.encode_window_update(0, window - self._receive_window))
             self._receive_window = window
         stream = self.streams.get(id_)
         if stream is None or stream.remote_closed:
@@ -399,16 +402,16 @@ class Connection:
         stream.receive_window -= size
         if stream.receive_window < 0:
             raise StreamFault(id_, ErrorCode.FLOW_CONTROL_ERROR)
-        data = frames.unpadded(payload, flags)
+        data = frames.strip_padding(payload, flags)
         ended = bool(flags & frames.END_STREAM)
         if size != len(data):
-            self.consumed(stream, size - len(data))
+            self.acknowledge_data(stream, size - len(data))
         if ended:
             stream.remote_closed = True
         elif not data:
-            self._count_nuisance("empty DATA frames")
+            self._count_overhead_frame("empty DATA frames")
         if stream.receiver is not None:
-            stream.receiver.data(data, ended=ended)
+            stream.receiver.on_data(data, ended=ended)
 
     def _on_late_frame(self, id_: int) -> None:
         """Handles a frame for a closed stream, which is allowed if the peer may not have seen the close yet."""
@@ -422,7 +425,7 @@ class Connection:
     def _on_headers(self, flags: int, id_: int, payload: bytes) -> None:
         if not id_ & 1:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a client's stream must have an odd number")
-        block = frames.unpadded(payload, flags)
+        block = frames.strip_padding(payload, flags)
         if flags & frames.PRIORITIZED:
             if len(block) < 5:
                 raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "the priority fields are not 5 bytes long")
@@ -437,7 +440,7 @@ class Connection:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "CONTINUATION without HEADERS")
         _, first_flags, block = self._headers
         if not payload and not flags & frames.END_HEADERS:
-            self._count_nuisance("empty CONTINUATION frames")
+            self._count_overhead_frame("empty CONTINUATION frames")
         block += payload
         if len(block) > self._limits.max_header_list:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the headers are too large")
@@ -459,13 +462,13 @@ class Connection:
         if self._closing:
             return
         if len(self.streams) >= self._limits.max_concurrent_streams:
-            self._remember(id_)
+            self._record_early_close(id_)
             raise StreamFault(id_, ErrorCode.REFUSED_STREAM)
         stream = self.streams[id_] = Stream(id_, self._initial_window, self._limits.stream_window)
         ended = stream.remote_closed = bool(flags & frames.END_STREAM)
         self.opened(stream, headers)
         if ended and stream.receiver is not None:
-            stream.receiver.data(b"", ended=True)
+            stream.receiver.on_data(b"", ended=True)
 
     def _on_trailers(self, id_: int, flags: int) -> None:
         stream = self.streams.get(id_)
@@ -477,7 +480,7 @@ class Connection:
             raise StreamFault(id_, ErrorCode.PROTOCOL_ERROR)
         stream.remote_closed = True
         if stream.receiver is not None:
-            stream.receiver.data(b"", ended=True)
+            stream.receiver.on_data(b"", ended=True)
 
     def _on_priority(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
         """Validates a PRIORITY frame. Priorities are advisory and are ignored."""
@@ -485,7 +488,7 @@ class Connection:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "PRIORITY on stream 0")
         if len(payload) != 5:
             raise StreamFault(id_, ErrorCode.FRAME_SIZE_ERROR)
-        self._count_nuisance("priorities")
+        self._count_overhead_frame("priorities")
 
     def _on_rst_stream(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
         if len(payload) != 4:
@@ -495,13 +498,13 @@ class Connection:
         stream = self.streams.get(id_)
         if stream is None:
             return
-        self._count_nuisance("resets")
+        self._count_overhead_frame("resets")
         stream.remote_closed = True
-        self._forget(stream)
+        self._remove_stream(stream)
         if stream.receiver is not None:
             number = int.from_bytes(payload, "big")
             known = number in ErrorCode._value2member_map_  # the enum has no public membership test
-            stream.receiver.reset(ErrorCode(number) if known else ErrorCode.CANCEL)
+            stream.receiver.on_reset(ErrorCode(number) if known else ErrorCode.CANCEL)
 
     def _on_settings(self, flags: int, id_: int, payload: bytes) -> None:
         if id_:
@@ -512,12 +515,12 @@ class Connection:
             return
         if len(payload) % 6:
             raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "the length of SETTINGS is not a multiple of 6")
-        self._count_nuisance("settings")
+        self._count_overhead_frame("settings")
         for start in range(0, len(payload), 6):
             key = int.from_bytes(payload[start : start + 2], "big")
             self._on_setting(key, int.from_bytes(payload[start + 2 : start + 6], "big"))
-        self._write(frames.frame(frames.SETTINGS, frames.ACK, 0))
-        self._pump()
+        self._write(frames.encode_frame(frames.SETTINGS, frames.ACK, 0))
+        self._send_queued_data()
 
     def _on_setting(self, key: int, value: int) -> None:
         if key == Setting.INITIAL_WINDOW_SIZE:
@@ -525,7 +528,7 @@ class Connection:
                 raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a flow-control window exceeds 2^31-1")
             change, self._initial_window = value - self._initial_window, value
             for stream in self.streams.values():
-                self._widen(stream, change)
+                self._adjust_send_window(stream, change)
         elif key == Setting.MAX_FRAME_SIZE:
             if not frames.DEFAULT_MAX_FRAME <= value < 2**24:
                 raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "SETTINGS_MAX_FRAME_SIZE is out of range")
@@ -533,12 +536,12 @@ class Connection:
         elif key == Setting.ENABLE_PUSH and value > 1:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "SETTINGS_ENABLE_PUSH is neither 0 nor 1")
 
-    def _widen(self, stream: Stream, change: int) -> None:
+    def _adjust_send_window(self, stream: Stream, change: int) -> None:
         stream.send_window += change
         if stream.send_window > frames.MAX_WINDOW:
             raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a flow-control window exceeds 2^31-1")
         if stream.queue:
-            self._offer(stream)
+            self._mark_sendable(stream)
 
     def _on_push_promise(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
         raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a client must not send PUSH_PROMISE")
@@ -557,7 +560,7 @@ class Connection:
         self._last_ping = now
         if strikes > _PING_STRIKES:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
-        self._write(frames.frame(frames.PING, frames.ACK, 0, payload))
+        self._write(frames.encode_frame(frames.PING, frames.ACK, 0, payload))
         self._ping_strikes = strikes
 
     def _on_goaway(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
@@ -585,10 +588,10 @@ class Connection:
                 return
             if stream.send_window + increment > frames.MAX_WINDOW:
                 raise StreamFault(id_, ErrorCode.FLOW_CONTROL_ERROR)
-            self._widen(stream, increment)
-        self._pump()
+            self._adjust_send_window(stream, increment)
+        self._send_queued_data()
 
-    def _count_nuisance(self, what: str) -> None:
+    def _count_overhead_frame(self, what: str) -> None:
         """Limits frames that are cheap to send but costly to handle. Each completed response allows one more."""
         self._resets += 1
         if self._resets > _RESETS + self._answered:

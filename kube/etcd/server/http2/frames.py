@@ -75,32 +75,34 @@ class StreamFault(Exception):  # noqa: N818  # internal to this package
 _pack_header = struct.Struct(">HBBBI").pack
 
 
-def header(length: int, kind: int, flags: int, stream: int) -> bytes:
+def encode_header(length: int, kind: int, flags: int, stream: int) -> bytes:
     """Encodes the 9-byte frame header for a payload of ``length`` bytes."""
     return _pack_header(length >> 8, length & 0xFF, kind, flags, stream)
 
 
-def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
-    return header(len(payload), kind, flags, stream) + payload
+def encode_frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
+    return encode_header(len(payload), kind, flags, stream) + payload
 
 
-def settings(values: dict[Setting, int]) -> bytes:
-    return frame(SETTINGS, 0, 0, b"".join(struct.pack(">HI", key, value) for key, value in values.items()))
+def encode_settings(values: dict[Setting, int]) -> bytes:
+    return encode_frame(
+        SETTINGS, 0, 0, b"".join(struct.pack(">HI", key, value) for key, value in values.items())
+    )
 
 
-def rst_stream(stream: int, code: ErrorCode) -> bytes:
-    return frame(RST_STREAM, 0, stream, struct.pack(">I", code))
+def encode_rst_stream(stream: int, code: ErrorCode) -> bytes:
+    return encode_frame(RST_STREAM, 0, stream, struct.pack(">I", code))
 
 
-def goaway(last_stream: int, code: ErrorCode, why: bytes = b"") -> bytes:
-    return frame(GOAWAY, 0, 0, struct.pack(">II", last_stream, code) + why)
+def encode_goaway(last_stream: int, code: ErrorCode, why: bytes = b"") -> bytes:
+    return encode_frame(GOAWAY, 0, 0, struct.pack(">II", last_stream, code) + why)
 
 
-def window_update(stream: int, increment: int) -> bytes:
-    return frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", increment))
+def encode_window_update(stream: int, increment: int) -> bytes:
+    return encode_frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", increment))
 
 
-def unpadded(payload: bytes, flags: int) -> bytes:
+def strip_padding(payload: bytes, flags: int) -> bytes:
     """Returns the payload of a DATA or HEADERS frame without its padding. Raises ConnectionFault."""
     if not flags & PADDED:
         return payload

@@ -101,12 +101,12 @@ class Decoder:
         while position < len(block):
             first = block[position]
             if first & 0x80:
-                index, position = _integer(block, position, 7)
-                header = self._entry(index)
+                index, position = _decode_integer(block, position, 7)
+                header = self._lookup_entry(index)
             elif first & 0xE0 == 0x20:
                 if headers:
                     raise HpackError("the table's size changes after a field")
-                limit, position = _integer(block, position, 5)
+                limit, position = _decode_integer(block, position, 5)
                 if limit > TABLE_SIZE:
                     raise HpackError(f"a table of {limit} bytes exceeds SETTINGS_HEADER_TABLE_SIZE")
                 self._max_size = limit
@@ -115,12 +115,14 @@ class Decoder:
                 continue
             else:
                 indexed = first & 0x40
-                index, position = _integer(block, position, 6 if indexed else 4)
-                name, position = _string(block, position) if not index else (self._entry(index)[0], position)
-                value, position = _string(block, position)
+                index, position = _decode_integer(block, position, 6 if indexed else 4)
+                name, position = (
+                    _decode_string(block, position) if not index else (self._lookup_entry(index)[0], position)
+                )
+                value, position = _decode_string(block, position)
                 header = (name, value)
                 if indexed:
-                    self._add(header)
+                    self._add_entry(header)
                     changed = True
             size += len(header[0]) + len(header[1]) + ENTRY_OVERHEAD
             if size > self._max_list:
@@ -128,7 +130,7 @@ class Decoder:
             headers.append(header)
         return tuple(headers), changed
 
-    def _entry(self, index: int) -> Header:
+    def _lookup_entry(self, index: int) -> Header:
         if 0 < index <= len(STATIC_TABLE):
             return STATIC_TABLE[index - 1]
         dynamic = index - len(STATIC_TABLE) - 1
@@ -136,7 +138,7 @@ class Decoder:
             return self._dynamic[dynamic]
         raise HpackError(f"there is no field with the index {index}")
 
-    def _add(self, header: Header) -> None:
+    def _add_entry(self, header: Header) -> None:
         self._dynamic.appendleft(header)
         self._size += len(header[0]) + len(header[1]) + ENTRY_OVERHEAD
         self._evict()
@@ -147,7 +149,7 @@ class Decoder:
             self._size -= len(name) + len(value) + ENTRY_OVERHEAD
 
 
-def _integer(block: bytes, position: int, prefix_bits: int) -> tuple[int, int]:
+def _decode_integer(block: bytes, position: int, prefix_bits: int) -> tuple[int, int]:
     """Decodes an integer and returns it with the position that follows it."""
     limit = (1 << prefix_bits) - 1
     value = block[position] & limit
@@ -165,11 +167,11 @@ def _integer(block: bytes, position: int, prefix_bits: int) -> tuple[int, int]:
     raise HpackError("an integer is too long")
 
 
-def _string(block: bytes, position: int) -> tuple[bytes, int]:
+def _decode_string(block: bytes, position: int) -> tuple[bytes, int]:
     if position >= len(block):
         raise HpackError("the header block ends before a string")
     compressed = block[position] & 0x80
-    length, position = _integer(block, position, 7)
+    length, position = _decode_integer(block, position, 7)
     end = position + length
     if end > len(block):
         raise HpackError("the header block ends within a string")

@@ -6,20 +6,20 @@ from typing import Protocol
 from kube.etcd.server.http2.frames import ErrorCode
 
 
-class Receiver(Protocol):
+class StreamReceiver(Protocol):
     """The receiver of a stream's frames. The connection calls it directly, so it must not block."""
 
-    def data(self, payload: bytes, *, ended: bool) -> None:
-        """Receives part of the body. It counts against the stream's window until ``Connection.consumed`` is
-        called for it.
+    def on_data(self, payload: bytes, *, ended: bool) -> None:
+        """Receives part of the body. It counts against the stream's window until
+        ``Connection.acknowledge_data`` is called for it.
         """
         ...
 
-    def reset(self, code: ErrorCode) -> None:
+    def on_reset(self, code: ErrorCode) -> None:
         """Called when the peer resets the stream or the connection is lost. No further calls follow."""
         ...
 
-    def drained(self) -> None:
+    def on_drained(self) -> None:
         """Called when some of the queued data has been sent."""
         ...
 
@@ -49,7 +49,7 @@ class Stream:
         self.receive_window = receive_window
         self.unconsumed = 0
         """Bytes that the receiver has processed but that have not been returned in a WINDOW_UPDATE yet."""
-        self.receiver: Receiver | None = None
+        self.receiver: StreamReceiver | None = None
         self.remote_closed = False
         self.ended = False
         """True once nothing more can be sent on the stream."""
@@ -59,7 +59,7 @@ class Stream:
         self.queued = 0
         self.trailers: bytes | None = None
 
-    def take(self, most: int) -> bytes:
+    def pop_queued_bytes(self, most: int) -> bytes:
         """Removes and returns up to ``most`` bytes from the queue's first chunk."""
         piece, start = self.queue[0], self.offset
         end = start + most

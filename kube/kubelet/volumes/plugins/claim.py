@@ -13,18 +13,18 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Volume
 from kube.client.typed import TypedClient
 from kube.kubelet.config import ExtraMount
-from kube.kubelet.volumes.ownership import give_to_group
-from kube.kubelet.volumes.plugins.host_path import find_on_host, host_path
-from kube.kubelet.volumes.plugins.interface import Run, SetUp, Source
-from kube.kubelet.volumes.plugins.unsupported import unsupported
-from kube.kubelet.volumes.provisioned import ProvisionedVolumes, folder_name
+from kube.kubelet.volumes.ownership import set_volume_ownership
+from kube.kubelet.volumes.plugins.host_path import ensure_host_path, resolve_host_path
+from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
+from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
+from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
 
 
-async def set_up(volume: Volume, context: SetUp) -> Source:
+async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
     claim, metadata = volume.persistent_volume_claim, context.pod.metadata
     security = context.pod.spec.security_context
     name = f"{metadata.name}-{volume.name}" if claim is None else claim.claim_name
-    found = await claimed_folder(
+    found = await resolve_pvc(
         context.client,
         metadata.namespace,
         name,
@@ -35,11 +35,11 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
     read_only = found.read_only or (claim is not None and claim.read_only)
     if found.is_managed and not read_only:
         policy = None if security is None else security.fs_group_change_policy
-        await asyncio.to_thread(give_to_group, found.path, context.group, policy=policy)
-    return Source(found.path, read_only=read_only, is_device=found.is_device)
+        await asyncio.to_thread(set_volume_ownership, found.path, context.group, policy=policy)
+    return MountSource(found.path, read_only=read_only, is_device=found.is_device)
 
 
-class Claimed(NamedTuple):
+class ResolvedVolume(NamedTuple):
     """The directory or device behind a PVC. ``is_managed`` means that a pod's fsGroup is applied to its files."""
 
     path: Path
@@ -48,7 +48,7 @@ class Claimed(NamedTuple):
     is_device: bool = False
 
 
-async def claimed_folder(
+async def resolve_pvc(
     client: TypedClient,
     namespace: str,
     claim_name: str,
@@ -56,31 +56,37 @@ async def claimed_folder(
     provisioned: ProvisionedVolumes | None,
     *,
     extra_mounts: tuple[ExtraMount, ...] = (),
-) -> Claimed:
+) -> ResolvedVolume:
     """Resolves a bound PVC to its directory or device. Raises ApiError, OSError, ValueError or RuntimeServiceError."""
     claim = await client.get(PersistentVolumeClaim, claim_name, namespace=namespace)
     if claim.status.phase != "Bound" or not claim.spec.volume_name:
         raise ValueError(f"PVC {namespace}/{claim_name} is not bound")
     volume = await client.get(PersistentVolume, claim.spec.volume_name)
     spec, read_only = volume.spec, set(claim.spec.access_modes) == {"ReadOnlyMany"}
-    if provisioned is not None and (name := folder_name(volume)):
-        if (former := provisioned.of_earlier_version(name)) is not None:
-            return Claimed(former, read_only, is_managed=True)  # pods can write to it only through fsGroup
-        return Claimed(provisioned.make(name), read_only)
+    if provisioned is not None and (name := provisioned_directory_name(volume)):
+        if (former := provisioned.find_legacy_directory(name)) is not None:
+            return ResolvedVolume(
+                former, read_only, is_managed=True
+            )  # pods can write to it only through fsGroup
+        return ResolvedVolume(provisioned.ensure_directory(name), read_only)
     if spec.host_path is not None:
-        path, is_locked = find_on_host(spec.host_path.path, extra_mounts)
-        return Claimed(await host_path(replace(spec.host_path, path=path), run), read_only or is_locked)
+        path, is_locked = resolve_host_path(spec.host_path.path, extra_mounts)
+        return ResolvedVolume(
+            await ensure_host_path(replace(spec.host_path, path=path), run), read_only or is_locked
+        )
     if spec.local is None:
-        raise unsupported(spec)
-    path, is_locked = find_on_host(spec.local.path, extra_mounts)
-    return _local(Path(path), read_only=read_only or is_locked, is_device=spec.volume_mode == "Block")
+        raise unsupported_volume_error(spec)
+    path, is_locked = resolve_host_path(spec.local.path, extra_mounts)
+    return _resolve_local_volume(
+        Path(path), read_only=read_only or is_locked, is_device=spec.volume_mode == "Block"
+    )
 
 
-def _local(path: Path, *, read_only: bool, is_device: bool) -> Claimed:
+def _resolve_local_volume(path: Path, *, read_only: bool, is_device: bool) -> ResolvedVolume:
     if not path.exists():
         raise ValueError(f"path {path} does not exist")
     if path.is_block_device() and not is_device:
         raise ValueError(
             f"this node does not format or mount the device {path}: mount it yourself and use its mount point as the path"
         )
-    return Claimed(path, read_only, is_managed=not is_device, is_device=is_device)
+    return ResolvedVolume(path, read_only, is_managed=not is_device, is_device=is_device)

@@ -3,11 +3,11 @@
 from kube.api.types.core_v1 import EmptyDirVolumeSource, Volume
 from kube.apimachinery.quantity import value
 from kube.kubelet.containers.linux_resources import pod_resources
-from kube.kubelet.volumes.ownership import give_to_group
-from kube.kubelet.volumes.plugins.interface import SetUp, Source
+from kube.kubelet.volumes.ownership import set_volume_ownership
+from kube.kubelet.volumes.plugins.interface import MountSource, VolumeSetupContext
 
 
-async def set_up(volume: Volume, context: SetUp) -> Source:
+async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
     source, folder, group = volume.empty_dir, context.folder, context.group
     assert source is not None
     if source.medium not in ("", "Memory"):
@@ -15,7 +15,7 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
     if not folder.exists():  # after a restart, keep the modes that containers have set
         folder.mkdir(parents=True)
         folder.chmod(0o777)
-        give_to_group(folder, None if source.medium else group)
+        set_volume_ownership(folder, None if source.medium else group)
     if source.medium:
         options = [f"mode={0o777 if group is None else 0o2777:o}"]
         if group is not None:
@@ -24,10 +24,10 @@ async def set_up(volume: Volume, context: SetUp) -> Source:
             options.append(f"size={size}")
         script = 'mountpoint -q "$1" || mount -t tmpfs -o "$2" tmpfs "$1"'
         await context.run("sh", "-c", script, "sh", str(folder), ",".join(options))
-    return Source(folder)
+    return MountSource(folder)
 
 
-def _memory_size(source: EmptyDirVolumeSource, context: SetUp) -> int:
+def _memory_size(source: EmptyDirVolumeSource, context: VolumeSetupContext) -> int:
     """Returns the smallest of the volume's size limit, the pod's memory limit and the node's memory, in bytes."""
     sizes = [
         value(each) for each in (source.size_limit, context.allocatable.get("memory")) if each is not None

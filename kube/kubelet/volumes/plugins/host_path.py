@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import HostPathVolumeSource, Volume
 from kube.kubelet.config import ExtraMount
-from kube.kubelet.volumes.plugins.interface import Run, SetUp, Source
+from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
 
 _TYPES: Final = {
     "Directory": ("-d", "directory"),
@@ -27,13 +27,15 @@ _CREATE: Final = {
 }
 
 
-async def set_up(volume: Volume, context: SetUp) -> Source:
+async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
     assert volume.host_path is not None
-    path, read_only = find_on_host(volume.host_path.path, context.extra_mounts)
-    return Source(await host_path(replace(volume.host_path, path=path), context.run), read_only=read_only)
+    path, read_only = resolve_host_path(volume.host_path.path, context.extra_mounts)
+    return MountSource(
+        await ensure_host_path(replace(volume.host_path, path=path), context.run), read_only=read_only
+    )
 
 
-def find_on_host(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
+def resolve_host_path(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
     """Returns the host path for a path inside the node, and whether it is read-only. The innermost mount wins."""
     for mount in sorted(mounts, key=lambda each: len(each.node_path), reverse=True):
         if Path(path).is_relative_to(mount.node_path):
@@ -41,7 +43,7 @@ def find_on_host(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
     return path, False
 
 
-async def host_path(source: HostPathVolumeSource, run: Run) -> Path:
+async def ensure_host_path(source: HostPathVolumeSource, run: Run) -> Path:
     """Checks or creates a hostPath. The check runs inside the node, whose /run differs from this process's.
     Raises ValueError for the wrong type, or RuntimeServiceError if the path can't be created.
     """
@@ -52,11 +54,11 @@ async def host_path(source: HostPathVolumeSource, run: Run) -> Path:
         wanted = type_.removesuffix("OrCreate")
         found = (await run("sh", "-c", _FIND_TYPE, "sh", path)).decode().strip()
         if found != wanted:
-            raise ValueError(_mismatch(path, _TYPES[wanted][1], found))
+            raise ValueError(_type_mismatch_message(path, _TYPES[wanted][1], found))
     return Path(path)
 
 
-def _mismatch(path: str, what: str, found: str) -> str:
+def _type_mismatch_message(path: str, what: str, found: str) -> str:
     if found in _TYPES:
         return f"hostPath type check failed: {path} is not a {what}, it's a {found}"
     why = "only recognise file, directory, socket, block device and character device"

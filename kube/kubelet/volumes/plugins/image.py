@@ -2,9 +2,9 @@
 
 from kube.api.types.core_v1 import Volume
 from kube.cri.interface import ImageSpec
-from kube.kubelet.volumes.plugins.interface import SetUp, Source
+from kube.kubelet.volumes.plugins.interface import MountSource, VolumeSetupContext
 
 
-async def set_up(volume: Volume, _: SetUp) -> Source:
+async def set_up(volume: Volume, _: VolumeSetupContext) -> MountSource:
     assert volume.image is not None
-    return Source(image=ImageSpec(volume.image.reference))
+    return MountSource(image=ImageSpec(volume.image.reference))

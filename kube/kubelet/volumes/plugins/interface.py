@@ -15,7 +15,7 @@ Run = Callable[..., Awaitable[bytes]]
 """Runs a program in the namespaces in which the node mounts volumes. Raises RuntimeServiceError."""
 
 
-class SetUp(NamedTuple):
+class VolumeSetupContext(NamedTuple):
     """The inputs for setting up one volume. ``folder`` is the volume's own directory, which is removed with
     the pod. ``group`` is the pod's fsGroup, and ``allocatable`` holds the node's allocatable resources.
     """
@@ -30,7 +30,7 @@ class SetUp(NamedTuple):
     extra_mounts: tuple[ExtraMount, ...] = ()
 
 
-class Source(NamedTuple):
+class MountSource(NamedTuple):
     """What containers mount for a volume: a host path or an image. ``is_device`` means that the path is a raw
     block device.
     """

@@ -8,16 +8,16 @@ from typing import Final
 
 from kube.api.types.core_v1 import ConfigMap, Secret, Volume, VolumeProjection
 from kube.apimachinery.time import to_seconds
-from kube.client.pod_token import pod_token
+from kube.client.pod_token import request_pod_token
 from kube.client.typed import TypedClient
-from kube.kubelet.containers.downward import PodFacts
+from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.containers.security_context import volume_owner
 from kube.kubelet.objects.data import read_data
 from kube.kubelet.objects.manager import ObjectReader
 from kube.kubelet.volumes.atomic_writer import File, Files
-from kube.kubelet.volumes.files import DEFAULT_MODE, downward_files, selected
-from kube.kubelet.volumes.pod_certificates import PodCertificates
-from kube.kubelet.volumes.trust_bundles import READ_AGAIN, trust_anchors
+from kube.kubelet.volumes.files import DEFAULT_MODE, downward_api_files, select_files
+from kube.kubelet.volumes.pod_certificates import PodCertificateManager
+from kube.kubelet.volumes.trust_bundles import BUNDLE_LIFETIME, get_trust_anchors
 
 _PRIVATE: Final = 0o600
 
@@ -27,61 +27,61 @@ def is_projected(volume: Volume) -> bool:
     return any(each is not None for each in sources)
 
 
-class Projections:
+class ProjectedVolumeBuilder:
     def __init__(self, client: TypedClient, reader: ObjectReader) -> None:
         self._client = client
         self._reader = reader
-        self._certificates = PodCertificates(client, reader.clock.now)
+        self._certificates = PodCertificateManager(client, reader.clock.now)
 
-    async def files(self, volume: Volume, facts: PodFacts) -> tuple[Files, float]:
+    async def build_files(self, volume: Volume, facts: PodRuntimeInfo) -> tuple[Files, float]:
         """Returns the volume's files, and the wall time at which its earliest token expires.
 
         Raises ApiError, and ValueError for a field that does not exist.
         """
         if (config := volume.config_map) is not None:
             data = await read_data(self._reader, ConfigMap, config.name, facts.pod)
-            return selected(data, config.items, config.default_mode), inf
+            return select_files(data, config.items, config.default_mode), inf
         if (secret := volume.secret) is not None:
             data = await read_data(self._reader, Secret, secret.secret_name, facts.pod)
-            return selected(data, secret.items, secret.default_mode), inf
+            return select_files(data, secret.items, secret.default_mode), inf
         if (downward := volume.downward_api) is not None:
-            return downward_files(downward.items, facts, downward.default_mode), inf
+            return downward_api_files(downward.items, facts, downward.default_mode), inf
         assert volume.projected is not None
         files: Files = {}
         expires = inf
         for index, source in enumerate(volume.projected.sources):
             place = volume.name, index
-            added, until = await self._source(source, volume.projected.default_mode, facts, place)
+            added, until = await self._build_source_files(source, volume.projected.default_mode, facts, place)
             files |= added
             expires = min(expires, until)
         return files, expires
 
-    def forget(self, uid: str) -> None:
+    def forget_pod(self, uid: str) -> None:
         """Drops the certificates of a pod that was removed."""
-        self._certificates.forget(uid)
+        self._certificates.forget_pod(uid)
 
-    async def _source(
-        self, source: VolumeProjection, mode: int | None, facts: PodFacts, place: tuple[str, int]
+    async def _build_source_files(
+        self, source: VolumeProjection, mode: int | None, facts: PodRuntimeInfo, place: tuple[str, int]
     ) -> tuple[Files, float]:
         """Returns the files and expiry time of one projected source. ``place`` is the volume name and the
         source's index.
         """
         if source.config_map is not None:
             data = await read_data(self._reader, ConfigMap, source.config_map.name, facts.pod)
-            return selected(data, source.config_map.items, mode), inf
+            return select_files(data, source.config_map.items, mode), inf
         if source.secret is not None:
             data = await read_data(self._reader, Secret, source.secret.name, facts.pod)
-            return selected(data, source.secret.items, mode), inf
+            return select_files(data, source.secret.items, mode), inf
         if source.downward_api is not None:
-            return downward_files(source.downward_api.items, facts, mode), inf
+            return downward_api_files(source.downward_api.items, facts, mode), inf
         owner, context = volume_owner(facts.pod), facts.pod.spec.security_context
         is_private = owner is not None or (context is not None and context.fs_group is not None)
         private = _PRIVATE if is_private else DEFAULT_MODE if mode is None else mode
         if (bundle := source.cluster_trust_bundle) is not None:
-            anchors = await trust_anchors(self._client, bundle)
-            return {bundle.path: File(anchors, private, owner)}, self._reader.clock.now() + READ_AGAIN
+            anchors = await get_trust_anchors(self._client, bundle)
+            return {bundle.path: File(anchors, private, owner)}, self._reader.clock.now() + BUNDLE_LIFETIME
         if (wanted := source.pod_certificate) is not None:
-            found, until = await self._certificates.credential(facts.pod, *place, wanted)
+            found, until = await self._certificates.get_credential(facts.pod, *place, wanted)
             contents = {
                 wanted.credential_bundle_path: found.key + found.chain,
                 wanted.key_path: found.key,
@@ -90,7 +90,7 @@ class Projections:
             return {path: File(each, private, owner) for path, each in contents.items() if path}, until
         if source.service_account_token is None:
             return {}, inf
-        token = await pod_token(self._client, facts.pod, source.service_account_token)
+        token = await request_pod_token(self._client, facts.pod, source.service_account_token)
         file = File(token.token.encode(), private, owner)
         until = inf if token.expiration_timestamp is None else to_seconds(token.expiration_timestamp)
         return {source.service_account_token.path: file}, until

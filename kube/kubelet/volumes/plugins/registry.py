@@ -7,10 +7,10 @@ from typing import Final
 
 from kube.api.types.core_v1 import Volume
 from kube.kubelet.volumes.plugins import claim, empty_dir, host_path, image
-from kube.kubelet.volumes.plugins.interface import SetUp, Source
-from kube.kubelet.volumes.plugins.unsupported import unsupported
+from kube.kubelet.volumes.plugins.interface import MountSource, VolumeSetupContext
+from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
 
-PLUGINS: Final[Mapping[str, Callable[[Volume, SetUp], Awaitable[Source]]]] = {
+PLUGINS: Final[Mapping[str, Callable[[Volume, VolumeSetupContext], Awaitable[MountSource]]]] = {
     "empty_dir": empty_dir.set_up,
     "ephemeral": claim.set_up,
     "host_path": host_path.set_up,
@@ -20,9 +20,9 @@ PLUGINS: Final[Mapping[str, Callable[[Volume, SetUp], Awaitable[Source]]]] = {
 """Maps each ``Volume`` source field to its plugin."""
 
 
-async def set_up(volume: Volume, context: SetUp) -> Source:
+async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
     """Sets up a volume with the plugin for its type. Raises ApiError, OSError, RuntimeServiceError or ValueError."""
     for field, plugin in PLUGINS.items():
         if getattr(volume, field) is not None:
             return await plugin(volume, context)
-    raise unsupported(volume)
+    raise unsupported_volume_error(volume)

@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import PersistentVolumeSpec, Volume
 _REMEDY: Final = "use a PVC with the StorageClass standard, a hostPath or an emptyDir"
 
 
-def unsupported(volume: Volume | PersistentVolumeSpec) -> ValueError:
+def unsupported_volume_error(volume: Volume | PersistentVolumeSpec) -> ValueError:
     """Returns the error to raise. Its message begins with upstream's wording."""
     if (served := volume.csi or migrated_plugin(volume)) is not None:
         return ValueError(

@@ -8,13 +8,13 @@ from typing import Any, Final
 import numpy as np
 
 from kube.api.helpers.csi_migration import DRIVERS, migrated_plugin
-from kube.api.helpers.csi_translation import of_inline, translated
-from kube.api.helpers.volumes import class_of_claim
+from kube.api.helpers.csi_translation import translate_inline_to_csi, translate_pv_to_csi
+from kube.api.helpers.volumes import pvc_storage_class
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.api.types.storage_v1 import StorageClass, VolumeAttachment
 from kube.client.cache.lister import Lister
-from kube.client.keys import key_of, meta_namespace_key
-from kube.scheduler.cache.columns import Columns, Ints
+from kube.client.keys import meta_namespace_key, object_key
+from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.framework.handle import Handle
 
 _NOT_COUNTED: Final = ("kubernetes.io/azure-file", "kubernetes.io/vsphere-volume")
@@ -30,14 +30,14 @@ class AttachedVolumes:
     """
 
     def __init__(self, handle: Handle) -> None:
-        self._columns: Columns = handle.columns
+        self._columns: NodeColumns = handle.columns
         self._claims: Lister[PersistentVolumeClaim] = handle.lister(PersistentVolumeClaim)
         self._volumes: Lister[PersistentVolume] = handle.lister(PersistentVolume)
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
         self._attachments: dict[str, dict[str, VolumeAttachment]] = {}
         """The VolumeAttachments, by node name and attachment name."""
         self._pods = handle.columns.volumes
-        self._stale = self._pods.follow()
+        self._stale = self._pods.track_changed_rows()
         self._names: list[str] = []
         """The node name that each row had when it was last counted."""
         self._by_pods: dict[int, Volumes] = {}
@@ -45,9 +45,9 @@ class AttachedVolumes:
         self._counted: dict[int, dict[str, int]] = {}
         self._totals: dict[str, Ints] = {}
         for attachment in handle.lister(VolumeAttachment):
-            self.note(None, attachment)
+            self.on_object_changed(None, attachment)
 
-    def note(self, old: Any, new: Any) -> None:
+    def on_object_changed(self, old: Any, new: Any) -> None:
         """Marks the rows that a change to a PVC, PersistentVolume or VolumeAttachment affects as stale."""
         obj = old if new is None else new
         if isinstance(obj, VolumeAttachment):
@@ -58,16 +58,16 @@ class AttachedVolumes:
             row = self._columns.row_of.get(obj.spec.node_name)
             self._stale.update(() if row is None else (row,))
         elif isinstance(obj, PersistentVolumeClaim):
-            self._stale.update(self._pods.rows_of(meta_namespace_key(obj)))
+            self._stale.update(self._pods.rows_using_pvc(meta_namespace_key(obj)))
         elif isinstance(obj, PersistentVolume) and (reference := obj.spec.claim_ref) is not None:
-            self._stale.update(self._pods.rows_of(key_of(reference.namespace, reference.name)))
+            self._stale.update(self._pods.rows_using_pvc(object_key(reference.namespace, reference.name)))
 
-    def totals(self, driver: str) -> Ints | None:
+    def counts_for_driver(self, driver: str) -> Ints | None:
         """Returns the number of the driver's volumes on each row, or None if no node has any."""
         self._refresh()
-        return self._total(driver) if driver in self._totals else None
+        return self._get_count_array(driver) if driver in self._totals else None
 
-    def _total(self, driver: str) -> Ints:
+    def _get_count_array(self, driver: str) -> Ints:
         """Returns the driver's count array, extended to the columns' capacity because new nodes may have no
         volumes to count.
         """
@@ -79,37 +79,39 @@ class AttachedVolumes:
             total = self._totals[driver] = longer
         return total
 
-    def by_pods(self, row: int) -> Volumes:
+    def pod_volumes_on_row(self, row: int) -> Volumes:
         return self._by_pods.get(row, {})
 
     def _refresh(self) -> None:
         columns = self._columns
         if self._pods is not columns.volumes:  # the columns were rebuilt
             self._pods = columns.volumes
-            self._stale = self._pods.follow()
+            self._stale = self._pods.track_changed_rows()
             self._names = []
         if self._names != columns.names:
             pairs = enumerate(zip_longest(self._names, columns.names))
             self._stale.update(row for row, (before, name) in pairs if before != name)
             self._names = list(columns.names)
         for row in self._stale:
-            self._count(row)
+            self._recount_row(row)
         self._stale.clear()
 
-    def _count(self, row: int) -> None:
+    def _recount_row(self, row: int) -> None:
         found: dict[str, str] = {}
         for pod in self._pods.pods.get(row, {}).values():
-            found.update(self.of_pod(pod))
+            found.update(self.get_pod_volumes(pod))
         attached = self._attachments.get(self._columns.names[row], {})
-        others = {volume: driver for volume, driver in map(self._attached, attached.values()) if driver}
+        others = {
+            volume: driver for volume, driver in map(self._attachment_volume, attached.values()) if driver
+        }
         counts = Counter({**others, **found}.values())
         for driver in self._counted.pop(row, {}) | counts:
-            self._total(driver)[row] = counts.get(driver, 0)
+            self._get_count_array(driver)[row] = counts.get(driver, 0)
         self._by_pods.pop(row, None)
         if counts:
             self._by_pods[row], self._counted[row] = found, counts
 
-    def _attached(self, attachment: VolumeAttachment) -> tuple[str, str]:
+    def _attachment_volume(self, attachment: VolumeAttachment) -> tuple[str, str]:
         """Returns an attachment's volume key and driver, or two empty strings if the volume doesn't count."""
         driver, name = attachment.spec.attacher, attachment.spec.source.persistent_volume_name
         volume = self._volumes.get("", name or "")
@@ -117,7 +119,7 @@ class AttachedVolumes:
             return "", ""
         return f"{driver}/{volume.spec.csi.volume_handle}", driver
 
-    def of_pod(self, pod: Pod) -> Volumes:
+    def get_pod_volumes(self, pod: Pod) -> Volumes:
         """Returns the pod's CSI volumes. PVCs that do not exist yet are skipped."""
         found: dict[str, str] = {}
         for volume in pod.spec.volumes:
@@ -127,29 +129,35 @@ class AttachedVolumes:
             elif volume.ephemeral is not None:
                 name = f"{pod.metadata.name}-{volume.name}"
             claim = self._claims.get(pod.metadata.namespace, name) if name else None
-            driver, identity = self._of_claim(claim) if name else _of_inline(volume, pod.metadata.namespace)
+            driver, identity = (
+                self._pvc_driver_and_handle(claim)
+                if name
+                else _inline_driver_and_handle(volume, pod.metadata.namespace)
+            )
             if driver:
                 found[f"{driver}/{identity}"] = driver
         return found
 
-    def _of_claim(self, claim: PersistentVolumeClaim | None) -> tuple[str, str]:
+    def _pvc_driver_and_handle(self, claim: PersistentVolumeClaim | None) -> tuple[str, str]:
         if claim is None:
             return "", ""
         volume = self._volumes.get("", claim.spec.volume_name) if claim.spec.volume_name else None
         if volume is None:
-            found = self._classes.get("", class_of_claim(claim))
+            found = self._classes.get("", pvc_storage_class(claim))
             if found is None or found.provisioner in _NOT_COUNTED:
                 return "", ""
             return DRIVERS.get(found.provisioner, found.provisioner), f"claim {meta_namespace_key(claim)}"
-        return _of_volume(volume if volume.spec.csi is not None else translated(volume), volume.spec)
+        return _pv_driver_and_handle(
+            volume if volume.spec.csi is not None else translate_pv_to_csi(volume), volume.spec
+        )
 
 
-def _of_inline(volume: Volume, namespace: str) -> tuple[str, str]:
+def _inline_driver_and_handle(volume: Volume, namespace: str) -> tuple[str, str]:
     """Returns the CSI driver and volume handle of an inline in-tree volume."""
-    return _of_volume(of_inline(volume, namespace), volume)
+    return _pv_driver_and_handle(translate_inline_to_csi(volume, namespace), volume)
 
 
-def _of_volume(volume: PersistentVolume | None, source: Any) -> tuple[str, str]:
+def _pv_driver_and_handle(volume: PersistentVolume | None, source: Any) -> tuple[str, str]:
     """Returns the CSI driver and volume handle. ``source`` may refer to a migrated in-tree plugin."""
     plugin = migrated_plugin(source)
     if volume is None or volume.spec.csi is None or (plugin is not None and plugin.name in _NOT_COUNTED):

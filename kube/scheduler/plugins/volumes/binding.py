@@ -7,23 +7,23 @@ Semantics: pkg/scheduler/framework/plugins/volumebinding.
 from functools import partial
 from typing import Any, Final
 
-from kube.api.helpers.volumes import LOST, SELECTED_NODE, bound_volume, claims_of, class_of_claim
+from kube.api.helpers.volumes import LOST, SELECTED_NODE, iter_pod_pvcs, pvc_storage_class, with_claim_ref
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import CSIDriver, StorageClass
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import is_controlled_by
-from kube.client.keys import key_of, meta_namespace_key
-from kube.scheduler.cache.columns import Ints, View
+from kube.client.keys import meta_namespace_key, object_key
+from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.handle import Handle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Code, Status, unresolvable
-from kube.scheduler.plugins.volumes.choice import REASONS, Options, Verdict, Volumes
-from kube.scheduler.plugins.volumes.hints import claim_event
-from kube.scheduler.plugins.volumes.plan import WAIT, Plan, progress
-from kube.scheduler.plugins.volumes.storage_capacity import has_grown
+from kube.scheduler.plugins.volumes.choice import REASONS, Options, VolumeFilterResult, VolumeMatcher
+from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
+from kube.scheduler.plugins.volumes.plan import WAIT, BindingPlan, check_bindings
+from kube.scheduler.plugins.volumes.storage_capacity import has_capacity_grown
 
 _CHANGED: Final = Action.ADD | Action.UPDATE_OTHER
 
@@ -33,10 +33,10 @@ class VolumeBinding(VectorPlugin):
 
     def __init__(self, handle: Handle) -> None:
         self._handle = handle
-        self._known = Volumes(handle)
-        self._plans: dict[str, Plan] = {}
+        self._known = VolumeMatcher(handle)
+        self._plans: dict[str, BindingPlan] = {}
         """The binding plans, by pod UID."""
-        self._waiting: dict[str, dict[str, Plan]] = {}
+        self._waiting: dict[str, dict[str, BindingPlan]] = {}
         """The plans of the pods that are waiting for each PVC, by PVC key and pod UID."""
 
     # Filtering
@@ -46,34 +46,34 @@ class VolumeBinding(VectorPlugin):
         if not pod.facts.uses_storage:
             return ()
         classes: list[str] = []
-        for name, _ in claims_of(pod.pod):
+        for name, _ in iter_pod_pvcs(pod.pod):
             claim = self._known.claims.get(pod.pod.metadata.namespace, name)
-            if claim is None or not self._known.gets_new_volume(claim):
+            if claim is None or not self._known.will_provision_volume(claim):
                 return None
-            found = self._known.classes.get("", class_of_claim(claim))
+            found = self._known.classes.get("", pvc_storage_class(claim))
             assert found is not None
             classes.append(found.metadata.name + found.metadata.resource_version)
         return tuple(sorted(classes))
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
         claims: list[PersistentVolumeClaim] = []
-        for name, is_ephemeral in dict(claims_of(pod.pod)).items():
+        for name, is_ephemeral in dict(iter_pod_pvcs(pod.pod)).items():
             claim = self._known.claims.get(pod.pod.metadata.namespace, name)
-            fault = _fault(pod.pod, name, claim, is_ephemeral=is_ephemeral)
+            fault = _check_pvc(pod.pod, name, claim, is_ephemeral=is_ephemeral)
             if fault:
                 return None, unresolvable(fault)
             assert claim is not None
             claims.append(claim)
         if not claims:
             return None, SKIP
-        verdict = self._known.judge(pod.pod, claims, self._handle.columns)
+        verdict = self._known.evaluate_pvcs(pod.pod, claims, self._handle.columns)
         if verdict is None:
             return None, unresolvable("pod has unbound immediate PersistentVolumeClaims")
         state.write(self.name, verdict)
         return None, SUCCESS
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
-        verdict: Verdict = state.read(self.name)
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
+        verdict: VolumeFilterResult = state.read(self.name)
         return verdict.codes[view.rows]
 
     codes_of = filter_all
@@ -82,23 +82,23 @@ class VolumeBinding(VectorPlugin):
         return unresolvable(*(reason for bit, reason in REASONS if code & bit))
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
-        verdict: Verdict | None = state.data.get(self.name)
+        verdict: VolumeFilterResult | None = state.data.get(self.name)
         return SKIP if verdict is None or not verdict.options else SUCCESS
 
-    def score_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints | None:  # noqa: ARG002  # required by the interface
+    def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         # A profile may have disabled the other extension points.
-        verdict: Verdict | None = state.data.get(self.name)
+        verdict: VolumeFilterResult | None = state.data.get(self.name)
         return None if verdict is None else self._known.scores(verdict, view.columns)[view.rows]
 
     # Binding the PVCs
 
     def reserve(self, state: CycleState, pod: Pod, node_name: str) -> Status:
-        verdict: Verdict | None = state.data.get(self.name)
+        verdict: VolumeFilterResult | None = state.data.get(self.name)
         if verdict is None or not verdict.options:
             return SUCCESS
         row = self._handle.columns.row_of[node_name]
-        plan = Plan(pod, node_name, [])
-        for claim, options in self._options(verdict, pod):
+        plan = BindingPlan(pod, node_name, [])
+        for claim, options in self._volume_options(verdict, pod):
             volume = next((volume for volume, rows in options if rows[row]), None)
             plan.chosen.append((claim, volume))
             if volume is None:
@@ -111,20 +111,20 @@ class VolumeBinding(VectorPlugin):
         self._plans[pod.metadata.uid] = plan
         return SUCCESS
 
-    def _options(self, verdict: Verdict, pod: Pod) -> Options:
+    def _volume_options(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
         """Returns the volume options for the pod's PVCs. If the verdict was cached for an equivalent pod, all
         the PVCs get new volumes.
         """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options
-        found = (self._known.claims.get(pod.metadata.namespace, name) for name in dict(claims_of(pod)))
+        found = (self._known.claims.get(pod.metadata.namespace, name) for name in dict(iter_pod_pvcs(pod)))
         return [(claim, []) for claim in found if claim is not None]
 
     def unreserve(self, state: CycleState, pod: Pod, node_name: str) -> None:  # noqa: ARG002  # required by the interface
         plan = self._plans.pop(pod.metadata.uid, None)
         if plan is None:
             return
-        self._end(plan)
+        self._stop_waiting(plan)
         for choices, key in plan.held:
             choices.pop(key, None)
 
@@ -137,21 +137,23 @@ class VolumeBinding(VectorPlugin):
             return SUCCESS
         try:
             for claim, volume in plan.chosen:
-                await self._write(plan, claim, volume)
+                await self._bind_or_provision(plan, claim, volume)
         except ApiError as error:
             return Status(Code.ERROR, (str(error),))
-        status = progress(plan, self._known, self._handle.columns)
+        status = check_bindings(plan, self._known, self._handle.columns)
         if status is WAIT:
             for claim, _ in plan.chosen:
                 self._waiting.setdefault(meta_namespace_key(claim), {})[pod.metadata.uid] = plan
         return status
 
-    async def _write(self, plan: Plan, claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> None:
+    async def _bind_or_provision(
+        self, plan: BindingPlan, claim: PersistentVolumeClaim, volume: PersistentVolume | None
+    ) -> None:
         """Binds the chosen volume to the PVC, or requests provisioning on the selected node. Raises ApiError."""
         client, metadata = self._handle.client, claim.metadata
         assert client is not None, "a scheduler without a client cannot bind volumes"
         if volume is not None:
-            written = await client.update(bound_volume(volume, claim))
+            written = await client.update(with_claim_ref(volume, claim))
             plan.versions[volume.metadata.name] = written.metadata.resource_version
             forget = partial(self._known.taken.pop, volume.metadata.name, None)
             self._known.volumes.when_reached(written.metadata.resource_version, forget)
@@ -171,22 +173,22 @@ class VolumeBinding(VectorPlugin):
             if isinstance(obj, PersistentVolumeClaim):
                 keys.append(meta_namespace_key(obj))
             elif isinstance(obj, PersistentVolume) and (claim := obj.spec.claim_ref) is not None:
-                keys.append(key_of(claim.namespace, claim.name))
+                keys.append(object_key(claim.namespace, claim.name))
         if isinstance(old or new, PersistentVolume):
-            self._known.note(old, new)
+            self._known.on_volume_changed(old, new)
         plans = {uid: plan for key in keys for uid, plan in self._waiting.get(key, {}).items()}
         for uid, plan in plans.items():
-            status = progress(plan, self._known, self._handle.columns)
+            status = check_bindings(plan, self._known, self._handle.columns)
             if status is WAIT:
                 continue
-            self._end(plan)
+            self._stop_waiting(plan)
             waiting = self._handle.waiting_pods.get(uid)
             if waiting is not None and status.is_success:
                 waiting.allow(self.name)
             elif waiting is not None:
                 waiting.fail(self.name, status.message)
 
-    def _end(self, plan: Plan) -> None:
+    def _stop_waiting(self, plan: BindingPlan) -> None:
         for claim, _ in plan.chosen:
             key = meta_namespace_key(claim)
             waiting = self._waiting.get(key, {})
@@ -196,16 +198,18 @@ class VolumeBinding(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(ClusterEvent(Resource.STORAGE_CLASS, _CHANGED), _has_other_topologies),
-            claim_event(_CHANGED),
+            ClusterEventWithHint(ClusterEvent(Resource.STORAGE_CLASS, _CHANGED), _allowed_topologies_changed),
+            pvc_event_with_hint(_CHANGED),
             ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, _CHANGED)),
             ClusterEventWithHint(ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)),
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_DRIVER, Action.UPDATE_OTHER), _drops_capacity),
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_STORAGE_CAPACITY, _CHANGED), has_grown),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.CSI_DRIVER, Action.UPDATE_OTHER), _stopped_reporting_capacity
+            ),
+            ClusterEventWithHint(ClusterEvent(Resource.CSI_STORAGE_CAPACITY, _CHANGED), has_capacity_grown),
         )
 
 
-def _fault(pod: Pod, name: str, claim: PersistentVolumeClaim | None, *, is_ephemeral: bool) -> str:
+def _check_pvc(pod: Pod, name: str, claim: PersistentVolumeClaim | None, *, is_ephemeral: bool) -> str:
     """Returns the reason that this PVC makes the pod unschedulable on every node, or an empty string."""
     namespace = pod.metadata.namespace
     if claim is None:
@@ -222,10 +226,10 @@ def _fault(pod: Pod, name: str, claim: PersistentVolumeClaim | None, *, is_ephem
     return ""
 
 
-def _has_other_topologies(_: Pod, old: StorageClass | None, new: StorageClass) -> bool:
+def _allowed_topologies_changed(_: Pod, old: StorageClass | None, new: StorageClass) -> bool:
     return old is None or old.allowed_topologies != new.allowed_topologies
 
 
-def _drops_capacity(_: Pod, old: CSIDriver, new: CSIDriver) -> bool:
+def _stopped_reporting_capacity(_: Pod, old: CSIDriver, new: CSIDriver) -> bool:
     """Whether the driver has stopped reporting its capacity."""
     return bool(old.spec.storage_capacity) and not new.spec.storage_capacity

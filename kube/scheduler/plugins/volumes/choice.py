@@ -12,12 +12,12 @@ from kube.api.helpers.volumes import (
     PENDING,
     SELECTED_NODE,
     WAIT_FOR_FIRST_CONSUMER,
-    capacity,
-    class_of_claim,
-    class_of_volume,
-    is_candidate,
+    is_binding_candidate,
     is_fully_bound,
-    request,
+    pv_storage_class,
+    pvc_storage_class,
+    requested_storage,
+    storage_capacity,
 )
 from kube.api.types.core_v1 import (
     NodeSelectorRequirement,
@@ -29,7 +29,7 @@ from kube.api.types.core_v1 import (
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.quantity import NANO
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.columns import Bools, Columns, Ints
+from kube.scheduler.cache.columns import Bools, Ints, NodeColumns
 from kube.scheduler.cache.node_selectors import match_term
 from kube.scheduler.framework.handle import Handle
 from kube.scheduler.plugins.volumes.scores import Utilization
@@ -52,7 +52,7 @@ if it is free).
 """
 
 
-class Verdict(Struct, eq=False):
+class VolumeFilterResult(Struct, eq=False):
     """The filter result for ``pod`` and equivalent pods: a rejection code per node (0 if it fits), and the
     volume options of its PVCs.
     """
@@ -65,7 +65,7 @@ class Verdict(Struct, eq=False):
     """
 
 
-class Volumes:
+class VolumeMatcher:
     """The caches of PVCs, PersistentVolumes and StorageClasses, plus the scheduler's decisions that the
     caches do not show yet.
     """
@@ -82,42 +82,44 @@ class Volumes:
         self._buckets: dict[_Bucket, dict[str, PersistentVolume]] = {}
         """The volumes that PVCs can bind to, by bucket and name."""
         for volume in self.volumes:
-            self.note(None, volume)
+            self.on_volume_changed(None, volume)
 
-    def note(self, old: PersistentVolume | None, new: PersistentVolume | None) -> None:
-        if old is not None and (bucket := _bucket_of(old)) in self._buckets:
+    def on_volume_changed(self, old: PersistentVolume | None, new: PersistentVolume | None) -> None:
+        if old is not None and (bucket := _volume_bucket(old)) in self._buckets:
             self._buckets[bucket].pop(old.metadata.name, None)
             if not self._buckets[bucket]:
                 del self._buckets[bucket]
         if new is not None and (new.spec.claim_ref is not None or new.status.phase == AVAILABLE):
-            self._buckets.setdefault(_bucket_of(new), {})[new.metadata.name] = new
+            self._buckets.setdefault(_volume_bucket(new), {})[new.metadata.name] = new
 
-    def gets_new_volume(self, claim: PersistentVolumeClaim) -> bool:
+    def will_provision_volume(self, claim: PersistentVolumeClaim) -> bool:
         """Returns whether the PVC will get a new volume: it has no volume or selected node, no existing
         volume is available, and its driver reports no capacity limits.
         """
-        metadata, storage_class = claim.metadata, self.classes.get("", class_of_claim(claim))
+        metadata, storage_class = claim.metadata, self.classes.get("", pvc_storage_class(claim))
         return (
             claim.status.phase == PENDING
             and metadata.deletion_timestamp is None
             and not metadata.owner_references
             and SELECTED_NODE not in metadata.annotations
             and metadata.uid not in self.selected
-            and self._buckets.keys().isdisjoint(_buckets_for(claim))
-            and self._waits_for_pod(claim)
+            and self._buckets.keys().isdisjoint(_pvc_buckets(claim))
+            and self._has_delayed_binding(claim)
             and storage_class is not None
-            and not self._capacities.are_reported(storage_class)
+            and not self._capacities.is_capacity_reported(storage_class)
         )
 
-    def judge(self, pod: Pod, claims: Sequence[PersistentVolumeClaim], columns: Columns) -> Verdict | None:
+    def evaluate_pvcs(
+        self, pod: Pod, claims: Sequence[PersistentVolumeClaim], columns: NodeColumns
+    ) -> VolumeFilterResult | None:
         """Evaluates the pod's PVCs on all nodes. Returns None if an unbound PVC uses immediate binding."""
         waiting = [claim for claim in claims if not is_fully_bound(claim)]
-        if not all(map(self._waits_for_pod, waiting)):
+        if not all(map(self._has_delayed_binding, waiting)):
             return None
-        verdict = Verdict(pod, np.zeros(columns.size, np.int64))
+        verdict = VolumeFilterResult(pod, np.zeros(columns.size, np.int64))
         for claim in claims:
             if claim not in waiting:
-                self._judge_bound(verdict, claim, columns)
+                self._check_bound_pvc(verdict, claim, columns)
         # A node is rejected for the first PVC that can't get a volume there. PVCs with a selected node are
         # checked first.
         nodes = [(claim, self._selected_node(claim)) for claim in waiting]
@@ -125,22 +127,24 @@ class Volumes:
             if name:
                 verdict.codes[np.arange(columns.size) != columns.row_of.get(name, -1)] |= _NOT_FOUND
         taken: dict[str, Bools] = {}
-        for claim, name in sorted(nodes, key=lambda each: -1 if each[1] else request(each[0])):
-            self._judge_waiting(verdict, claim, () if name else self._candidates(claim), columns, taken)
+        for claim, name in sorted(nodes, key=lambda each: -1 if each[1] else requested_storage(each[0])):
+            self._check_unbound_pvc(
+                verdict, claim, () if name else self._candidate_volumes(claim), columns, taken
+            )
         return verdict
 
-    def scores(self, verdict: Verdict, columns: Columns) -> Ints:
+    def scores(self, verdict: VolumeFilterResult, columns: NodeColumns) -> Ints:
         """Returns each row's score. If any PVC binds to an existing volume on a row, only existing volumes
         count for that row.
         """
         existing, new = Utilization(columns.size), Utilization(columns.size)
         for claim, options in verdict.options:
-            name, size = class_of_claim(claim), request(claim) // NANO
+            name, size = pvc_storage_class(claim), requested_storage(claim) // NANO
             for volume, rows in options:
-                existing.add(name, rows, size, capacity(volume) // NANO, is_shared=False)
+                existing.add(name, rows, size, storage_capacity(volume) // NANO, is_shared=False)
             storage_class = self.classes.get("", name)
-            if storage_class is not None and self._capacities.are_reported(storage_class):
-                room = self._capacities.room(claim, storage_class, columns)
+            if storage_class is not None and self._capacities.is_capacity_reported(storage_class):
+                room = self._capacities.largest_capacity_by_row(claim, storage_class, columns)
                 new.add(name, room > 0, size, room, is_shared=True)
         scores, has_existing = existing.scores()
         return np.where(has_existing, scores, new.scores()[0])
@@ -148,24 +152,26 @@ class Volumes:
     def _selected_node(self, claim: PersistentVolumeClaim) -> str | None:
         return self.selected.get(claim.metadata.uid, claim.metadata.annotations.get(SELECTED_NODE))
 
-    def _waits_for_pod(self, claim: PersistentVolumeClaim) -> bool:
-        found = self.classes.get("", class_of_claim(claim))
+    def _has_delayed_binding(self, claim: PersistentVolumeClaim) -> bool:
+        found = self.classes.get("", pvc_storage_class(claim))
         delayed = found is not None and found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
         return delayed and not claim.spec.volume_name
 
-    def _judge_bound(self, verdict: Verdict, claim: PersistentVolumeClaim, columns: Columns) -> None:
+    def _check_bound_pvc(
+        self, verdict: VolumeFilterResult, claim: PersistentVolumeClaim, columns: NodeColumns
+    ) -> None:
         volume = self.volumes.get("", claim.spec.volume_name)
         if volume is None:
             verdict.codes |= _NO_VOLUME
         else:
-            verdict.codes[~_reach(volume, columns)] |= _AFFINITY
+            verdict.codes[~_accessible_rows(volume, columns)] |= _AFFINITY
 
-    def _judge_waiting(
+    def _check_unbound_pvc(
         self,
-        verdict: Verdict,
+        verdict: VolumeFilterResult,
         claim: PersistentVolumeClaim,
         candidates: Iterable[PersistentVolume],
-        columns: Columns,
+        columns: NodeColumns,
         taken: dict[str, Bools],
     ) -> None:
         """Evaluates an unbound PVC. ``taken`` maps each volume name to the rows where another PVC of the pod
@@ -175,7 +181,7 @@ class Volumes:
         left = verdict.codes & (_NOT_FOUND | _NO_ROOM) == 0
         for volume in candidates:
             name = volume.metadata.name
-            rows = left & _reach(volume, columns)
+            rows = left & _accessible_rows(volume, columns)
             if name in taken:
                 rows &= ~taken[name]
             options.append((volume, rows))
@@ -183,13 +189,13 @@ class Volumes:
             left = left & ~rows
         possible = self._can_provision(claim, columns)
         verdict.codes[left & ~possible] |= _NOT_FOUND
-        storage_class = self.classes.get("", class_of_claim(claim))
-        if storage_class is not None and self._capacities.are_reported(storage_class):
-            has_room = self._capacities.suffice(claim, storage_class, columns)
+        storage_class = self.classes.get("", pvc_storage_class(claim))
+        if storage_class is not None and self._capacities.is_capacity_reported(storage_class):
+            has_room = self._capacities.rows_with_capacity(claim, storage_class, columns)
             verdict.codes[left & possible & ~has_room] |= _NO_ROOM
         verdict.options.append((claim, options))
 
-    def _candidates(self, claim: PersistentVolumeClaim) -> Sequence[PersistentVolume]:
+    def _candidate_volumes(self, claim: PersistentVolumeClaim) -> Sequence[PersistentVolume]:
         """Returns the volume reserved for the PVC, or else the free volumes, smallest first.
 
         A volume chosen for another pod with the same PVC counts as reserved even before the cache shows it.
@@ -198,20 +204,20 @@ class Volumes:
         uid = claim.metadata.uid
         found = [
             volume
-            for bucket in _buckets_for(claim)
+            for bucket in _pvc_buckets(claim)
             for volume in self._buckets.get(bucket, {}).values()
-            if is_candidate(volume, claim) and self.taken.get(volume.metadata.name, uid) == uid
+            if is_binding_candidate(volume, claim) and self.taken.get(volume.metadata.name, uid) == uid
         ]
         own = [each for each in found if each.spec.claim_ref is not None or each.metadata.name in self.taken]
-        return own[:1] or sorted(found, key=lambda volume: (capacity(volume), volume.metadata.name))
+        return own[:1] or sorted(found, key=lambda volume: (storage_capacity(volume), volume.metadata.name))
 
-    def _can_provision(self, claim: PersistentVolumeClaim, columns: Columns) -> Bools:
-        found = self.classes.get("", class_of_claim(claim))
+    def _can_provision(self, claim: PersistentVolumeClaim, columns: NodeColumns) -> Bools:
+        found = self.classes.get("", pvc_storage_class(claim))
         if found is None or found.provisioner in ("", NO_PROVISIONER):
             return np.zeros(columns.size, np.bool_)
         if not found.allowed_topologies:
             return np.ones(columns.size, np.bool_)
-        return _match_any(
+        return _match_any_term(
             (
                 NodeSelectorTerm(
                     match_expressions=tuple(
@@ -225,26 +231,26 @@ class Volumes:
         )
 
 
-def _bucket_of(volume: PersistentVolume) -> _Bucket:
+def _volume_bucket(volume: PersistentVolume) -> _Bucket:
     claim = volume.spec.claim_ref
     namespace, name = ("", "") if claim is None else (claim.namespace, claim.name)
-    return class_of_volume(volume), namespace, name
+    return pv_storage_class(volume), namespace, name
 
 
-def _buckets_for(claim: PersistentVolumeClaim) -> tuple[_Bucket, _Bucket]:
-    of_class = class_of_claim(claim)
+def _pvc_buckets(claim: PersistentVolumeClaim) -> tuple[_Bucket, _Bucket]:
+    of_class = pvc_storage_class(claim)
     return (of_class, claim.metadata.namespace, claim.metadata.name), (of_class, "", "")
 
 
-def _reach(volume: PersistentVolume, columns: Columns) -> Bools:
+def _accessible_rows(volume: PersistentVolume, columns: NodeColumns) -> Bools:
     """The rows of the nodes that can use the volume."""
     affinity = volume.spec.node_affinity
     if affinity is None or affinity.required is None:
         return np.ones(columns.size, np.bool_)
-    return _match_any(affinity.required.node_selector_terms, columns)
+    return _match_any_term(affinity.required.node_selector_terms, columns)
 
 
-def _match_any(terms: Iterable[NodeSelectorTerm], columns: Columns) -> Bools:
+def _match_any_term(terms: Iterable[NodeSelectorTerm], columns: NodeColumns) -> Bools:
     matched = np.zeros(columns.size, np.bool_)
     for term in terms:
         matched |= match_term(term, columns)

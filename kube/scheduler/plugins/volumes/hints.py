@@ -2,16 +2,18 @@
 
 from typing import Any
 
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
 
 
-def claim_event(actions: Action) -> ClusterEventWithHint:
+def pvc_event_with_hint(actions: Action) -> ClusterEventWithHint:
     """Returns a PVC event whose hint requeues only the pods that use the PVC."""
     event = ClusterEvent(Resource.PERSISTENT_VOLUME_CLAIM, actions)
-    return ClusterEventWithHint(event, _is_own_claim, lambda _, __: True)
+    return ClusterEventWithHint(event, _pod_uses_pvc, lambda _, __: True)
 
 
-def _is_own_claim(pod: Pod, _: Any, claim: PersistentVolumeClaim) -> bool:
-    return pod.metadata.namespace == claim.metadata.namespace and claim.metadata.name in dict(claims_of(pod))
+def _pod_uses_pvc(pod: Pod, _: Any, claim: PersistentVolumeClaim) -> bool:
+    return pod.metadata.namespace == claim.metadata.namespace and claim.metadata.name in dict(
+        iter_pod_pvcs(pod)
+    )

@@ -12,7 +12,7 @@ from kube.api.helpers.volumes import uses_storage
 from kube.api.types.core_v1 import Pod
 from kube.api.types.storage_v1 import CSIDriver, CSINode
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.columns import Bools, Columns, Ints, View
+from kube.scheduler.cache.columns import Bools, Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
@@ -20,7 +20,7 @@ from kube.scheduler.framework.handle import Handle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unschedulable
 from kube.scheduler.plugins.volumes.attached import AttachedVolumes, Volumes
-from kube.scheduler.plugins.volumes.hints import claim_event
+from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
 _NO_LIMIT: Final = 1 << 31
 _FULL: Final = 1
@@ -48,33 +48,33 @@ class NodeVolumeLimits(VectorPlugin):
     def object_changed(self, old: Any, new: Any) -> None:
         obj = old if new is None else new
         if not isinstance(obj, CSINode):
-            self._attached.note(old, new)
+            self._attached.on_object_changed(old, new)
             return
         self._columns.clear()
         self._limits.pop(obj.metadata.name, None)
-        if new is not None and (limits := _limits_of(new)):
+        if new is not None and (limits := _volume_limits(new)):
             self._limits[obj.metadata.name] = limits
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        return None if self._concerns(pod) else ()
+        return None if self._applies_to_pod(pod) else ()
 
-    def _concerns(self, pod: PodInfo) -> bool:
+    def _applies_to_pod(self, pod: PodInfo) -> bool:
         return pod.facts.uses_storage and (
             bool(self._limits)
             or any(driver.spec.prevent_pod_scheduling_if_missing for driver in self._drivers)
         )
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
-        if not self._concerns(pod):
+        if not self._applies_to_pod(pod):
             return None, SKIP
-        state.write(self.name, self._attached.of_pod(pod.pod))
+        state.write(self.name, self._attached.get_pod_volumes(pod.pod))
         return None, SUCCESS
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         wanted: Volumes = state.read(self.name)
-        codes = np.where(self._full(wanted, view), _FULL, 0)
-        for code, driver in enumerate(self._required(wanted), _MISSING):
-            codes[self._lacking(driver, view.columns)] = code
+        codes = np.where(self._rows_over_limit(wanted, view), _FULL, 0)
+        for code, driver in enumerate(self._required_drivers(wanted), _MISSING):
+            codes[self._rows_without_driver(driver, view.columns)] = code
         return codes[view.rows]
 
     codes_of = filter_all
@@ -82,15 +82,15 @@ class NodeVolumeLimits(VectorPlugin):
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         if code == _FULL:
             return self.rejection
-        driver = self._required(state.read(self.name))[code - _MISSING]
+        driver = self._required_drivers(state.read(self.name))[code - _MISSING]
         return unschedulable(f"{driver} CSI driver is not installed on the node")
 
-    def _required(self, wanted: Volumes) -> list[str]:
+    def _required_drivers(self, wanted: Volumes) -> list[str]:
         """Returns the drivers of these volumes that must be installed on the node."""
         found = (self._drivers.get("", name) for name in sorted(set(wanted.values())))
         return [each.metadata.name for each in found if each and each.spec.prevent_pod_scheduling_if_missing]
 
-    def _lacking(self, driver: str, columns: Columns) -> Bools:
+    def _rows_without_driver(self, driver: str, columns: NodeColumns) -> Bools:
         lacking = np.ones(columns.size, np.bool_)
         for node in self._nodes:
             row = columns.row_of.get(node.metadata.name)
@@ -98,21 +98,24 @@ class NodeVolumeLimits(VectorPlugin):
                 lacking[row] = False
         return lacking
 
-    def _full(self, wanted: Volumes, view: View) -> Bools:
+    def _rows_over_limit(self, wanted: Volumes, view: RowView) -> Bools:
         rejected: Bools = np.zeros(view.columns.size, np.bool_)
         for driver in set(wanted.values()):
-            present, limits = self._attached.totals(driver), self._limits_for(driver, view.columns)
+            present, limits = (
+                self._attached.counts_for_driver(driver),
+                self._limits_for_driver(driver, view.columns),
+            )
             if present is None:
                 present = np.zeros_like(limits)
             volumes = [volume for volume, of in wanted.items() if of == driver]
             over = present[: view.columns.size] + len(volumes) > limits
             for row in np.flatnonzero(over & ~rejected).tolist():
-                there = self._attached.by_pods(row)
+                there = self._attached.pod_volumes_on_row(row)
                 more = sum(volume not in there for volume in volumes)
                 rejected[row] = more and present.item(row) + more > limits.item(row)
         return rejected
 
-    def _limits_for(self, driver: str, columns: Columns) -> Ints:
+    def _limits_for_driver(self, driver: str, columns: NodeColumns) -> Ints:
         if self._structure != columns.structure:
             self._structure = columns.structure
             self._columns.clear()
@@ -127,25 +130,27 @@ class NodeVolumeLimits(VectorPlugin):
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
             ClusterEventWithHint(ClusterEvent(Resource.CSI_NODE, Action.ADD)),
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_NODE, Action.UPDATE_OTHER), _allows_more),
+            ClusterEventWithHint(ClusterEvent(Resource.CSI_NODE, Action.UPDATE_OTHER), _allows_more_volumes),
             ClusterEventWithHint(ClusterEvent(Resource.CSI_DRIVER, Action.UPDATE_OTHER | Action.DELETE)),
-            ClusterEventWithHint(ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE), _had_storage),
-            claim_event(Action.ADD),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE), _deleted_pod_used_storage
+            ),
+            pvc_event_with_hint(Action.ADD),
             ClusterEventWithHint(ClusterEvent(Resource.VOLUME_ATTACHMENT, Action.DELETE)),
         )
 
 
-def _limits_of(node: CSINode) -> dict[str, int]:
+def _volume_limits(node: CSINode) -> dict[str, int]:
     found = ((driver.name, driver.allocatable) for driver in node.spec.drivers)
     return {name: limit.count for name, limit in found if limit is not None and limit.count is not None}
 
 
-def _allows_more(_: Pod, old: CSINode, node: CSINode) -> bool:
+def _allows_more_volumes(_: Pod, old: CSINode, node: CSINode) -> bool:
     if {each.name for each in node.spec.drivers} - {each.name for each in old.spec.drivers}:
         return True
-    before = _limits_of(old)
-    return any(limit > before.get(driver, 0) for driver, limit in _limits_of(node).items())
+    before = _volume_limits(old)
+    return any(limit > before.get(driver, 0) for driver, limit in _volume_limits(node).items())
 
 
-def _had_storage(_: Pod, deleted: Pod, __: Any) -> bool:
+def _deleted_pod_used_storage(_: Pod, deleted: Pod, __: Any) -> bool:
     return uses_storage(deleted)

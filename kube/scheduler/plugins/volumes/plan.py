@@ -11,71 +11,75 @@ from kube.api.helpers.node_affinity import matches_selector
 from kube.api.helpers.volumes import SELECTED_NODE, is_fully_bound
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.client.keys import meta_namespace_key
-from kube.scheduler.cache.columns import Columns
+from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.framework.status import SUCCESS, Code, Status
-from kube.scheduler.plugins.volumes.choice import Volumes
+from kube.scheduler.plugins.volumes.choice import VolumeMatcher
 
 WAIT: Final = Status(Code.WAIT)
 
 
-class Plan(Struct, eq=False):
+class BindingPlan(Struct, eq=False):
     """A pod's chosen node and its unbound PVCs, each with the chosen volume, or None if a new volume is provisioned."""
 
     pod: Pod
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
     held: list[tuple[dict[str, str], str]] = field(default_factory=list)
-    """The entries that this pod added to ``Volumes.selected`` and ``Volumes.taken``. Later pods with the same
-    PVC add nothing.
+    """The entries that this pod added to ``VolumeMatcher.selected`` and ``VolumeMatcher.taken``. Later pods
+    with the same PVC add nothing.
     """
     versions: dict[str, str] = field(default_factory=dict)
     """The resource versions that PreBind wrote, by PVC key or volume name."""
 
 
-def progress(plan: Plan, known: Volumes, columns: Columns) -> Status:
+def check_bindings(plan: BindingPlan, known: VolumeMatcher, columns: NodeColumns) -> Status:
     """Returns success if all PVCs are bound, an error if a PVC can't be bound, or else WAIT."""
     for claim, volume in plan.chosen:
-        status = SUCCESS if volume is None else _of_volume(plan, known, volume.metadata.name)
+        status = SUCCESS if volume is None else _check_volume_binding(plan, known, volume.metadata.name)
         if status is SUCCESS:
-            status = _of_claim(plan, known, columns, claim)
+            status = _check_pvc_binding(plan, known, columns, claim)
         if status is not SUCCESS:
             return status
     return SUCCESS
 
 
-def _of_volume(plan: Plan, known: Volumes, name: str) -> Status:
+def _check_volume_binding(plan: BindingPlan, known: VolumeMatcher, name: str) -> Status:
     """Checks that a chosen volume is still bound to a PVC."""
     if not known.volumes.reached(plan.versions[name]):
         return WAIT
     volume = known.volumes.get("", name)
     if volume is None:
-        return _failed(f'failed to check binding: could not find v1.PersistentVolume "{name}"')
+        return _binding_error(f'failed to check binding: could not find v1.PersistentVolume "{name}"')
     reference = volume.spec.claim_ref
-    return SUCCESS if reference and reference.uid else _failed(f'ClaimRef got reset for pv "{name}"')
+    return SUCCESS if reference and reference.uid else _binding_error(f'ClaimRef got reset for pv "{name}"')
 
 
-def _of_claim(plan: Plan, known: Volumes, columns: Columns, old: PersistentVolumeClaim) -> Status:
+def _check_pvc_binding(
+    plan: BindingPlan, known: VolumeMatcher, columns: NodeColumns, old: PersistentVolumeClaim
+) -> Status:
     """Checks that the PVC is bound to a volume that the node can use. A provisioner may have created it elsewhere."""
     key = meta_namespace_key(old)
     if not known.claims.reached(plan.versions.get(key, "0")):
         return WAIT
     claim = known.claims.get_by_key(key)
     if claim is None or claim.metadata.uid != old.metadata.uid:
-        return _failed(f'failed to check provisioning pvc: could not find v1.PersistentVolumeClaim "{key}"')
+        return _binding_error(
+            f'failed to check provisioning pvc: could not find v1.PersistentVolumeClaim "{key}"'
+        )
     if key in plan.versions and claim.metadata.annotations.get(SELECTED_NODE) != plan.node:
-        return _failed(f'provisioning failed for PVC "{old.metadata.name}"')
+        return _binding_error(f'provisioning failed for PVC "{old.metadata.name}"')
     volume = known.volumes.get("", claim.spec.volume_name) if is_fully_bound(claim) else None
     if volume is None:
         return WAIT
     affinity = volume.spec.node_affinity
     node = columns.nodes[columns.row_of[plan.node]] if plan.node in columns.row_of else None
     if node is None:
-        return _failed(f'failed to get node "{plan.node}": node "{plan.node}" not found')
+        return _binding_error(f'failed to get node "{plan.node}": node "{plan.node}" not found')
     if affinity is None or affinity.required is None or matches_selector(affinity.required, node):
         return SUCCESS
     where = f'pv "{volume.metadata.name}" node affinity doesn\'t match node "{plan.node}"'
-    return _failed(f"{where}: no matching NodeSelectorTerms")
+    return _binding_error(f"{where}: no matching NodeSelectorTerms")
 
 
-def _failed(message: str) -> Status:
+def _binding_error(message: str) -> Status:
     return Status(Code.ERROR, (f"binding volumes: {message}",))

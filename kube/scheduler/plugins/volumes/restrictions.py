@@ -12,14 +12,14 @@ from msgspec import Struct
 
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, Volume
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.columns import Ints, View
+from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.handle import Handle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable, unschedulable
-from kube.scheduler.plugins.volumes.hints import claim_event
+from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
 ONE_POD: Final = "ReadWriteOncePod"
 
@@ -32,7 +32,7 @@ _STATUSES: Final = {
 _DISK, _CLAIM = _STATUSES
 
 
-class _Claims(Struct):
+class _ExclusivePvcState(Struct):
     """The names of the pod's ReadWriteOncePod PVCs, and the number of uses by other pods."""
 
     names: frozenset[str]
@@ -50,13 +50,13 @@ class VolumeRestrictions(VectorPlugin):
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
         if not pod.facts.uses_storage:
             return ()
-        own = self._own_claims(pod.pod)
-        return None if own or isinstance(own, str) or any(map(_disks, pod.pod.spec.volumes)) else ()
+        own = self._exclusive_pvc_names(pod.pod)
+        return None if own or isinstance(own, str) or any(map(_disk_identities, pod.pod.spec.volumes)) else ()
 
-    def _own_claims(self, pod: Pod) -> frozenset[str] | str:
+    def _exclusive_pvc_names(self, pod: Pod) -> frozenset[str] | str:
         """Returns the names of the pod's ReadWriteOncePod PVCs, or an error message if a PVC is missing."""
         own = []
-        for name in _claim_names(pod):
+        for name in _pvc_names(pod):
             claim = self._claims.get(pod.metadata.namespace, name)
             if claim is None:
                 return f'persistentvolumeclaim "{name}" not found'
@@ -65,37 +65,37 @@ class VolumeRestrictions(VectorPlugin):
         return frozenset(own)
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
-        own = self._own_claims(pod.pod)
+        own = self._exclusive_pvc_names(pod.pod)
         if isinstance(own, str):
             return None, unresolvable(own)
         namespace, volumes = pod.pod.metadata.namespace, self._columns.volumes
-        users = sum(any(True for _ in volumes.rows_of(f"{namespace}/{name}")) for name in own)
-        if not users and not any(map(_disks, pod.pod.spec.volumes)):
+        users = sum(any(True for _ in volumes.rows_using_pvc(f"{namespace}/{name}")) for name in own)
+        if not users and not any(map(_disk_identities, pod.pod.spec.volumes)):
             return None, SKIP
-        state.write(self.name, _Claims(own, users))
+        state.write(self.name, _ExclusivePvcState(own, users))
         return None, SUCCESS
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._count(state, pod, added, 1)
+        return self._update_user_count(state, pod, added, 1)
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._count(state, pod, removed, -1)
+        return self._update_user_count(state, pod, removed, -1)
 
-    def _count(self, state: CycleState, pod: PodInfo, other: Pod, sign: int) -> bool:
-        claims: _Claims = state.read(self.name)
+    def _update_user_count(self, state: CycleState, pod: PodInfo, other: Pod, sign: int) -> bool:
+        claims: _ExclusivePvcState = state.read(self.name)
         if not claims.names or other.metadata.namespace != pod.pod.metadata.namespace:
             return False
-        shared = sum(name in claims.names for name in _claim_names(other))
+        shared = sum(name in claims.names for name in _pvc_names(other))
         claims.users += sign * shared
         return shared > 0
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Ints:
-        claims: _Claims = state.read(self.name)
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
+        claims: _ExclusivePvcState = state.read(self.name)
         codes = np.full(view.size, _CLAIM if claims.users > 0 else 0, np.int64)
-        if any(map(_disks, pod.pod.spec.volumes)):
+        if any(map(_disk_identities, pod.pod.spec.volumes)):
             pods = self._columns.volumes.pods
             for index, row in enumerate(view.row_numbers()):
-                if any(_have_conflict(pod.pod, other) for other in pods.get(row, {}).values()):
+                if any(_have_disk_conflict(pod.pod, other) for other in pods.get(row, {}).values()):
                     codes[index] = _DISK
         return codes
 
@@ -106,19 +106,21 @@ class VolumeRestrictions(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE), _gives_back),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE), _pod_deletion_frees_volume
+            ),
             ClusterEventWithHint(ClusterEvent(Resource.NODE, Action.ADD)),
-            claim_event(Action.ADD),
+            pvc_event_with_hint(Action.ADD),
         )
 
 
-def _claim_names(pod: Pod) -> Iterable[str]:
+def _pvc_names(pod: Pod) -> Iterable[str]:
     """Returns the pod's PVC names. Generic ephemeral volumes are skipped, because no other pod can use them."""
     sources = (volume.persistent_volume_claim for volume in pod.spec.volumes)
     return [source.claim_name for source in sources if source is not None]
 
 
-def _disks(volume: Volume) -> list[tuple[Any, bool]]:
+def _disk_identities(volume: Volume) -> list[tuple[Any, bool]]:
     """Returns the identities of the volume's disk, each with whether this mount is read-only and can be
     shared on a node.
 
@@ -135,19 +137,19 @@ def _disks(volume: Volume) -> list[tuple[Any, bool]]:
     return []
 
 
-def _have_conflict(pod: Pod, other: Pod) -> bool:
+def _have_disk_conflict(pod: Pod, other: Pod) -> bool:
     """Returns whether both pods use the same disk and at least one of them writes to it."""
-    taken = [disk for volume in other.spec.volumes for disk in _disks(volume)]
+    taken = [disk for volume in other.spec.volumes for disk in _disk_identities(volume)]
     return any(
         identity == theirs and not (shared and also_shared)
         for volume in pod.spec.volumes
-        for identity, shared in _disks(volume)
+        for identity, shared in _disk_identities(volume)
         for theirs, also_shared in taken
     )
 
 
-def _gives_back(pod: Pod, deleted: Pod, _: Any) -> bool:
+def _pod_deletion_frees_volume(pod: Pod, deleted: Pod, _: Any) -> bool:
     """Returns whether the deleted pod used a PVC or a disk that this pod needs."""
     return pod.metadata.namespace == deleted.metadata.namespace and (
-        _have_conflict(pod, deleted) or not set(_claim_names(pod)).isdisjoint(_claim_names(deleted))
+        _have_disk_conflict(pod, deleted) or not set(_pvc_names(pod)).isdisjoint(_pvc_names(deleted))
     )

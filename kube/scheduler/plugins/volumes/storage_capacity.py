@@ -2,13 +2,13 @@
 
 import numpy as np
 
-from kube.api.helpers.volumes import request
+from kube.api.helpers.volumes import requested_storage
 from kube.api.types.core_v1 import NodeSelectorRequirement, NodeSelectorTerm, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import CSIDriver, CSIStorageCapacity, StorageClass
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apimachinery.quantity import parse_quantity, value
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.columns import Bools, Columns
+from kube.scheduler.cache.columns import Bools, NodeColumns
 from kube.scheduler.cache.node_selectors import match_term
 from kube.scheduler.framework.handle import Handle
 from kube.scheduler.plugins.volumes.scores import Sizes
@@ -19,40 +19,50 @@ class StorageCapacities:
         self._drivers: Lister[CSIDriver] = handle.lister(CSIDriver)
         self._capacities: Lister[CSIStorageCapacity] = handle.lister(CSIStorageCapacity)
 
-    def are_reported(self, storage_class: StorageClass) -> bool:
+    def is_capacity_reported(self, storage_class: StorageClass) -> bool:
         """Returns whether the class's CSI driver reports storage capacity."""
         driver = self._drivers.get("", storage_class.provisioner)
         return driver is not None and bool(driver.spec.storage_capacity)
 
-    def suffice(self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: Columns) -> Bools:
+    def rows_with_capacity(
+        self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: NodeColumns
+    ) -> Bools:
         """Returns a mask of the rows with access to enough capacity for the PVC."""
         found = np.zeros(columns.size, np.bool_)
-        for capacity in self._sufficient(claim, storage_class):
-            found |= _match(capacity.node_topology, columns)
+        for capacity in self._sufficient_capacities(claim, storage_class):
+            found |= _match_topology(capacity.node_topology, columns)
         return found
 
-    def room(self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: Columns) -> Sizes:
+    def largest_capacity_by_row(
+        self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: NodeColumns
+    ) -> Sizes:
         """Returns, for each row, the size in bytes of the largest accessible storage that can hold the PVC."""
         found = np.zeros(columns.size)
-        for each in self._sufficient(claim, storage_class):
+        for each in self._sufficient_capacities(claim, storage_class):
             if each.capacity is not None:
-                np.maximum(found, value(each.capacity), out=found, where=_match(each.node_topology, columns))
+                np.maximum(
+                    found, value(each.capacity), out=found, where=_match_topology(each.node_topology, columns)
+                )
         return found
 
-    def _sufficient(
+    def _sufficient_capacities(
         self, claim: PersistentVolumeClaim, storage_class: StorageClass
     ) -> list[CSIStorageCapacity]:
-        name, size = storage_class.metadata.name, request(claim)
-        return [each for each in self._capacities if each.storage_class_name == name and limit(each) >= size]
+        name, size = storage_class.metadata.name, requested_storage(claim)
+        return [
+            each
+            for each in self._capacities
+            if each.storage_class_name == name and max_volume_size(each) >= size
+        ]
 
 
-def limit(capacity: CSIStorageCapacity) -> int:
+def max_volume_size(capacity: CSIStorageCapacity) -> int:
     """The size of the largest volume that fits, or -1 if nothing is reported."""
     size = capacity.capacity if capacity.maximum_volume_size is None else capacity.maximum_volume_size
     return -1 if size is None else parse_quantity(size)
 
 
-def _match(selector: LabelSelector | None, columns: Columns) -> Bools:
+def _match_topology(selector: LabelSelector | None, columns: NodeColumns) -> Bools:
     """Returns a mask of the rows that match. A missing selector matches no node, and an empty selector
     matches every node.
     """
@@ -70,5 +80,5 @@ def _match(selector: LabelSelector | None, columns: Columns) -> Bools:
     return match_term(term, columns) if term.match_expressions else np.ones(columns.size, np.bool_)
 
 
-def has_grown(_: Pod, old: CSIStorageCapacity | None, new: CSIStorageCapacity) -> bool:
-    return old is None or limit(new) > limit(old)
+def has_capacity_grown(_: Pod, old: CSIStorageCapacity | None, new: CSIStorageCapacity) -> bool:
+    return old is None or max_volume_size(new) > max_volume_size(old)

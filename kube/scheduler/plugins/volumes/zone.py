@@ -9,18 +9,18 @@ from typing import Any, Final
 import numpy as np
 
 from kube.api.helpers.nodes import REGION_LABEL, ZONE_LABEL
-from kube.api.helpers.volumes import WAIT_FOR_FIRST_CONSUMER, class_of_claim
+from kube.api.helpers.volumes import WAIT_FOR_FIRST_CONSUMER, pvc_storage_class
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import StorageClass
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.columns import Bools, Columns, View
+from kube.scheduler.cache.columns import Bools, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.handle import Handle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
-from kube.scheduler.plugins.volumes.hints import claim_event
+from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
 LABELS: Final = {
     "failure-domain.beta.kubernetes.io/zone": ZONE_LABEL,
@@ -45,16 +45,16 @@ class VolumeZone(VectorPlugin):
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
         """Only PVCs that are bound to a volume restrict the pod."""
-        return () if not pod.facts.uses_storage or self._zones_of(pod.pod) == [] else None
+        return () if not pod.facts.uses_storage or self._pod_volume_zones(pod.pod) == [] else None
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
-        zones = self._zones_of(pod.pod)
+        zones = self._pod_volume_zones(pod.pod)
         if isinstance(zones, str):
             return None, unresolvable(zones)
         state.write(self.name, zones)
         return None, SUCCESS if zones else SKIP
 
-    def _zones_of(self, pod: Pod) -> list[Zones] | str:
+    def _pod_volume_zones(self, pod: Pod) -> list[Zones] | str:
         """Returns the zones of the pod's volumes, or the reason that the pod is unschedulable."""
         zones: list[Zones] = []
         for source in (volume.persistent_volume_claim for volume in pod.spec.volumes):
@@ -67,14 +67,14 @@ class VolumeZone(VectorPlugin):
                 volume = self._volumes.get("", name)
                 if volume is None:
                     return f'persistentvolume "{name}" not found'
-                zones += zones_of(volume)
-            elif fault := self._fault_of_class(claim):
+                zones += volume_zones(volume)
+            elif fault := self._check_unbound_pvc(claim):
                 return fault
         return zones
 
-    def _fault_of_class(self, claim: PersistentVolumeClaim) -> str:
+    def _check_unbound_pvc(self, claim: PersistentVolumeClaim) -> str:
         """Returns the reason that an unbound PVC will not get a volume for the pod, or an empty string."""
-        name = class_of_claim(claim)
+        name = pvc_storage_class(claim)
         if not name:
             return "PersistentVolumeClaim had no pv name and storageClass name"
         found = self._classes.get("", name)
@@ -82,28 +82,30 @@ class VolumeZone(VectorPlugin):
             return f'storageclass.storage.k8s.io "{name}" not found'
         return "" if found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER else "PersistentVolume had no name"
 
-    def filter_all(self, state: CycleState, pod: PodInfo, view: View) -> Bools:  # noqa: ARG002  # required by the interface
+    def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools:  # noqa: ARG002  # required by the interface
         columns = view.columns
         has_zone = np.zeros(columns.size, np.bool_)
         for label in LABELS:
             has_zone |= columns.labels.column(label).codes[: columns.size] != 0
         fits = np.ones(columns.size, np.bool_)
         for label, values in state.read(self.name):
-            fits &= _match(label, values, columns)
+            fits &= _match_zone_label(label, values, columns)
         rejected: Bools = (has_zone & ~fits)[view.rows]
         return rejected
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         changed = Action.ADD | Action.UPDATE_OTHER
         return (
-            ClusterEventWithHint(ClusterEvent(Resource.STORAGE_CLASS, Action.ADD), _waits_for_pod),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.STORAGE_CLASS, Action.ADD), _class_has_delayed_binding
+            ),
             ClusterEventWithHint(ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)),
-            claim_event(changed),
-            ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, changed), _has_moved),
+            pvc_event_with_hint(changed),
+            ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, changed), _volume_zones_changed),
         )
 
 
-def zones_of(volume: PersistentVolume) -> Iterator[Zones]:
+def volume_zones(volume: PersistentVolume) -> Iterator[Zones]:
     """Yields the volume's topology labels. Multiple values are separated by ``__``, and a label with an empty
     value is ignored.
     """
@@ -114,21 +116,21 @@ def zones_of(volume: PersistentVolume) -> Iterator[Zones]:
             yield label, values
 
 
-def _match(label: str, values: frozenset[str], columns: Columns) -> Bools:
+def _match_zone_label(label: str, values: frozenset[str], columns: NodeColumns) -> Bools:
     """Returns a mask of the rows whose nodes have one of the label values."""
 
-    def rows(label: str) -> tuple[Bools, Bools]:
+    def match_label(label: str) -> tuple[Bools, Bools]:
         column = columns.labels.column(label)
         codes = column.codes[: columns.size]
         return codes != 0, np.array([value in values for value in column.values])[codes]
 
-    (has_label, fits), (_, fits_instead) = rows(label), rows(LABELS[label])
+    (has_label, fits), (_, fits_instead) = match_label(label), match_label(LABELS[label])
     return np.where(has_label, fits, fits_instead)
 
 
-def _waits_for_pod(_: Pod, __: Any, added: StorageClass) -> bool:
+def _class_has_delayed_binding(_: Pod, __: Any, added: StorageClass) -> bool:
     return added.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
 
 
-def _has_moved(_: Pod, old: PersistentVolume | None, volume: PersistentVolume) -> bool:
-    return old is None or list(zones_of(old)) != list(zones_of(volume))
+def _volume_zones_changed(_: Pod, old: PersistentVolume | None, volume: PersistentVolume) -> bool:
+    return old is None or list(volume_zones(old)) != list(volume_zones(volume))

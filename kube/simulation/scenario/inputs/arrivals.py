@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.simulation.scenario.inputs.definition import Arrivals
 
 
@@ -22,10 +22,12 @@ class Task(Struct, frozen=True, kw_only=True, gc=False):
 
 
 ONCE: Final = Task(at=0.0)
-"""The single arrival, at time 0, of a workload that specifies no ``arrivals``."""
+"""The single arrival, at time 0, of a workload that specifies no ``generate_arrivals``."""
 
 
-def arrivals(given: Arrivals | None, tasks: Iterable[Task], end: float, chance: Chance) -> Iterator[Task]:
+def generate_arrivals(
+    given: Arrivals | None, tasks: Iterable[Task], end: float, chance: SeededRandom
+) -> Iterator[Task]:
     """Yields the arrivals before ``end`` in time order. ``tasks`` are the rows of the workload's trace, if it
     has one.
     """

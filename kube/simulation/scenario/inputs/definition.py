@@ -11,21 +11,21 @@ from kube.apimachinery.config_files import FieldError, Path
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.names import name_is_dns_label
 from kube.cri.simulated.distributions import Distribution
-from kube.cri.wildcard import fits
+from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.cluster_script import ClusterScript
-from kube.kubelet.simulated.node_failures import read_time
-from kube.simulation.scenario.inputs.values import Rate, Ready, Seconds
-from kube.simulation.scenario.names import nearest
+from kube.kubelet.simulated.node_failures import parse_time_field
+from kube.simulation.scenario.inputs.values import Rate, ReadyThreshold, Seconds
+from kube.simulation.scenario.names import suggest_name
 
 if TYPE_CHECKING:
     AnyTime = float | str | Distribution
 else:
     AnyTime = Any
-_OVER: Final = "the simulation has ended by then"
+_AFTER_END_MESSAGE: Final = "the simulation has ended by then"
 _ACTIONS: Final = ("drain", "remove", "scale", "apply", "delete")
-_MOST_REPLICAS: Final = 1_000_000
-_MOST_FORESEEN: Final = 1000
+_MAX_REPLICAS: Final = 1_000_000
+_MAX_PREDICTED_NODES: Final = 1000
 Count = Annotated[int, Meta(ge=1)]
 Manifest = str | dict[str, Any] | list[dict[str, Any]]
 
@@ -67,10 +67,10 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if self.manifest is UNSET and not (self.arrivals and self.arrivals.trace):
             raise ValueError("manifest is missing, and only a workload with arrivals from a trace needs none")
         if self.lifetime is not None:
-            force_setattr(self, "lifetime", read_time("lifetime", self.lifetime))
+            force_setattr(self, "lifetime", parse_time_field("lifetime", self.lifetime))
 
 
-class Nodes(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class NodeMatcher(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Selects the nodes that match all of the given fields. ``node`` is a name pattern in which ``*`` is a wildcard."""
 
     node: str = ""
@@ -84,7 +84,7 @@ class Nodes(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     def matches(self, name: str, labels: Mapping[str, str]) -> bool:
         wanted = {**self.labels, ZONE_LABEL: self.zone} if self.zone else self.labels
-        return fits(self.node, name) and wanted.items() <= labels.items()
+        return matches_wildcard(self.node, name) and wanted.items() <= labels.items()
 
     def __str__(self) -> str:
         parts = [self.node] if self.node != "*" else []
@@ -96,13 +96,13 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """An administrator's action at a given time."""
 
     at: Seconds
-    drain: Nodes | str | None = None
+    drain: NodeMatcher | str | None = None
     each: Literal["uncordon", "remove"] | None = None
     """If set, nodes are drained one at a time, and each is uncordoned or removed once its pods have been replaced."""
     timeout: Seconds | None = None
-    remove: Nodes | str | None = None
+    remove: NodeMatcher | str | None = None
     scale: str = ""
-    replicas: Annotated[int, Meta(ge=0, le=_MOST_REPLICAS)] | None = None
+    replicas: Annotated[int, Meta(ge=0, le=_MAX_REPLICAS)] | None = None
     apply: Manifest | None = None
     delete: str = ""
 
@@ -122,12 +122,12 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return next(name for name in _ACTIONS if getattr(self, name) not in (None, ""))
 
     @property
-    def nodes(self) -> Nodes | None:
+    def nodes(self) -> NodeMatcher | None:
         given = self.drain or self.remove
-        return Nodes(node=given.removeprefix("node/") or given) if isinstance(given, str) else given
+        return NodeMatcher(node=given.removeprefix("node/") or given) if isinstance(given, str) else given
 
     @property
-    def what(self) -> str:
+    def description(self) -> str:
         """A description of the step, such as ``drain zone b``."""
         if self.scale:
             return f"scale {self.scale} to {self.replicas}"
@@ -147,14 +147,14 @@ class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
     """Limits that the result must meet. If ``workload`` is omitted, the replica limits apply to every workload."""
 
     workload: str = ""
-    min_ready: Ready | None = None
+    min_ready: ReadyThreshold | None = None
     max_downtime: Seconds | None = None
     max_recovery: Seconds | None = None
     max_cost: Annotated[float, Meta(ge=0)] | None = None
     steps_complete: Literal[True] | None = None
 
     def __post_init__(self) -> None:
-        if not self.concerns_replicas and self.max_cost is None and not self.steps_complete:
+        if not self.has_replica_limits and self.max_cost is None and not self.steps_complete:
             raise ValueError("it needs one of minReady, maxDowntime, maxRecovery, maxCost and stepsComplete")
         if self.workload and (self.max_cost is not None or self.steps_complete):
             raise FieldError(
@@ -163,7 +163,7 @@ class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
             )
 
     @property
-    def concerns_replicas(self) -> bool:
+    def has_replica_limits(self) -> bool:
         return (self.min_ready, self.max_downtime, self.max_recovery) != (None, None, None)
 
 
@@ -191,7 +191,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         if not (self.origin or self.workloads or self.steps):
             raise ValueError("workloads is missing")
 
-    def contradictions(self) -> Iterator[tuple[Path, str]]:
+    def find_contradictions(self) -> Iterator[tuple[Path, str]]:
         """Yields (field path, message) for each entry that conflicts with another part of the scenario."""
         names = [workload.name for workload in self.workloads]
         for index, name in enumerate(names):
@@ -199,7 +199,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
                 yield ("workloads", index, "name"), f"another workload has the name {name} too"
         for index, workload in enumerate(self.workloads):
             if workload.arrivals is not None and workload.arrivals.begin >= self.duration:
-                yield ("workloads", index, "arrivals", "from"), _OVER
+                yield ("workloads", index, "arrivals", "from"), _AFTER_END_MESSAGE
         times: dict[str, Sequence[object]] = {
             "failures": [each.at for each in self.failures],
             "steps": [each.at for each in self.steps],
@@ -207,14 +207,16 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         for name, entries in times.items():
             for index, at in enumerate(entries):
                 if isinstance(at, float) and at >= self.duration:
-                    yield (name, index, "at"), _OVER
+                    yield (name, index, "at"), _AFTER_END_MESSAGE
         for index, expectation in enumerate(self.expect):
             if expectation.max_cost is not None and all(group.price is None for group in self.nodes):
                 yield ("expect", index, "maxCost"), "no group of nodes has a price"
             if expectation.steps_complete and not self.steps:
                 yield ("expect", index, "stepsComplete"), "the scenario has no steps"
 
-    def missing_nodes(self, others: Sequence[tuple[str, Mapping[str, str]]]) -> Iterator[tuple[Path, str]]:
+    def find_unmatched_selectors(
+        self, others: Sequence[tuple[str, Mapping[str, str]]]
+    ) -> Iterator[tuple[Path, str]]:
         """Yields (field path, message) for each failure or step that matches no node. ``others`` holds the
         names and labels of nodes outside any node group.
         """
@@ -223,30 +225,30 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
         usual = KubeletConfig(node_name="node")
         configs = list(self.node_configs(lambda _: usual))
         for group in self.nodes:  # include nodes that the autoscaler may add
-            for number in range(min(group.max or 0, _MOST_FORESEEN)):
+            for number in range(min(group.max or 0, _MAX_PREDICTED_NODES)):
                 configs += [
                     group.config(f"{group.name}-{number}", zone, usual) for zone in group.zones or ("",)
                 ]
         nodes = [*others, *((each.node_name, each.labels) for each in configs)]
-        selectors: list[tuple[Path, Nodes | None]] = [
-            (("failures", index), Nodes(node=each.node or "''", zone=each.zone, labels=each.labels))
+        selectors: list[tuple[Path, NodeMatcher | None]] = [
+            (("failures", index), NodeMatcher(node=each.node or "''", zone=each.zone, labels=each.labels))
             for index, each in enumerate(self.failures)
         ]
         selectors += [(("steps", index, step.action), step.nodes) for index, step in enumerate(self.steps)]
         for place, selector in selectors:
             if selector is not None and not any(selector.matches(*node) for node in nodes):
-                yield place, f"it matches no node: {_node_hint(selector, nodes)}"
+                yield place, f"it matches no node: {_explain_no_matching_node(selector, nodes)}"
 
 
-def _node_hint(selector: Nodes, nodes: Sequence[tuple[str, Mapping[str, str]]]) -> str:
+def _explain_no_matching_node(selector: NodeMatcher, nodes: Sequence[tuple[str, Mapping[str, str]]]) -> str:
     names = list(dict.fromkeys(name for name, _ in nodes))
-    if not any(fits(selector.node, name) for name in names):
-        return f"no node is named {selector.node}: {nearest(selector.node, names)}"
+    if not any(matches_wildcard(selector.node, name) for name in names):
+        return f"no node is named {selector.node}: {suggest_name(selector.node, names)}"
     zones = sorted({labels[ZONE_LABEL] for _, labels in nodes if ZONE_LABEL in labels})
     if selector.zone and selector.zone not in zones:
-        return f"there is no zone {selector.zone}: {nearest(selector.zone, zones)}"
+        return f"there is no zone {selector.zone}: {suggest_name(selector.zone, zones)}"
     pairs = sorted({f"{key}={value}" for _, labels in nodes for key, value in labels.items()})
     for pair in (f"{key}={value}" for key, value in selector.labels.items()):
         if pair not in pairs:
-            return f"no node has the label {pair}: {nearest(pair, pairs)}"
+            return f"no node has the label {pair}: {suggest_name(pair, pairs)}"
     return f"no node matches all of {selector}"

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.actors.cluster.config import node_config
+from kube.actors.cluster.config import default_node_config
 from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.resources import ResourceTable, builtin_table
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
@@ -25,18 +25,18 @@ from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.base import text as texts
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_failures import NodeFailure
-from kube.scheduler.config.load import load as load_configuration
+from kube.scheduler.config.load import load_scheduler_config as load_configuration
 from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME
 from kube.simulation.scenario.inputs import reader, trace
 from kube.simulation.scenario.inputs.arrivals import Task
 from kube.simulation.scenario.inputs.definition import Manifest, Scenario
 from kube.simulation.scenario.inputs.manifest_files import read_manifests
-from kube.simulation.scenario.inputs.manifests import TASK, prepared
-from kube.simulation.scenario.inputs.omissions import note
-from kube.simulation.scenario.inputs.origin import Origin, define
+from kube.simulation.scenario.inputs.manifests import DEFAULT_TASK_POD, prepare_workload_objects
+from kube.simulation.scenario.inputs.omissions import format_note
+from kube.simulation.scenario.inputs.origin import SourceCluster, register_crd_resources
 from kube.simulation.scenario.inputs.shared_load import TimeSeries
-from kube.simulation.scenario.measuring.availability import has_replicas
-from kube.simulation.scenario.names import find, reference, reference_of
+from kube.simulation.scenario.measuring.availability import is_long_running_workload
+from kube.simulation.scenario.names import find_by_reference, format_reference, object_reference
 
 _CPUS: Final = re.compile(r"[0-9]{1,9}(\.[0-9]+)?m?")
 _FILE: Final = re.compile(r"/|\.[A-Za-z]\w*$")
@@ -48,7 +48,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     path: Path
     text: str
     scenario: Scenario
-    origin: Origin | None = None
+    origin: SourceCluster | None = None
     table: ResourceTable = msgspec.field(default_factory=builtin_table)
     """The built-in resources plus the custom resources defined in the cluster dump and the manifests."""
     objects: Mapping[str, tuple[Any, ...]] = {}
@@ -77,11 +77,13 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     def name(self) -> str:
         return f"{self.path.stem}, {self.variant}" if self.variant else self.path.stem
 
-    def machines(self) -> tuple[KubeletConfig, ...]:
+    def initial_kubelet_configs(self) -> tuple[KubeletConfig, ...]:
         """Returns the kubelet configurations of the nodes that are running at the start."""
-        return *(self.origin.machines if self.origin else ()), *self.scenario.node_configs(node_config)
+        return *(self.origin.kubelet_configs if self.origin else ()), *self.scenario.node_configs(
+            default_node_config
+        )
 
-    def failures_of(self, machine: KubeletConfig) -> list[NodeFailure]:
+    def resolve_node_failures(self, machine: KubeletConfig) -> list[NodeFailure]:
         """Returns the scenario's failures with their selectors resolved against this node. For a dumped
         cluster, the labels come from the Node object, since the kubelet configuration lacks them.
         """
@@ -91,35 +93,35 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         )
         labels = node.metadata.labels if node else machine.labels
         return [
-            replace(each, node=name if each.concerns(name, labels) else "", zone="", labels={})
+            replace(each, node=name if each.matches_node(name, labels) else "", zone="", labels={})
             for each in self.scenario.failures
         ]
 
-    def created(self) -> list[Any]:
+    def created_objects(self) -> list[Any]:
         """Returns the objects that the scenario's workloads and steps create."""
         applied = [obj for pairs in self.applied.values() for _, obj in pairs]
         return [*(obj for objects in self.objects.values() for obj in objects), *applied]
 
-    def everything(self) -> list[Any]:
+    def all_objects(self) -> list[Any]:
         """Returns the objects of the cluster dump and those that the scenario creates."""
-        return [*(self.origin.stored.values() if self.origin else ()), *self.created()]
+        return [*(self.origin.stored.values() if self.origin else ()), *self.created_objects()]
 
-    def without(self, unwanted: Callable[[Any], bool], why: str) -> "LoadedScenario":
+    def without_objects(self, unwanted: Callable[[Any], bool], why: str) -> "LoadedScenario":
         """Returns a copy of the scenario without the unwanted objects, with a note that gives ``why`` and
         lists them.
         """
-        names = [reference(obj) for obj in self.everything() if unwanted(obj)]
+        names = [object_reference(obj) for obj in self.all_objects() if unwanted(obj)]
         if not names:
             return self
         return replace(
             self,
-            origin=self.origin and self.origin.without(unwanted),
+            origin=self.origin and self.origin.without_objects(unwanted),
             objects={name: tuple(filterfalse(unwanted, objects)) for name, objects in self.objects.items()},
             applied={
                 index: tuple(pair for pair in pairs if not unwanted(pair[1]))
                 for index, pairs in self.applied.items()
             },
-            notes=(*self.notes, *note(why, names)),
+            notes=(*self.notes, *format_note(why, names)),
         )
 
     def with_scheduler(self, file: Path) -> "LoadedScenario":
@@ -139,9 +141,9 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
             warnings=(*self.warnings, *found.warnings),
         )
 
-    def mistake(self, steps: config_files.Path, why: str) -> ConfigFileError:
+    def field_error(self, steps: config_files.Path, why: str) -> ConfigFileError:
         """Builds an error that points at a field of the scenario file, for problems found after parsing."""
-        return config_files.fault(self.text.encode(), str(self.path), steps, why)
+        return config_files.error_at(self.text.encode(), str(self.path), steps, why)
 
 
 def load(path: str | os.PathLike[str]) -> LoadedScenario:
@@ -151,43 +153,56 @@ def load(path: str | os.PathLike[str]) -> LoadedScenario:
         data = path.read_bytes()
     except OSError as error:
         raise ConfigFileError(str(path), 0, "", f"cannot read it: {error.strerror}") from None
-    return from_text(data, path)
+    return load_from_bytes(data, path)
 
 
-def from_text(data: bytes, path: Path, origin: Origin | None = None) -> LoadedScenario:
+def load_from_bytes(data: bytes, path: Path, origin: SourceCluster | None = None) -> LoadedScenario:
     """Loads a scenario from its file content. ``origin`` is the cluster dump that ``from`` refers to, if it
     is already loaded. Raises ConfigFileError.
     """
     scenario = reader.read(data, str(path))
     loaded = LoadedScenario(path=path, text=texts.decode(data), scenario=scenario, origin=origin)
-    for part in (_with_origin, _with_objects, _with_traces, _with_targets, _with_loads, _scheduled):
+    for part in (
+        _load_source_cluster,
+        _load_manifests,
+        _load_traces,
+        _resolve_targets,
+        _load_cpu_usage,
+        _load_scheduler_config,
+    ):
         loaded = part(loaded)
     return loaded
 
 
-def _with_origin(loaded: LoadedScenario) -> LoadedScenario:
+def _load_source_cluster(loaded: LoadedScenario) -> LoadedScenario:
     scenario = loaded.scenario
     if not scenario.origin:
         return loaded
     file = loaded.path.parent / Path(scenario.origin).expanduser()
     try:
-        origin = loaded.origin or Origin.of(Snapshot.load(file))
+        origin = loaded.origin or SourceCluster.from_snapshot(Snapshot.load(file))
     except OSError as error:
-        raise loaded.mistake(("from",), f"cannot read {file}: {error.strerror}") from None
+        raise loaded.field_error(("from",), f"cannot read {file}: {error.strerror}") from None
     except SnapshotError as error:
-        raise loaded.mistake(("from",), str(error)) from None
-    nodes = {node.metadata.name: node.metadata.labels for node in origin.all(Node)}
+        raise loaded.field_error(("from",), str(error)) from None
+    nodes = {node.metadata.name: node.metadata.labels for node in origin.objects_of_kind(Node)}
     for index, group in enumerate(scenario.nodes):
-        if taken := [each.node_name for each in group.configs(0, node_config) if each.node_name in nodes]:
+        if taken := [
+            each.node_name
+            for each in group.initial_node_configs(0, default_node_config)
+            if each.node_name in nodes
+        ]:
             why = f"{scenario.origin} has a node {taken[0]} already: give the group another name"
-            raise loaded.mistake(("nodes", index, "name"), why)
+            raise loaded.field_error(("nodes", index, "name"), why)
         if group.adopt and not any(group.adopt.items() <= labels.items() for labels in nodes.values()):
-            raise loaded.mistake(("nodes", index, "adopt"), f"no node of {scenario.origin} has these labels")
-    define(loaded.table, origin.stored.values())
+            raise loaded.field_error(
+                ("nodes", index, "adopt"), f"no node of {scenario.origin} has these labels"
+            )
+    register_crd_resources(loaded.table, origin.stored.values())
     return replace(loaded, origin=origin, notes=origin.notes)
 
 
-def _with_objects(loaded: LoadedScenario) -> LoadedScenario:
+def _load_manifests(loaded: LoadedScenario) -> LoadedScenario:
     scenario = loaded.scenario
     manifests: dict[config_files.Path, Manifest] = {
         ("workloads", index, "manifest"): each.manifest
@@ -199,30 +214,34 @@ def _with_objects(loaded: LoadedScenario) -> LoadedScenario:
         for index, each in enumerate(scenario.steps)
         if each.apply is not None
     }
-    found, undefined = read_manifests(manifests, loaded.path.parent, loaded.table, loaded.mistake)
+    found, undefined = read_manifests(manifests, loaded.path.parent, loaded.table, loaded.field_error)
     objects = {
-        each.name: prepared(
-            [obj for _, obj in found.get(("workloads", index, "manifest"), [({}, TASK)])], each.name
+        each.name: prepare_workload_objects(
+            [obj for _, obj in found.get(("workloads", index, "manifest"), [({}, DEFAULT_TASK_POD)])],
+            each.name,
         )
         for index, each in enumerate(scenario.workloads)
     }
     applied = {int(place[1]): pairs for place, pairs in found.items() if place[0] == "steps"}
-    notes = (*loaded.notes, *note("Left out, because the scenario has no CRD for these kinds", undefined))
+    notes = (
+        *loaded.notes,
+        *format_note("Left out, because the scenario has no CRD for these kinds", undefined),
+    )
     return replace(loaded, objects=objects, applied=applied, notes=notes)
 
 
-def _with_traces(loaded: LoadedScenario) -> LoadedScenario:
+def _load_traces(loaded: LoadedScenario) -> LoadedScenario:
     tasks, warnings = {}, list(loaded.warnings)
     for index, workload in enumerate(loaded.scenario.workloads):
         if (arrivals := workload.arrivals) is not None and arrivals.trace:
             place = ("workloads", index, "arrivals", "trace")
-            found = _table(loaded, arrivals.trace, place, trace.read, arrivals.begin)
+            found = _read_csv_file(loaded, arrivals.trace, place, trace.read, arrivals.begin)
             tasks[workload.name] = found.tasks
             warnings += found.warnings
     return replace(loaded, tasks=tasks, warnings=tuple(warnings))
 
 
-def _table(
+def _read_csv_file(
     loaded: LoadedScenario,
     name: str,
     place: config_files.Path,
@@ -231,15 +250,15 @@ def _table(
 ) -> trace.Trace:
     """Reads a trace or time series whose times are relative to ``begin``."""
     file = loaded.path.parent / name
-    found = read(_named(loaded, file, place), str(file))
+    found = read(_read_referenced_file(loaded, file, place), str(file))
     late = sum([task.at >= loaded.scenario.duration - begin for task in found.tasks])
     what = f"{late:,} of {len(found.tasks):,} rows come after the end of the simulation"
     if late == len(found.tasks):
-        raise loaded.mistake(place, what)
+        raise loaded.field_error(place, what)
     return replace(found, warnings=(*found.warnings, f"{file}: {what}")) if late else found
 
 
-def _find(
+def _find_referenced_object(
     loaded: LoadedScenario, text: str, place: config_files.Path, what: str, fits: Callable[[Any], bool]
 ) -> Any:
     """Returns the object that a scenario field refers to. ``text`` is an object reference, or the name of a
@@ -256,18 +275,20 @@ def _find(
     others = filter(fits, (*(loaded.origin.stored.values() if loaded.origin else ()), *applied))
     candidates = [*others, *(obj for objects in workloads.values() for obj in objects)]
     try:
-        return find(
+        return find_by_reference(
             text, candidates, loaded.table, what, [name for name, each in workloads.items() if len(each) == 1]
         )
     except LookupError as error:
-        raise loaded.mistake(place, str(error)) from None
+        raise loaded.field_error(place, str(error)) from None
 
 
-def _with_targets(loaded: LoadedScenario) -> LoadedScenario:
+def _resolve_targets(loaded: LoadedScenario) -> LoadedScenario:
     """Returns the scenario with the objects that its steps and expectations refer to resolved."""
-    nodes = [(obj.metadata.name, obj.metadata.labels) for obj in loaded.everything() if isinstance(obj, Node)]
-    for place, why in loaded.scenario.missing_nodes(nodes):
-        raise loaded.mistake(place, why)
+    nodes = [
+        (obj.metadata.name, obj.metadata.labels) for obj in loaded.all_objects() if isinstance(obj, Node)
+    ]
+    for place, why in loaded.scenario.find_unmatched_selectors(nodes):
+        raise loaded.field_error(place, why)
 
     def is_scalable(obj: Any) -> bool:
         row = loaded.table.by_api_version(obj.api_version, obj.kind)
@@ -278,72 +299,86 @@ def _with_targets(loaded: LoadedScenario) -> LoadedScenario:
     targets = {}
     for index, step in enumerate(loaded.scenario.steps):
         if step.scale:
-            targets[index] = _find(
+            targets[index] = _find_referenced_object(
                 loaded, step.scale, ("steps", index, "scale"), "scalable workload", is_scalable
             )
         elif step.delete:
-            targets[index] = _find(loaded, step.delete, ("steps", index, "delete"), "object", lambda _: True)
-    whole = [name for name, objects in loaded.objects.items() if any(map(has_replicas, objects))]
+            targets[index] = _find_referenced_object(
+                loaded, step.delete, ("steps", index, "delete"), "object", lambda _: True
+            )
+    whole = [name for name, objects in loaded.objects.items() if any(map(is_long_running_workload, objects))]
     expected = [
         each.workload
         if each.workload in ("", *whole)
-        else reference(_find(loaded, each.workload, ("expect", index, "workload"), "workload", has_replicas))
+        else object_reference(
+            _find_referenced_object(
+                loaded, each.workload, ("expect", index, "workload"), "workload", is_long_running_workload
+            )
+        )
         for index, each in enumerate(loaded.scenario.expect)
     ]
     return replace(loaded, targets=targets, expected=tuple(expected))
 
 
-def _with_loads(loaded: LoadedScenario) -> LoadedScenario:
+def _load_cpu_usage(loaded: LoadedScenario) -> LoadedScenario:
     loads: dict[str, TimeSeries] = {}
     warnings = list(loaded.warnings)
     for index, each in enumerate(loaded.scenario.load):
-        name = reference(_find(loaded, each.workload, ("load", index, "workload"), "workload", has_replicas))
+        name = object_reference(
+            _find_referenced_object(
+                loaded, each.workload, ("load", index, "workload"), "workload", is_long_running_workload
+            )
+        )
         if name in loads:
-            raise loaded.mistake(("load", index, "workload"), f"{name} has a load already")
-        if any(obj.kind.endswith("ResourceUsage") for obj in loaded.everything()):
-            raise loaded.mistake(
+            raise loaded.field_error(("load", index, "workload"), f"{name} has a load already")
+        if any(obj.kind.endswith("ResourceUsage") for obj in loaded.all_objects()):
+            raise loaded.field_error(
                 ("load", index), "KWOK's ResourceUsage objects would replace it: leave out one of the two"
             )
         rows: Sequence[tuple[float, str]] = [(0.0, str(each.cpu))]
         if _FILE.search(str(each.cpu)):
-            found = _table(loaded, str(each.cpu), ("load", index, "cpu"), trace.read_series, 0)
+            found = _read_csv_file(loaded, str(each.cpu), ("load", index, "cpu"), trace.read_series, 0)
             rows = [(task.at, task.requests["cpu"]) for task in found.tasks]
             warnings += found.warnings
         elif not _CPUS.fullmatch(str(each.cpu)):
             why = f"{each.cpu} is neither an amount such as 2, 0.5 or 900m, nor a file such as traffic.csv"
-            raise loaded.mistake(("load", index, "cpu"), why)
+            raise loaded.field_error(("load", index, "cpu"), why)
         loads[name] = [(at, parse_quantity(Quantity(amount)) / NANO) for at, amount in rows]
-    return _with_idle_autoscalers_off(replace(loaded, loads=loads, warnings=tuple(warnings)))
+    return _remove_hpas_without_load(replace(loaded, loads=loads, warnings=tuple(warnings)))
 
 
-def _with_idle_autoscalers_off(loaded: LoadedScenario) -> LoadedScenario:
+def _remove_hpas_without_load(loaded: LoadedScenario) -> LoadedScenario:
     """Removes the HPAs of workloads that have no configured load. Pods from a dump are idle, so these HPAs
     would scale their workloads down to the minimum.
     """
     if loaded.origin is None or not loaded.origin.is_dump:
         return loaded
     idle = set()
-    for each in loaded.origin.all(HorizontalPodAutoscaler):
+    for each in loaded.origin.objects_of_kind(HorizontalPodAutoscaler):
         target = each.spec.scale_target_ref
-        if reference_of(each.metadata.namespace, target.kind, target.name) not in loaded.loads:
+        if format_reference(each.metadata.namespace, target.kind, target.name) not in loaded.loads:
             idle.add(each.metadata.uid)
-    return loaded.without(
+    return loaded.without_objects(
         lambda obj: obj.metadata.uid in idle, "Left out, because their workloads have no load"
     )
 
 
-def _scheduled(loaded: LoadedScenario) -> LoadedScenario:
+def _load_scheduler_config(loaded: LoadedScenario) -> LoadedScenario:
     """Returns the scenario with its scheduler configuration loaded, either inline or from a file."""
     given, steps = loaded.scenario.scheduler, ("scheduler",)
     if not given:
         return loaded
     config = loaded.path.parent / given if isinstance(given, str) else given
-    source, name = (_named(loaded, config, steps), str(config)) if isinstance(config, Path) else (config, "")
+    source, name = (
+        (_read_referenced_file(loaded, config, steps), str(config))
+        if isinstance(config, Path)
+        else (config, "")
+    )
     try:
         found = load_configuration(source, name=name)
     except ConfigurationError as error:
-        raise loaded.mistake(steps, str(error)) from None
-    warnings = found.warnings if name else [str(loaded.mistake(steps, each)) for each in found.warnings]
+        raise loaded.field_error(steps, str(error)) from None
+    warnings = found.warnings if name else [str(loaded.field_error(steps, each)) for each in found.warnings]
     return replace(
         loaded,
         scheduler=config,
@@ -353,9 +388,9 @@ def _scheduled(loaded: LoadedScenario) -> LoadedScenario:
     )
 
 
-def _named(loaded: LoadedScenario, file: Path, steps: config_files.Path) -> bytes:
+def _read_referenced_file(loaded: LoadedScenario, file: Path, steps: config_files.Path) -> bytes:
     """Reads a file that the scenario field at ``steps`` refers to."""
     try:
         return file.read_bytes()
     except OSError as error:
-        raise loaded.mistake(steps, f"cannot read {file}: {error.strerror}") from None
+        raise loaded.field_error(steps, f"cannot read {file}: {error.strerror}") from None

@@ -12,11 +12,11 @@ from kube.apimachinery.errors import ApiError
 from kube.client import manifest
 from kube.client.objects import sources
 from kube.simulation.scenario.inputs.definition import Manifest
-from kube.simulation.scenario.inputs.manifests import misscripted
-from kube.simulation.scenario.inputs.origin import define
+from kube.simulation.scenario.inputs.manifests import find_invalid_annotation
+from kube.simulation.scenario.inputs.origin import register_crd_resources
 
-Mistake = Callable[[config_files.Path, str], ConfigFileError]
-Pairs = tuple[tuple[Mapping[str, Any], Any], ...]
+FieldErrorFactory = Callable[[config_files.Path, str], ConfigFileError]
+ObjectPairs = tuple[tuple[Mapping[str, Any], Any], ...]
 """A tuple of (raw dict, typed object) pairs."""
 
 _NAMED_FIELD: Final = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]|\[[0-9]+\])+)')
@@ -24,20 +24,25 @@ _NAMED_FIELD: Final = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]
 
 
 def read_manifests(
-    manifests: Mapping[config_files.Path, Manifest], folder: Path, table: ResourceTable, mistake: Mistake
-) -> tuple[dict[config_files.Path, Pairs], list[str]]:
+    manifests: Mapping[config_files.Path, Manifest],
+    folder: Path,
+    table: ResourceTable,
+    mistake: FieldErrorFactory,
+) -> tuple[dict[config_files.Path, ObjectPairs], list[str]]:
     """Returns the objects keyed by their manifest's field path, and the custom kinds that were skipped
     because they have no CRD.
 
     Adds the resources defined by CRDs to ``table``. Raises ConfigFileError.
     """
-    items = {place: list(_items(given, place, folder, mistake)) for place, given in manifests.items()}
+    items = {
+        place: list(_iter_manifest_items(given, place, folder, mistake)) for place, given in manifests.items()
+    }
     for place, item in (each for found in items.values() for each in found):
         if item.tree.get("kind") == "CustomResourceDefinition":
-            define(table, [_decode(item, place, table, mistake)])
+            register_crd_resources(table, [_decode_item(item, place, table, mistake)])
     groups = {row.group for row in (*table, *builtin_table({"api/all": True}))}
     undefined: list[str] = []
-    objects: dict[config_files.Path, Pairs] = {}
+    objects: dict[config_files.Path, ObjectPairs] = {}
     for whole, found in items.items():
         pairs = []
         for place, item in found:
@@ -45,14 +50,14 @@ def read_manifests(
             if "." in (group := version.rpartition("/")[0]) and group not in groups:
                 undefined.append(f"{kind} of {version}")
             else:
-                pairs.append((item.tree, _decode(item, place, table, mistake)))
+                pairs.append((item.tree, _decode_item(item, place, table, mistake)))
         objects[whole] = tuple(pairs)
     return objects, undefined
 
 
-def _items(
-    given: Manifest, place: config_files.Path, folder: Path, mistake: Mistake
-) -> Iterator[tuple[config_files.Path, sources.Item]]:
+def _iter_manifest_items(
+    given: Manifest, place: config_files.Path, folder: Path, mistake: FieldErrorFactory
+) -> Iterator[tuple[config_files.Path, sources.ManifestItem]]:
     """Yields each object of the manifest with its field path in the scenario."""
     if isinstance(given, str):
         written: list[tuple[config_files.Path, Any]] = [(place, folder / given)]
@@ -65,7 +70,9 @@ def _items(
     for inner, source in written:
         is_pod = isinstance(source, dict) and not {"apiVersion", "kind"} & source.keys()
         try:
-            found = list(sources.read({"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source))
+            found = list(
+                sources.read_objects({"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source)
+            )
         except OSError as error:
             raise mistake(inner, f"cannot read {source}: {error.strerror}") from None
         except ApiError as error:
@@ -75,14 +82,16 @@ def _items(
         yield from ((inner, item) for item in found)
 
 
-def _decode(item: sources.Item, place: config_files.Path, table: ResourceTable, mistake: Mistake) -> Any:
+def _decode_item(
+    item: sources.ManifestItem, place: config_files.Path, table: ResourceTable, mistake: FieldErrorFactory
+) -> Any:
     try:
         obj = item.decode(table) if item.place else manifest.decode(serializer.encode(item.tree), table)[0]
     except ApiError as error:
         raise mistake(place, error.message) from None
     except ValueError as error:
-        raise mistake((*place, *_field(error)), str(error)) from None
-    if wrong := misscripted(obj, place):
+        raise mistake((*place, *_field_path_from_error(error)), str(error)) from None
+    if wrong := find_invalid_annotation(obj, place):
         if item.place is None:
             raise mistake(*wrong)
         who = f"{obj.kind} {obj.metadata.name or obj.metadata.generate_name}"
@@ -90,10 +99,10 @@ def _decode(item: sources.Item, place: config_files.Path, table: ResourceTable, 
     return obj
 
 
-def _field(error: BaseException | None) -> config_files.Path:
+def _field_path_from_error(error: BaseException | None) -> config_files.Path:
     """Returns the field path named in the error or in one of its chained exceptions, or an empty path."""
     while error is not None:
         if found := _NAMED_FIELD.search(str(error)):
-            return config_files.path(found[1] or found[2])
+            return config_files.parse_path(found[1] or found[2])
         error = error.__context__
     return ()

@@ -11,61 +11,68 @@ from kube.api.types.core_v1 import Container, Pod, PodSpec, PodTemplateSpec
 from kube.apimachinery import config_files
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
-from kube.cri.simulated.behaviour import PREFIX, check_keys, check_value
+from kube.cri.simulated.behaviour import PREFIX, validate_annotation_keys, validate_annotation_value
 from kube.kubelet.container import all_containers
 from kube.simulation.scenario.inputs.arrivals import Task
-from kube.simulation.scenario.inputs.references import renamed
+from kube.simulation.scenario.inputs.references import rename_objects
 from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL
 
-TASK: Final = Pod(spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never"))
+DEFAULT_TASK_POD: Final = Pod(
+    spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never")
+)
 """The default pod for a trace workload that has no manifest."""
 _TEMPLATES: Final = {"template": "template", "job_template": "jobTemplate"}
 """Maps the Python names of template fields in a spec to their JSON names."""
 
 
-def prepared(objects: Sequence[Any], workload: str) -> tuple[Any, ...]:
+def prepare_workload_objects(objects: Sequence[Any], workload: str) -> tuple[Any, ...]:
     """Gives each object a name and labels its pods with the workload's name."""
 
-    def label(pod: Any) -> Any:
+    def add_workload_label(pod: Any) -> Any:
         labels = {**pod.metadata.labels, WORKLOAD_LABEL: workload}
         return replace(pod, metadata=replace(pod.metadata, labels=labels))
 
-    return tuple(_change_pods(_named(obj, _name(obj) or workload), label) for obj in objects)
+    return tuple(
+        _transform_pod_template(_with_name(obj, _base_name(obj) or workload), add_workload_label)
+        for obj in objects
+    )
 
 
-def copies(objects: Sequence[Any], number: int, task: Task, table: ResourceTable) -> tuple[Any, ...]:
+def copy_objects_for_arrival(
+    objects: Sequence[Any], number: int, task: Task, table: ResourceTable
+) -> tuple[Any, ...]:
     """Returns the copies of the objects to create for arrival ``number``."""
 
-    def change(pod: Any) -> Any:
-        return _sized(pod, task)
+    def apply_task(pod: Any) -> Any:
+        return _apply_trace_row(pod, task)
 
     if len(objects) > 1:
-        named = renamed(objects, number, table)
+        named = rename_objects(objects, number, table)
     else:
-        named = [_named(obj, f"{obj.metadata.name}-{number}") for obj in objects]
+        named = [_with_name(obj, f"{obj.metadata.name}-{number}") for obj in objects]
     if task.duration is None and task.priority is None and not task.requests:
         return tuple(named)
-    return tuple(_change_pods(obj, change) for obj in named)
+    return tuple(_transform_pod_template(obj, apply_task) for obj in named)
 
 
-def priority_class(priority: int) -> str:
+def priority_class_name(priority: int) -> str:
     return f"priority-{priority}"
 
 
 def has_pods(objects: Iterable[Any]) -> bool:
     """Returns whether any of the objects is a pod or has a pod template."""
-    return any(isinstance(obj, Pod) or _template(obj) is not None for obj in objects)
+    return any(isinstance(obj, Pod) or _template_field_name(obj) is not None for obj in objects)
 
 
 def pod_spec(obj: Any) -> PodSpec | None:
     """Returns the spec of a pod or of the object's pod template, or None."""
     if isinstance(obj, Pod | PodTemplateSpec):
         return obj.spec
-    name = _template(obj)
+    name = _template_field_name(obj)
     return None if name is None else pod_spec(getattr(obj.spec, name))
 
 
-def misscripted(obj: Any, steps: config_files.Path = ()) -> tuple[config_files.Path, str] | None:
+def find_invalid_annotation(obj: Any, steps: config_files.Path = ()) -> tuple[config_files.Path, str] | None:
     """Returns the field path and error message of the first invalid simulation annotation, which would keep
     the pod's containers from starting. Returns None if all are valid.
     """
@@ -74,37 +81,39 @@ def misscripted(obj: Any, steps: config_files.Path = ()) -> tuple[config_files.P
         for annotation, text in obj.metadata.annotations.items():
             if annotation.startswith(PREFIX):
                 try:
-                    check_keys({annotation: text}, containers)
-                    check_value(annotation.removeprefix(PREFIX).partition(".")[0], text)
+                    validate_annotation_keys({annotation: text}, containers)
+                    validate_annotation_value(annotation.removeprefix(PREFIX).partition(".")[0], text)
                 except ValueError as error:
                     return (*steps, "metadata", "annotations", annotation), str(error)
         return None
-    inner = _template(obj)
+    inner = _template_field_name(obj)
     if inner is None:
         return None
-    return misscripted(getattr(obj.spec, inner), (*steps, "spec", _TEMPLATES[inner]))
+    return find_invalid_annotation(getattr(obj.spec, inner), (*steps, "spec", _TEMPLATES[inner]))
 
 
-def _name(obj: Any) -> str:
+def _base_name(obj: Any) -> str:
     name: str = obj.metadata.name or obj.metadata.generate_name.rstrip("-")
     return name
 
 
-def _named(obj: Any, name: str) -> Any:
+def _with_name(obj: Any, name: str) -> Any:
     return replace(obj, metadata=replace(obj.metadata, name=name, generate_name=""))
 
 
-def _change_pods(obj: Any, change: Callable[[Any], Any]) -> Any:
+def _transform_pod_template(obj: Any, change: Callable[[Any], Any]) -> Any:
     """Returns the object with ``change`` applied to it if it is a pod, or otherwise to its pod template."""
     if isinstance(obj, Pod | PodTemplateSpec):
         return change(obj)
-    name = _template(obj)
+    name = _template_field_name(obj)
     if name is None:
         return obj
-    return replace(obj, spec=replace(obj.spec, **{name: _change_pods(getattr(obj.spec, name), change)}))
+    return replace(
+        obj, spec=replace(obj.spec, **{name: _transform_pod_template(getattr(obj.spec, name), change)})
+    )
 
 
-def _template(obj: Any) -> str | None:
+def _template_field_name(obj: Any) -> str | None:
     """Returns the name of the spec field that holds the pod or job template, or None."""
     spec: Any = getattr(obj, "spec", None)
     for name in _TEMPLATES:
@@ -113,7 +122,7 @@ def _template(obj: Any) -> str | None:
     return None
 
 
-def _sized(pod: Any, task: Task) -> Any:
+def _apply_trace_row(pod: Any, task: Task) -> Any:
     """Applies a trace row's requests, duration and priority to a pod or pod template. The requests go to the
     first container.
     """
@@ -135,5 +144,5 @@ def _sized(pod: Any, task: Task) -> Any:
         if isinstance(pod, Pod) and spec.restart_policy == "Always":
             spec = replace(spec, restart_policy="Never")
     if task.priority is not None:
-        spec = replace(spec, priority_class_name=priority_class(task.priority))
+        spec = replace(spec, priority_class_name=priority_class_name(task.priority))
     return replace(pod, metadata=metadata, spec=spec)

@@ -15,33 +15,33 @@ from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.meta.accessor import controller_of
 from kube.controllers.volume.local_path_provisioner import PROVISIONERS
 from kube.simulation.scenario.inputs.manifests import pod_spec
-from kube.simulation.scenario.names import listed, reference
+from kube.simulation.scenario.names import format_name_list, object_reference
 
 KWOK: Final = "kwok.x-k8s.io/"
 _NODE_AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
 
 
-def calls_a_server(obj: Any) -> bool:
+def calls_external_server(obj: Any) -> bool:
     """Returns whether the object makes the API server call an external server, which is impossible in virtual time."""
     is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
     return is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None)
 
 
-def note(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
+def format_note(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
     """Returns a one-element tuple with the sentence followed by the names, or an empty tuple if there are no names."""
-    return (f"{sentence}: {listed(list(dict.fromkeys(names)))}",) if names else ()
+    return (f"{sentence}: {format_name_list(list(dict.fromkeys(names)))}",) if names else ()
 
 
-def omissions(objects: Sequence[Any], schedulers: Collection[str] | None) -> Iterator[str]:
+def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | None) -> Iterator[str]:
     """Yields notes on what is not simulated. ``schedulers`` names the running schedulers, or is None if they
     are unknown.
     """
     specs: dict[str, PodSpec] = {
-        reference(obj): spec
+        object_reference(obj): spec
         for obj in objects
         if (spec := pod_spec(obj)) and controller_of(obj.metadata) is None
     }
-    yield from note(
+    yield from format_note(
         "No operator runs, so nothing acts on the objects of these kinds",
         [
             obj.kind
@@ -51,15 +51,15 @@ def omissions(objects: Sequence[Any], schedulers: Collection[str] | None) -> Ite
     )
     for absent in sorted({spec.scheduler_name for spec in specs.values()} - {"", *(schedulers or ())}):
         if schedulers is not None:
-            yield from note(
+            yield from format_note(
                 f"The scheduler {absent} does not run, so no node is found for new pods of",
                 [name for name, spec in specs.items() if spec.scheduler_name == absent],
             )
-    yield from note(
+    yield from format_note(
         "Nothing opens the readiness gates or scheduling gates of new pods of",
         [name for name, spec in specs.items() if spec.readiness_gates or spec.scheduling_gates],
     )
-    yield from note(
+    yield from format_note(
         "No driver provisions volumes for these StorageClasses",
         [
             obj.metadata.name
@@ -67,7 +67,7 @@ def omissions(objects: Sequence[Any], schedulers: Collection[str] | None) -> Ite
             if isinstance(obj, StorageClass) and obj.provisioner not in (*PROVISIONERS, NO_PROVISIONER)
         ],
     )
-    yield from note(
+    yield from format_note(
         "Only the scenario's node groups with min and max are scaled, because these autoscalers do not run",
         [
             name

@@ -8,7 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.actors.snapshots.snapshot import Snapshot
-from kube.api.apiextensions.rows import served_rows
+from kube.api.apiextensions.rows import served_resources
 from kube.api.resources import Resource, ResourceTable, builtin_table
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Node, Pod
@@ -24,21 +24,21 @@ _AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
 """Prefix of a dump's note that autoscalers are disabled. The note is dropped because scenarios enable them again."""
 
 
-class Origin(Struct, frozen=True, kw_only=True):
+class SourceCluster(Struct, frozen=True, kw_only=True):
     snapshot: Snapshot
     stored: dict[bytes, Any]
     """The decoded objects, keyed by their store key."""
     notes: tuple[str, ...]
 
     @classmethod
-    def of(cls, snapshot: Snapshot) -> "Origin":
+    def from_snapshot(cls, snapshot: Snapshot) -> "SourceCluster":
         table, keys = builtin_table(), snapshot.contents.keys
-        stored = dict(_decoded(keys, table.storages()))
-        stored.update(_decoded(keys, define(table, stored.values())))
+        stored = dict(_decode_stored_objects(keys, table.storage_resources()))
+        stored.update(_decode_stored_objects(keys, register_crd_resources(table, stored.values())))
         notes = [note for note in snapshot.notes if not note.startswith(_AUTOSCALERS_OFF)]
         return cls(snapshot=snapshot, stored=stored, notes=tuple(notes))
 
-    def all(self, kind: type[T]) -> list[T]:
+    def objects_of_kind(self, kind: type[T]) -> list[T]:
         return [obj for obj in self.stored.values() if type(obj) is kind]
 
     @property
@@ -46,7 +46,7 @@ class Origin(Struct, frozen=True, kw_only=True):
         return not self.snapshot.time
 
     @property
-    def machines(self) -> tuple[KubeletConfig, ...]:
+    def kubelet_configs(self) -> tuple[KubeletConfig, ...]:
         """The kubelet configurations of the running nodes."""
         return self.snapshot.contents.nodes
 
@@ -54,32 +54,36 @@ class Origin(Struct, frozen=True, kw_only=True):
     def time(self) -> float:
         """The time at which the snapshot was taken. For a dump, this is one second after its latest timestamp."""
         stamps = [obj.metadata.creation_timestamp for obj in self.stored.values()]
-        stamps += [each.last_heartbeat_time for node in self.all(Node) for each in node.status.conditions]
-        stamps += [each.last_transition_time for pod in self.all(Pod) for each in pod.status.conditions]
+        stamps += [
+            each.last_heartbeat_time for node in self.objects_of_kind(Node) for each in node.status.conditions
+        ]
+        stamps += [
+            each.last_transition_time for pod in self.objects_of_kind(Pod) for each in pod.status.conditions
+        ]
         latest = max(filter(None, stamps), default=None)
         return self.snapshot.time or (0.0 if latest is None else to_seconds(latest) + 1)
 
-    def without(self, unwanted: Callable[[Any], bool]) -> "Origin":
+    def without_objects(self, unwanted: Callable[[Any], bool]) -> "SourceCluster":
         stored = {key: obj for key, obj in self.stored.items() if not unwanted(obj)}
         contents = self.snapshot.contents
         keys = tuple(kv for kv in contents.keys if kv.key in stored or kv.key not in self.stored)
         return replace(self, snapshot=Snapshot(replace(contents, keys=keys)), stored=stored)
 
 
-def define(table: ResourceTable, objects: Iterable[Any]) -> list[Resource]:
+def register_crd_resources(table: ResourceTable, objects: Iterable[Any]) -> list[Resource]:
     """Adds the resources defined by any CRDs among the objects to the table, and returns those resources."""
     added: list[Resource] = []
     for crd in objects:
         if isinstance(crd, CustomResourceDefinition):
             accepted = replace(crd, status=replace(crd.status, accepted_names=crd.spec.names))
-            for row in served_rows(accepted):
+            for row in served_resources(accepted):
                 if row.gvr not in table and table.by_api_version(row.api_version, row.kind) is None:
                     table.add(row)
                     added.append(row)
     return added
 
 
-def _decoded(keys: Iterable[KeyValue], rows: Iterable[Resource]) -> Iterator[tuple[bytes, Any]]:
+def _decode_stored_objects(keys: Iterable[KeyValue], rows: Iterable[Resource]) -> Iterator[tuple[bytes, Any]]:
     """Yields (key, object) for the given resources. Values that can't be decoded are skipped; the cluster
     reports them later.
     """

@@ -9,11 +9,13 @@ from kube.simulation.scenario.inputs.definition import Scenario
 
 def read(data: bytes, source: str) -> Scenario:
     """Parses and validates a scenario. Raises ConfigFileError, with ``source`` as the file name."""
-    scenario = config_files.read(data, source, Scenario, values.decode)
+    scenario = config_files.decode_file(data, source, Scenario, values.decode_custom_value)
     # With a cluster dump, the nodes are not known until the dump is loaded, so this check happens later.
     failures = (
-        [] if scenario.origin else [each for each in scenario.missing_nodes(()) if "failures" in each[0]]
+        []
+        if scenario.origin
+        else [each for each in scenario.find_unmatched_selectors(()) if "failures" in each[0]]
     )
-    for steps, why in chain(scenario.contradictions(), failures):
-        raise config_files.fault(data, source, steps, why)
+    for steps, why in chain(scenario.find_contradictions(), failures):
+        raise config_files.error_at(data, source, steps, why)
     return scenario

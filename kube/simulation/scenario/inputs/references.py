@@ -6,11 +6,11 @@ from typing import Any, Final
 from kube.api.resources import ResourceTable
 from kube.apimachinery import serializer
 from kube.apimachinery.json.text import parse
-from kube.client.kinds import row_of_object
+from kube.client.kinds import resource_for_kind
 
 COPY_LABEL: Final = "simulate.kube-actors.dev/copy"
 """A pod label that keeps one copy's selectors from matching another copy's pods."""
-_NAMING: Final = {
+_KIND_BY_NAME_FIELD: Final = {
     "claimName": "PersistentVolumeClaim",
     "deviceClassName": "DeviceClass",
     "ingressClassName": "IngressClass",
@@ -28,7 +28,7 @@ _NAMING: Final = {
     "volumeName": "PersistentVolume",
 }
 """Maps each field that holds an object's name to that object's kind."""
-_HOLDING: Final = {
+_KIND_BY_REFERENCE_FIELD: Final = {
     **dict.fromkeys(("configMap", "configMapKeyRef", "configMapRef"), "ConfigMap"),
     **dict.fromkeys(("imagePullSecrets", "secret", "secretKeyRef", "secretRef", "secrets"), "Secret"),
     "claimRef": "PersistentVolumeClaim",
@@ -37,49 +37,59 @@ _HOLDING: Final = {
 """Maps each field whose ``name`` subfield refers to an object to that object's kind. Other references have an
 explicit ``kind``.
 """
-_USERS_OWN: Final = ("annotations", "data", "labels", "matchLabels", "nodeSelector", "selector", "stringData")
+_FREE_FORM_MAPS: Final = (
+    "annotations",
+    "data",
+    "labels",
+    "matchLabels",
+    "nodeSelector",
+    "selector",
+    "stringData",
+)
 """Maps with user-defined keys, in which a key such as ``namespace`` is not a reference."""
-_SELECTING: Final = ("DaemonSet", "Deployment", "PodDisruptionBudget", "ReplicaSet", "StatefulSet")
+_KINDS_WITH_SELECTOR: Final = ("DaemonSet", "Deployment", "PodDisruptionBudget", "ReplicaSet", "StatefulSet")
 
 
-def renamed(objects: Sequence[Any], number: int, table: ResourceTable) -> list[Any]:
+def rename_objects(objects: Sequence[Any], number: int, table: ResourceTable) -> list[Any]:
     """Returns copies of the objects with ``number`` appended to their names."""
     names = {(obj.kind, obj.metadata.name): f"{obj.metadata.name}-{number}" for obj in objects}
     made = []
     for obj in objects:
-        tree = _follow(parse(serializer.encode(obj)), "", names)
+        tree = _rewrite_references(parse(serializer.encode(obj)), "", names)
         tree["metadata"]["name"] = names[obj.kind, obj.metadata.name]
-        for labels in _pod_labels(tree):
+        for labels in _pod_label_maps(tree):
             labels[COPY_LABEL] = str(number)
-        made.append(row_of_object(table, obj.api_version, obj.kind).objects.decode(serializer.encode(tree)))
+        made.append(
+            resource_for_kind(table, obj.api_version, obj.kind).objects.decode(serializer.encode(tree))
+        )
     return made
 
 
-def _follow(tree: Any, field: str, names: Mapping[tuple[str, str], str]) -> Any:
+def _rewrite_references(tree: Any, field: str, names: Mapping[tuple[str, str], str]) -> Any:
     """Returns the field's value with all references rewritten to use the new names."""
     if isinstance(tree, list):
-        return [_follow(item, field, names) for item in tree]
-    if not isinstance(tree, dict) or field in _USERS_OWN:
+        return [_rewrite_references(item, field, names) for item in tree]
+    if not isinstance(tree, dict) or field in _FREE_FORM_MAPS:
         return tree
-    kinds = {**_NAMING, "name": _HOLDING.get(field) or str(tree.get("kind"))}
+    kinds = {**_KIND_BY_NAME_FIELD, "name": _KIND_BY_REFERENCE_FIELD.get(field) or str(tree.get("kind"))}
     return {
         key: names.get((kinds.get(key, ""), value), value)
         if isinstance(value, str)
-        else _follow(value, key, names)
+        else _rewrite_references(value, key, names)
         for key, value in tree.items()
     }
 
 
-def _pod_labels(tree: dict[str, Any]) -> list[dict[str, str]]:
+def _pod_label_maps(tree: dict[str, Any]) -> list[dict[str, str]]:
     """Returns the object's pod label maps and pod selector maps, for the caller to modify."""
     kind, spec, found = tree["kind"], tree.get("spec") or {}, []
-    if kind in _SELECTING and isinstance(spec.get("selector"), dict):
+    if kind in _KINDS_WITH_SELECTOR and isinstance(spec.get("selector"), dict):
         found.append(spec["selector"].setdefault("matchLabels", {}))
     elif kind in ("ReplicationController", "Service") and spec.get("selector"):
         found.append(spec["selector"])
     if kind == "CronJob":
         spec = spec.get("jobTemplate", {}).get("spec", {})
-    has_template = kind in (*_SELECTING, "CronJob", "Job", "ReplicationController")
+    has_template = kind in (*_KINDS_WITH_SELECTOR, "CronJob", "Job", "ReplicationController")
     if pod := tree if kind == "Pod" else has_template and spec.get("template"):
         found.append(pod.setdefault("metadata", {}).setdefault("labels", {}))
     return found

@@ -3,7 +3,7 @@
 from bisect import bisect_right
 from collections.abc import Sequence
 
-from kube.api.helpers.resources import amounts
+from kube.api.helpers.resources import to_amounts
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
 
@@ -13,7 +13,7 @@ before its time.
 """
 
 
-def total_at(series: TimeSeries, now: float) -> float:
+def total_usage_at(series: TimeSeries, now: float) -> float:
     return series[max(0, bisect_right(series, now, key=lambda row: row[0]) - 1)][1]
 
 
@@ -24,7 +24,7 @@ def container_usage(pod: Pod, name: str, cpus: float) -> float:
     containers = {each.name: each.resources for each in pod.spec.containers}
     if name not in containers:
         return 0.0
-    requests = {each: amounts(resources.requests).get("cpu", 0) for each, resources in containers.items()}
+    requests = {each: to_amounts(resources.requests).get("cpu", 0) for each, resources in containers.items()}
     share = requests[name] / total if (total := sum(requests.values())) else 1 / len(containers)
-    limit = amounts(containers[name].limits).get("cpu")
+    limit = to_amounts(containers[name].limits).get("cpu")
     return min(cpus * share, limit / NANO) if limit else cpus * share

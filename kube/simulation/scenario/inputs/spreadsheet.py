@@ -12,15 +12,15 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.apimachinery.config_files import ConfigFileError, located, text_of
+from kube.apimachinery.config_files import ConfigFileError, decode_text, format_with_location
 
 _SEPARATORS: Final = ",;\t|"
 _TITLE_ROWS: Final = 20
 """How many rows at the top of the file are searched for the header."""
-_HINT: Final = re.compile(r"sep=(.)\n", re.IGNORECASE)
+_SEPARATOR_HINT: Final = re.compile(r"sep=(.)\n", re.IGNORECASE)
 """Matches Excel's optional first line, which declares the separator."""
 _UNIT: Final = re.compile(r"(.+?)[ ]?[(\[]?\b([a-z]+)[)\]]?")
-_GROUPED: Final = re.compile(r"[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}")
+_AMBIGUOUS_NUMBER: Final = re.compile(r"[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}")
 """Matches numbers such as 1,234, where the mark could be a decimal mark or a thousands separator."""
 _SPACED: Final = re.compile(r"[0-9]{1,3}(?:\s[0-9]{3})+(?:\.[0-9]+)?")
 _TOTAL: Final = re.compile(
@@ -46,15 +46,15 @@ class Cell(Struct, frozen=True, gc=False):
     unit: str
 
 
-class Table:
+class CsvTable:
     """A parsed CSV file: its data rows, and warnings about anything that was ignored or guessed."""
 
     def __init__(self, data: bytes, source: str, columns: Mapping[str, Column], key: str) -> None:
         """``key`` is the required column that identifies the header row. Raises ConfigFileError."""
         self.source = source
         self.warnings: list[str] = []
-        text = text_of(data, source, self.warnings)
-        hint = _HINT.match(text)
+        text = decode_text(data, source, self.warnings)
+        hint = _SEPARATOR_HINT.match(text)
         self._text = text[hint.end() :] if hint else text
         self._above = 1 if hint else 0
         for separator in hint[1] if hint else _SEPARATORS:
@@ -67,8 +67,8 @@ class Table:
         )
 
     def _find_header(self, columns: Mapping[str, Column], key: str) -> bool:
-        for row, (line, cells) in enumerate(islice(self._lines(), _TITLE_ROWS)):
-            found = [_column(cell, columns) for cell in cells]
+        for row, (line, cells) in enumerate(islice(self._iter_rows(), _TITLE_ROWS)):
+            found = [_match_column(cell, columns) for cell in cells]
             if any(name == key for name, _ in found):
                 names = [name for name, _ in found if name]
                 if twice := next((name for name in names if names.count(name) > 1), None):
@@ -82,11 +82,13 @@ class Table:
         return False
 
     def warn(self, line: int, column: str, why: str) -> None:
-        self.warnings.append(located(self.source, line, column, why))
+        self.warnings.append(format_with_location(self.source, line, column, why))
 
     def __iter__(self) -> Iterator[tuple[int, dict[str, Cell]]]:
         """Yields each data row's line number and its non-empty cells, keyed by column name."""
-        lines = [each for each in islice(self._lines(), self._header + 1, None) if "".join(each[1]).strip()]
+        lines = [
+            each for each in islice(self._iter_rows(), self._header + 1, None) if "".join(each[1]).strip()
+        ]
         while len(lines) > 1 and _TOTAL.fullmatch(label := next(filter(None, map(str.strip, lines[-1][1])))):
             self.warn(lines.pop()[0], "", f"the row {label} sums up the others, so it is left out")
         for line, cells in lines:
@@ -98,7 +100,7 @@ class Table:
             if row:
                 yield line, row
 
-    def _lines(self) -> Iterator[tuple[int, list[str]]]:
+    def _iter_rows(self) -> Iterator[tuple[int, list[str]]]:
         reader = csv.reader(io.StringIO(self._text), delimiter=self.separator)
         try:
             for cells in reader:
@@ -106,11 +108,11 @@ class Table:
         except csv.Error as error:
             raise ConfigFileError(self.source, reader.line_num + self._above, "", str(error)) from None
 
-    def number(self, text: str) -> str:
+    def normalize_number(self, text: str) -> str:
         """Normalizes a number to use a decimal point. Raises ValueError if its mark could also be a thousands
         separator.
         """
-        if _GROUPED.fullmatch(text) and ("," in text or self.separator != ","):
+        if _AMBIGUOUS_NUMBER.fullmatch(text) and ("," in text or self.separator != ","):
             raise ValueError(
                 f"{text} can be {text.replace(',', '.')} or {re.sub('[.,]', '', text)}: save it without separators "
                 "of thousands, and with fewer or more than three decimals"
@@ -121,7 +123,7 @@ class Table:
         return format(Decimal(text), "f") if _EXPONENT.fullmatch(text) else text
 
 
-def _column(cell: str, columns: Mapping[str, Column]) -> tuple[str, str]:
+def _match_column(cell: str, columns: Mapping[str, Column]) -> tuple[str, str]:
     """Returns the ``columns`` key and the unit for a header cell. Names with a slash (extended resources) are
     returned unchanged.
     """

@@ -16,7 +16,7 @@ from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.cri.simulated import annotation_values
 from kube.simulation.scenario.inputs.arrivals import Task
-from kube.simulation.scenario.inputs.spreadsheet import Cell, Column, Table
+from kube.simulation.scenario.inputs.spreadsheet import Cell, Column, CsvTable
 
 _UNITS_OF_TIME: Final = {
     **dict.fromkeys(("s", "sec", "seconds"), "s"),
@@ -54,13 +54,13 @@ _SERIAL_DAYS: Final = range(37145, 54789)
 """Spreadsheet serial dates (days since 1900) from September 2001 to 2049."""
 _SERIAL_1970: Final = 25569
 _DAY: Final = 86400
-_UNIX: Final = 1e9
+_MIN_UNIX_TIMESTAMP: Final = 1e9
 """Times at or above this value are treated as Unix timestamps."""
-_FAR: Final = 1e11
+_MAX_TIMESTAMP_SECONDS: Final = 1e11
 """Times at or above this value (the year 5138 in seconds) are assumed to be in milliseconds, microseconds or
 nanoseconds.
 """
-_LEAST_MEMORY: Final = 1 << 20
+_MIN_MEMORY_BYTES: Final = 1 << 20
 
 
 class Trace(Struct, frozen=True):
@@ -72,27 +72,27 @@ class Trace(Struct, frozen=True):
 
 def read(data: bytes, source: str) -> Trace:
     """Parses a trace. Dates are converted to offsets from the earliest date. Raises ConfigFileError."""
-    return _read(Table(data, source, COLUMNS, "time"))
+    return _parse_table(CsvTable(data, source, COLUMNS, "time"))
 
 
 def read_series(data: bytes, source: str) -> Trace:
     """Parses a time series of CPU usage into tasks that each have a ``cpu`` request. Raises ConfigFileError."""
     columns = {"time": replace(COLUMNS["time"], names=("time", "timestamp", "date")), "cpu": COLUMNS["cpu"]}
-    return _read(Table(data, source, columns, "time"), required="cpu")
+    return _parse_table(CsvTable(data, source, columns, "time"), required="cpu")
 
 
-def _read(table: Table, required: str = "time") -> Trace:
+def _parse_table(table: CsvTable, required: str = "time") -> Trace:
     tasks, dates = list[Task](), 0
     rows = list(table)
-    unit = _unit_of_times(table, rows)
+    unit = _guess_time_unit(table, rows)
     for line, cells in rows:
-        row = _Row(table, line, cells, unit)
-        task = row.task()
+        row = _RowParser(table, line, cells, unit)
+        task = row.parse_task()
         if required not in cells:
-            raise row.mistake(required, "the value is missing")
-        dates += task.at >= _UNIX
+            raise row.column_error(required, "the value is missing")
+        dates += task.at >= _MIN_UNIX_TIMESTAMP
         if 0 < dates <= len(tasks):
-            raise row.mistake("time", "either all times are dates, or none is")
+            raise row.column_error("time", "either all times are dates, or none is")
         tasks.append(task)
     if not tasks:
         raise ConfigFileError(table.source, 0, "", "there are no rows below the header")
@@ -103,7 +103,7 @@ def _read(table: Table, required: str = "time") -> Trace:
     return Trace(tuple(tasks), tuple(table.warnings))
 
 
-def _unit_of_times(table: Table, rows: list[tuple[int, dict[str, Cell]]]) -> str:
+def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, Cell]]]) -> str:
     """Returns "d" if the times are spreadsheet serial dates: all fall in the range of current dates, and
     their long fractions are whole seconds. Other numbers in that range are read as seconds. Either guess adds
     a warning.
@@ -127,56 +127,63 @@ def _unit_of_times(table: Table, rows: list[tuple[int, dict[str, Cell]]]) -> str
     return "d" if are_days else ""
 
 
-class _Row:
-    def __init__(self, table: Table, line: int, cells: dict[str, Cell], unit: str) -> None:
+class _RowParser:
+    def __init__(self, table: CsvTable, line: int, cells: dict[str, Cell], unit: str) -> None:
         """``unit`` is the default for time columns whose header has no unit."""
         self._unit = unit
         self._table = table
         self._line = line
         self._cells = cells
 
-    def mistake(self, column: str, why: str) -> ConfigFileError:
+    def column_error(self, column: str, why: str) -> ConfigFileError:
         return ConfigFileError(self._table.source, self._line, column, why)
 
-    def task(self) -> Task:
+    def parse_task(self) -> Task:
         """Parses the row. Raises ConfigFileError if a value is missing or invalid."""
-        at = self._value("time", _time, _TIME)
+        at = self._parse_cell("time", _parse_time, _TIME)
         if at is None:
-            raise self.mistake("time", "the value is missing")
-        duration, end = self._value("duration", _seconds, _DURATION), self._value("end", _time, _TIME)
+            raise self.column_error("time", "the value is missing")
+        duration, end = (
+            self._parse_cell("duration", _parse_duration, _DURATION),
+            self._parse_cell("end", _parse_time, _TIME),
+        )
         if duration is None and end is not None:
             if end < at:
-                raise self.mistake("end", "it is before the time of the row")
+                raise self.column_error("end", "it is before the time of the row")
             duration = end - at
         return Task(
             at=at,
             duration=duration,
             requests={
-                _RESOURCES.get(name, name): self._value(
-                    name, _memory if name == "memory" else _quantity, _AMOUNT
+                _RESOURCES.get(name, name): self._parse_cell(
+                    name, _parse_memory if name == "memory" else _parse_request, _AMOUNT
                 )
                 for name in self._cells
                 if name in _RESOURCES or "/" in name
             },
-            count=self._value("count", _count, "a whole number of 1 or more", 1),
-            priority=self._value("priority", _priority, f"a whole number up to {HIGHEST_USER_PRIORITY}"),
+            count=self._parse_cell("count", _parse_count, "a whole number of 1 or more", 1),
+            priority=self._parse_cell(
+                "priority", _parse_priority, f"a whole number up to {HIGHEST_USER_PRIORITY}"
+            ),
         )
 
-    def _value(self, column: str, parse: Callable[[str, str], Any], allowed: str, default: Any = None) -> Any:
+    def _parse_cell(
+        self, column: str, parse: Callable[[str, str], Any], allowed: str, default: Any = None
+    ) -> Any:
         cell = self._cells.get(column)
         if cell is None:
             return default
-        unit = cell.unit or (self._unit if parse is _time else "")
+        unit = cell.unit or (self._unit if parse is _parse_time else "")
         try:
-            return parse(self._plain(cell.text), "" if cell.text[-1].isalpha() else unit)
+            return parse(self._normalize_number(cell.text), "" if cell.text[-1].isalpha() else unit)
         except _AmbiguousError as error:
-            raise self.mistake(column, str(error)) from None
+            raise self.column_error(column, str(error)) from None
         except ValueError:
-            raise self.mistake(column, f"{cell.text!r} is not {allowed}") from None
+            raise self.column_error(column, f"{cell.text!r} is not {allowed}") from None
 
-    def _plain(self, text: str) -> str:
+    def _normalize_number(self, text: str) -> str:
         try:
-            return self._table.number(text)
+            return self._table.normalize_number(text)
         except ValueError as error:
             raise _AmbiguousError(str(error)) from None
 
@@ -190,20 +197,20 @@ _DURATION: Final = "a duration such as 90, 1m30s, 0:01:30 or forever"
 _AMOUNT: Final = "an amount such as 2, 0.5, 500m or 4Gi"
 
 
-def _seconds(text: str, unit: str) -> float:
+def _parse_duration(text: str, unit: str) -> float:
     if clock := _CLOCK.fullmatch(text):
         return int(clock[1]) * 3600 + int(clock[2]) * 60 + float(clock[3])
     if re.fullmatch(r"[0-9]+:[0-9]{2}", text):
         raise _AmbiguousError(f"{text} can be minutes or hours: write 0:{text} or {text}:00")
     if unit == "d":
-        return _seconds(text, "h") * 24
-    ((low, high),) = annotation_values.durations(f"{text}{unit}")
+        return _parse_duration(text, "h") * 24
+    ((low, high),) = annotation_values.parse_durations(f"{text}{unit}")
     if low != high:
         raise ValueError(text)
     return low
 
 
-def _time(text: str, unit: str) -> float:
+def _parse_time(text: str, unit: str) -> float:
     if written := _DAY_FIRST.fullmatch(text):
         day, month, year, clock = written.groups("0:00")
         text = f"{year if len(year) == 4 else f'20{year}'}-{month:0>2}-{day:0>2} {clock}"
@@ -212,45 +219,45 @@ def _time(text: str, unit: str) -> float:
         return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
     if re.match(r"[0-9]+[/.][0-9]+[/.][0-9]{2}", text):
         raise _AmbiguousError(f"the day and the month of {text} can't be told apart: write 2026-01-31 08:00")
-    seconds = _seconds(text, unit)
+    seconds = _parse_duration(text, unit)
     if seconds == inf:
         raise ValueError(text)
     if unit == "d" and seconds >= _SERIAL_DAYS.start * _DAY:
         return round(seconds - _SERIAL_1970 * _DAY)
-    while seconds >= _FAR:
+    while seconds >= _MAX_TIMESTAMP_SECONDS:
         seconds /= 1000
     return seconds
 
 
-def _whole(text: str, _: str) -> int:
+def _parse_integer(text: str, _: str) -> int:
     number = float(text)
     if not number.is_integer():
         raise ValueError(text)
     return int(number)
 
 
-def _priority(text: str, unit: str) -> int:
-    if abs(number := _whole(text, unit)) > HIGHEST_USER_PRIORITY:
+def _parse_priority(text: str, unit: str) -> int:
+    if abs(number := _parse_integer(text, unit)) > HIGHEST_USER_PRIORITY:
         raise ValueError(text)
     return number
 
 
-def _count(text: str, unit: str) -> int:
-    if (number := _whole(text, unit)) < 1:
+def _parse_count(text: str, unit: str) -> int:
+    if (number := _parse_integer(text, unit)) < 1:
         raise ValueError(text)
     return number
 
 
-def _quantity(text: str, unit: str) -> str:
+def _parse_request(text: str, unit: str) -> str:
     if parse_quantity(amount := Quantity(f"{text}{unit}".strip())) < 0:
         raise ValueError(text)
     return amount
 
 
-def _memory(text: str, unit: str) -> str:
+def _parse_memory(text: str, unit: str) -> str:
     """Parses a memory quantity. Also accepts forms such as ``4 GB`` and ``4 GiB``."""
-    amount = _quantity(re.sub(r"\s*([kKMGT]i?)B?$", r"\1", text), unit)
-    if not unit and 0 < parse_quantity(Quantity(amount)) < _LEAST_MEMORY * NANO:
+    amount = _parse_request(re.sub(r"\s*([kKMGT]i?)B?$", r"\1", text), unit)
+    if not unit and 0 < parse_quantity(Quantity(amount)) < _MIN_MEMORY_BYTES * NANO:
         if text.endswith("m"):
             raise _AmbiguousError(f"{text} are thousandths of a byte: write {text[:-1]}Mi or {text[:-1]}M")
         if not text[-1].isalpha():

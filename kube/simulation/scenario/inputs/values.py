@@ -11,9 +11,9 @@ _RATE: Final = re.compile(r"(.+?)(?:/| per )(?:an? )?(.+)")
 _READY: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?)%|[0-9]+")
 
 
-def seconds(text: str) -> float:
+def to_seconds(text: str) -> float:
     """Parses a duration. Raises ValueError if it is invalid, a range, or infinite."""
-    ((low, high),) = annotation_values.durations(text)
+    ((low, high),) = annotation_values.parse_durations(text)
     if low != high or not isfinite(high):
         raise ValueError(text)
     return high
@@ -26,7 +26,7 @@ class Seconds(float):
 
     @classmethod
     def read(cls, given: object) -> Self:
-        return cls(seconds(str(given)))
+        return cls(to_seconds(str(given)))
 
 
 class Rate(float):
@@ -39,13 +39,13 @@ class Rate(float):
         written = _RATE.fullmatch(str(given).strip())
         if written is None:
             raise ValueError(given)
-        rate = float(written[1]) / seconds(f"1 {written[2]}")
+        rate = float(written[1]) / to_seconds(f"1 {written[2]}")
         if not 0 < rate < inf:
             raise ValueError(given)
         return cls(rate)
 
 
-class Ready(str):
+class ReadyThreshold(str):
     """A minimum number of ready replicas, as a count (``2``) or as a percentage of the desired replicas (``80%``)."""
 
     __slots__ = ()
@@ -68,11 +68,11 @@ class Ready(str):
 
 
 _FORMS: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
-    each: (each.read, each.ALLOWED) for each in (Seconds, Rate, Ready)
+    each: (each.read, each.ALLOWED) for each in (Seconds, Rate, ReadyThreshold)
 }
 
 
-def decode(form: type, given: object) -> Any:
+def decode_custom_value(form: type, given: object) -> Any:
     """The ``dec_hook`` for msgspec. Raises a ValueError that describes the allowed format."""
     read, allowed = _FORMS[form]
     try:

@@ -14,20 +14,22 @@ from kube.api.helpers.pods import DISRUPTION_TARGET, is_mirror_pod, is_pod_ready
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Pod, ReplicationController
 from kube.apimachinery.meta.accessor import controller_of, has_condition
-from kube.simulation.scenario.measuring.collector import BLINK, WORKLOAD_LABEL
-from kube.simulation.scenario.measuring.periods import Level
-from kube.simulation.scenario.names import reference
-from kube.why.evidence import Evidence, Finding
-from kube.why.findings import findings
+from kube.simulation.scenario.measuring.collector import MIN_UNREADY_SECONDS, WORKLOAD_LABEL
+from kube.simulation.scenario.measuring.periods import PeriodGauge
+from kube.simulation.scenario.names import object_reference
+from kube.why.evidence import Finding, PodEvidence
+from kube.why.findings import collect_findings
 
 CONTROLLERS: Final = (Deployment, ReplicaSet, StatefulSet, DaemonSet, ReplicationController)
-STARTING: Final = frozenset(("ContainerCreating", "PodInitializing", "NotReady", "Unhealthy", "MissingPods"))
+STARTUP_REASONS: Final = frozenset(
+    ("ContainerCreating", "PodInitializing", "NotReady", "Unhealthy", "MissingPods")
+)
 """Reasons that ``kube why`` reports even for pods that are starting normally."""
-_MOST_GAPS: Final = 20
-_MOST_CAUSES: Final = 5
+_MAX_GAPS: Final = 20
+_MAX_CAUSES: Final = 5
 
 
-def has_replicas(obj: Any) -> bool:
+def is_long_running_workload(obj: Any) -> bool:
     """Returns whether the object is a long-running workload, whose pods should always be ready."""
     owner = controller_of(obj.metadata)
     if isinstance(obj, Pod):
@@ -52,27 +54,27 @@ class GapRecord(Struct, kw_only=True):
     """Maps each reason reported by ``kube why`` to its message."""
 
     @property
-    def lowest(self) -> float:
+    def lowest_ready_ratio(self) -> float:
         return self.ready / self.desired if self.desired else 1.0
 
-    def explain(self, found: Iterable[Finding]) -> None:
+    def add_causes(self, found: Iterable[Finding]) -> None:
         """Adds causes to the gap. Over the limit, only the first cause and the most recent causes are kept."""
         self.causes.update({each.reason: each.text for each in found})
-        for reason in list(self.causes)[1 : 1 - _MOST_CAUSES]:
+        for reason in list(self.causes)[1 : 1 - _MAX_CAUSES]:
             del self.causes[reason]
 
 
-class Replicas:
+class ReplicaStats:
     """Availability statistics for one workload. The totals include only the gaps that have been recorded."""
 
     def __init__(self, obj: Any, length: float) -> None:
         template = obj if isinstance(obj, Pod) else obj.spec.template
-        self.name = reference(obj)
+        self.name = object_reference(obj)
         self.kind: str = obj.kind
         self.namespace: str = obj.metadata.namespace
         self.workload: str = template.metadata.labels.get(WORKLOAD_LABEL, "")
         self.initial = self.ready = self.desired = 0
-        self.ready_level, self.desired_level = Level(length), Level(length)
+        self.ready_level, self.desired_level = PeriodGauge(length), PeriodGauge(length)
         self.unready: dict[str, Pod] = {}
         """The pods that are not ready, keyed by UID."""
         self.gap: GapRecord | None = None
@@ -84,13 +86,13 @@ class Replicas:
         self.downtime = self.recovery = 0.0
         self._since = 0.0
 
-    def change(self, now: float, ready: int, desired: int) -> None:
+    def update_counts(self, now: float, ready: int, desired: int) -> None:
         gap = self.gap
         if gap is not None:
             if not self.ready:
                 gap.downtime += now - self._since
-            if now - gap.begin >= BLINK:  # shorter gaps only mean that new pods are starting
-                self._lower(gap)
+            if now - gap.begin >= MIN_UNREADY_SECONDS:  # shorter gaps only mean that new pods are starting
+                self._update_gap_minimum(gap)
         is_loss = ready < self.ready
         self.ready, self.desired, self._since = ready, desired, now
         self.ready_level.set(now, ready)
@@ -99,38 +101,40 @@ class Replicas:
             gap = self.gap = gap or GapRecord(begin=now, fewest=desired)
             if is_loss:
                 gap.has_lost = True
-                self._lower(gap)
+                self._update_gap_minimum(gap)
         elif gap is not None:
             self.gap, gap.end = None, now
-            if now - gap.begin < BLINK:  # the desired count may have been stale, as it is for DaemonSets
+            if (
+                now - gap.begin < MIN_UNREADY_SECONDS
+            ):  # the desired count may have been stale, as it is for DaemonSets
                 gap.ready, gap.desired = gap.fewest, desired
-            if gap.lowest < 1 and (gap.has_lost or gap.causes.keys() - STARTING):
-                self._count(gap, now)
+            if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
+                self._record_gap(gap, now)
 
     def finish(self, now: float) -> None:
         """Ends the measurement. A gap that is still open is recorded regardless of its cause."""
-        self.change(now, self.ready, self.desired)
+        self.update_counts(now, self.ready, self.desired)
         if self.gap is not None:
-            self._lower(self.gap)
-            self._count(self.gap, now)
+            self._update_gap_minimum(self.gap)
+            self._record_gap(self.gap, now)
 
-    def _lower(self, gap: GapRecord) -> None:
+    def _update_gap_minimum(self, gap: GapRecord) -> None:
         gap.fewest = min(gap.fewest, self.ready)
-        if self.ready / self.desired < gap.lowest:
+        if self.ready / self.desired < gap.lowest_ready_ratio:
             gap.ready, gap.desired = self.ready, self.desired
 
-    def _count(self, gap: GapRecord, now: float) -> None:
+    def _record_gap(self, gap: GapRecord, now: float) -> None:
         self.gap_count += 1
         self.fewest = gap.fewest if self.fewest is None else min(self.fewest, gap.fewest)
-        self.lowest = min(self.lowest, gap.lowest)
+        self.lowest = min(self.lowest, gap.lowest_ready_ratio)
         self.downtime += gap.downtime
         self.recovery = max(self.recovery, now - gap.begin)
         self.gaps.append(gap)
-        if len(self.gaps) > _MOST_GAPS:
-            self.gaps.remove(max(self.gaps[:-1], key=lambda each: (each.lowest, -each.downtime)))
+        if len(self.gaps) > _MAX_GAPS:
+            self.gaps.remove(max(self.gaps[:-1], key=lambda each: (each.lowest_ready_ratio, -each.downtime)))
 
 
-class Loss(Struct):
+class ReplicaLoss(Struct):
     """The ready replicas that a workload has lost during an observation window."""
 
     before: int
@@ -138,18 +142,18 @@ class Loss(Struct):
     gap: GapRecord
 
 
-Losses = dict[Replicas, Loss]
+Losses = dict[ReplicaStats, ReplicaLoss]
 
 
-class Tracker:
+class AvailabilityTracker:
     """Tracks the availability of all workloads. ``now`` arguments are seconds since the start of the run."""
 
     def __init__(self, length: float, tasks: Collection[str] = ()) -> None:
         """``length`` is the length of a period in seconds. ``tasks`` names the scenario workloads whose bare
         pods are short-lived.
         """
-        self.workloads: dict[str, Replicas] = {}
-        self.unexplained: dict[Replicas, None] = {}
+        self.workloads: dict[str, ReplicaStats] = {}
+        self.unexplained: dict[ReplicaStats, None] = {}
         """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
         """The open observation windows. Replica losses are recorded in every entry until the caller removes it."""
@@ -157,47 +161,47 @@ class Tracker:
         """The cluster's wall-clock time at the start of the run."""
         self._length = length
         self._tasks = tasks
-        self._owners: dict[str, Replicas] = {}
+        self._owners: dict[str, ReplicaStats] = {}
         """Maps each controller's UID to its workload."""
-        self._pods: dict[str, tuple[Replicas, bool]] = {}
+        self._pods: dict[str, tuple[ReplicaStats, bool]] = {}
         """Maps each pod's UID to its workload and whether the pod counts as ready."""
         self._on_node: dict[str, dict[str, Pod]] = defaultdict(dict)
-        self._gone: dict[str, Finding] = {}
+        self._lost_nodes: dict[str, Finding] = {}
         """The lost nodes. Their pods count as not ready regardless of pod status."""
 
-    def begin(self, epoch: float) -> None:
+    def record_initial_state(self, epoch: float) -> None:
         """Records the initial ready counts. Call this after all existing objects have been reported."""
         self.epoch = epoch
         for replicas in self.workloads.values():
             replicas.initial = replicas.ready
 
-    def controller(self, now: float, old: Any, new: Any) -> None:
+    def on_controller_change(self, now: float, old: Any, new: Any) -> None:
         """Handles the creation (``old`` is None), update or deletion (``new`` is None) of an object whose
         kind is in CONTROLLERS.
         """
         obj = new or old
-        if not has_replicas(obj):
+        if not is_long_running_workload(obj):
             owner = controller_of(obj.metadata)
             assert owner is not None
             if parent := self._owners.get(owner.uid):
                 self._owners[obj.metadata.uid] = parent
         else:
-            replicas = self._owners[obj.metadata.uid] = self._replicas(obj)
+            replicas = self._owners[obj.metadata.uid] = self._get_or_create_stats(obj)
             desired = obj.status.desired_number_scheduled if isinstance(obj, DaemonSet) else obj.spec.replicas
             is_wanted = new is not None and not obj.metadata.deletion_timestamp
-            self._change(now, replicas, replicas.ready, desired if is_wanted else 0)
+            self._update_counts(now, replicas, replicas.ready, desired if is_wanted else 0)
         if new is None:
             self._owners.pop(obj.metadata.uid, None)
 
-    def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
+    def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
         pod = new or old
         assert pod is not None
         uid, node = pod.metadata.uid, pod.spec.node_name
-        replicas, was_ready = self._pods.get(uid) or (self._workload_of(pod), False)
+        replicas, was_ready = self._pods.get(uid) or (self._find_pod_workload(pod), False)
         if replicas is None:
             return
         is_leaving = new is None or pod.metadata.deletion_timestamp is not None
-        is_ready = not is_leaving and is_pod_ready(pod) and node not in self._gone
+        is_ready = not is_leaving and is_pod_ready(pod) and node not in self._lost_nodes
         self._pods[uid], self._on_node[node][uid] = (replicas, is_ready), pod
         if old is not None and old.spec.node_name != node:
             self._on_node[old.spec.node_name].pop(uid, None)
@@ -210,63 +214,67 @@ class Tracker:
         desired = replicas.desired
         if replicas.kind == "Pod":  # a bare pod stays desired unless the user deleted it
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
-        self._change(now, replicas, replicas.ready + is_ready - was_ready, desired)
+        self._update_counts(now, replicas, replicas.ready + is_ready - was_ready, desired)
         if was_ready and not is_ready:
             self._record_loss(now, replicas, pod)
 
-    def machine(self, now: float, name: str, loss: Finding | None) -> None:
+    def set_node_loss(self, now: float, name: str, loss: Finding | None) -> None:
         """Records that a node lost power or was removed, as ``loss`` describes, or that it recovered
         (``loss`` is None).
         """
-        if self._gone.get(name) == loss:
+        if self._lost_nodes.get(name) == loss:
             return
         if loss is None:
-            del self._gone[name]
+            del self._lost_nodes[name]
         else:
-            self._gone[name] = loss
+            self._lost_nodes[name] = loss
         for pod in list(self._on_node[name].values()):
-            self.pod(now, pod, pod)
+            self.on_pod_change(now, pod, pod)
 
-    def ready_peers(self, pod: Pod) -> tuple[str, int]:
+    def get_workload_readiness(self, pod: Pod) -> tuple[str, int]:
         """Returns the name of the pod's workload and its ready replica count. The count is 0 if this pod is
         not ready.
         """
         replicas, is_ready = self._pods.get(pod.metadata.uid, (None, False))
         return ("", 0) if replicas is None else (replicas.name, replicas.ready if is_ready else 0)
 
-    def _workload_of(self, pod: Pod) -> Replicas | None:
+    def _find_pod_workload(self, pod: Pod) -> ReplicaStats | None:
         owner = controller_of(pod.metadata)
         if owner is not None and owner.uid in self._owners:
             return self._owners[owner.uid]
         is_task = pod.metadata.labels.get(WORKLOAD_LABEL) in self._tasks
-        return None if is_task or is_pod_terminal(pod) or not has_replicas(pod) else self._replicas(pod)
+        return (
+            None
+            if is_task or is_pod_terminal(pod) or not is_long_running_workload(pod)
+            else self._get_or_create_stats(pod)
+        )
 
-    def _replicas(self, obj: Any) -> Replicas:
-        name = reference(obj)
+    def _get_or_create_stats(self, obj: Any) -> ReplicaStats:
+        name = object_reference(obj)
         if name not in self.workloads:
-            self.workloads[name] = Replicas(obj, self._length)
+            self.workloads[name] = ReplicaStats(obj, self._length)
         return self.workloads[name]
 
-    def _change(self, now: float, replicas: Replicas, ready: int, desired: int) -> None:
+    def _update_counts(self, now: float, replicas: ReplicaStats, ready: int, desired: int) -> None:
         if (ready, desired) != (replicas.ready, replicas.desired):
-            replicas.change(now, ready, desired)
+            replicas.update_counts(now, ready, desired)
         if replicas.gap is not None:
             self.unexplained[replicas] = None
 
-    def _record_loss(self, now: float, replicas: Replicas, pod: Pod) -> None:
+    def _record_loss(self, now: float, replicas: ReplicaStats, pod: Pod) -> None:
         """Records the loss of a ready replica. The first cause is taken from the pod's last state, because
         the pod may be deleted before it can be diagnosed.
         """
         gap = replicas.gap
         if gap is None:
             return
-        gone = self._gone.get(pod.spec.node_name)
-        found = (gone,) if gone else findings(Evidence(pod, self.epoch + now))[:1]
+        gone = self._lost_nodes.get(pod.spec.node_name)
+        found = (gone,) if gone else collect_findings(PodEvidence(pod, self.epoch + now))[:1]
         if not found and pod.metadata.uid not in self._pods:
             found = (Finding("Deleted", "The pod was deleted."),)
         if replicas.kind == "Pod" and pod.metadata.deletion_timestamp is not None:
             found += (Finding("NoController", "No controller that runs here creates the pod again."),)
-        gap.explain(found)
+        gap.add_causes(found)
         for losses in self.windows.values():
-            loss = losses.setdefault(replicas, Loss(replicas.ready + 1, replicas.ready, gap))
+            loss = losses.setdefault(replicas, ReplicaLoss(replicas.ready + 1, replicas.ready, gap))
             loss.fewest, loss.gap = min(loss.fewest, replicas.ready), gap

@@ -10,19 +10,19 @@ from typing import Final
 
 from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
 from kube.api.helpers.pods import DISRUPTION_TARGET, FAILED, PENDING, POD_SCHEDULED, SUCCEEDED, is_pod_ready
-from kube.api.helpers.resources import Amounts, add_amounts, amounts, pod_requests
+from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_amounts
 from kube.api.types.core_v1 import Node, Pod, PodCondition
 from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.quantity import NANO
-from kube.simulation.scenario.measuring.periods import PERIODS, Counts, Level, Spread
+from kube.simulation.scenario.measuring.periods import PERIODS, DurationHistogram, PeriodCounter, PeriodGauge
 
 WORKLOAD_LABEL: Final = "simulate.kube-actors.dev/workload"
 """The pod label that names the scenario workload the pod belongs to."""
-BLINK: Final = 1.0
+MIN_UNREADY_SECONDS: Final = 1.0
 """Unready intervals shorter than this many seconds are ignored, because the pod is just starting or stopping."""
 
 
-class Stage(Enum):
+class PodStage(Enum):
     """A pod's lifecycle stage. The members are in the order in which the chart stacks them."""
 
     READY = "ready"
@@ -32,15 +32,15 @@ class Stage(Enum):
     ENDED = "ended"
 
 
-def stage(pod: Pod) -> Stage:
+def pod_stage(pod: Pod) -> PodStage:
     phase = pod.status.phase
     if phase in (SUCCEEDED, FAILED):
-        return Stage.ENDED
+        return PodStage.ENDED
     if not pod.spec.node_name:
-        return Stage.WAITING
+        return PodStage.WAITING
     if phase == PENDING:
-        return Stage.STARTING
-    return Stage.READY if is_pod_ready(pod) else Stage.UNREADY
+        return PodStage.STARTING
+    return PodStage.READY if is_pod_ready(pod) else PodStage.UNREADY
 
 
 class WorkloadRecord:
@@ -50,9 +50,9 @@ class WorkloadRecord:
         self.created = self.restarts = 0
         self.succeeded = self.failed = 0
         """Counts of pods that terminated on their own rather than being deleted."""
-        self.waits = Spread()
+        self.waits = DurationHistogram()
         """How long pods waited for a node."""
-        self.waits_then: dict[int, Spread] = defaultdict(Spread)
+        self.waits_then: dict[int, DurationHistogram] = defaultdict(DurationHistogram)
         """The scheduling wait times, grouped by the period in which each pod was created."""
         self.disruptions: Counter[str] = Counter()
         """Counts of disrupted pods, keyed by the reason in their DisruptionTarget condition."""
@@ -63,7 +63,7 @@ class WorkloadRecord:
         self.refusal = ""
         """The API server's most recent error message for a rejected object."""
 
-    def refuse(self, message: str) -> None:
+    def record_rejection(self, message: str) -> None:
         self.refused += 1
         self.refusal = message
 
@@ -78,9 +78,9 @@ class NodeRecord:
         """Whether the node is ready and not cordoned."""
         self.allocatable: Amounts = {}
         self.requested: Amounts = {}
-        self.fullness = Level(length)
-        self.readiness = Level(length)
-        self.presence = Level(length)
+        self.fullness = PeriodGauge(length)
+        self.readiness = PeriodGauge(length)
+        self.presence = PeriodGauge(length)
 
     def update(self, now: float) -> None:
         share = 0.0
@@ -91,22 +91,22 @@ class NodeRecord:
         self.readiness.set(now, float(self.is_ready))
 
 
-class Collector:
+class StatsCollector:
     """Collects pod and node statistics. ``now`` arguments are seconds since the start of the run."""
 
     def __init__(self, duration: float, workloads: Iterable[str] = ()) -> None:
         """``workloads`` determines the order of the workload records."""
         self.length = length = duration / PERIODS
         """The length of a period in seconds."""
-        self.stages = {each: Level(length) for each in Stage}
-        self.bound = Counts(length)
-        self.turned_away = Counts(length)
+        self.stages = {each: PeriodGauge(length) for each in PodStage}
+        self.bound = PeriodCounter(length)
+        self.turned_away = PeriodCounter(length)
         """Counts of scheduling attempts that found no node."""
         self.workloads: dict[str, WorkloadRecord] = defaultdict(WorkloadRecord)
         self.workloads.update({name: WorkloadRecord() for name in workloads})
         self.nodes: dict[str, NodeRecord] = {}
-        self.requested: dict[str, Level] = defaultdict(lambda: Level(length))
-        self.allocatable: dict[str, Level] = defaultdict(lambda: Level(length))
+        self.requested: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
+        self.allocatable: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
         """``requested`` and ``allocatable`` are per-resource totals over the nodes that are ready and not cordoned."""
         self.waiting: dict[str, float] = {}
         """Maps each unscheduled pod's UID to its creation time."""
@@ -119,72 +119,72 @@ class Collector:
         self._were_unready: set[str] = set()
         self._starting: dict[str, Pod] = {}
 
-    def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
+    def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
         """Handles the creation (``old`` is None), update or deletion (``new`` is None) of a pod."""
         pod = new if new is not None else old
         assert pod is not None
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
-        before, after = None if old is None else stage(old), None if new is None else stage(new)
+        before, after = None if old is None else pod_stage(old), None if new is None else pod_stage(new)
         if old is None and not self.has_begun:  # the pod comes from a snapshot, so its history is not counted
             old = pod
-            self._occupy(now, None, pod)
-            if after is Stage.WAITING:
+            self._update_node_requests(now, None, pod)
+            if after is PodStage.WAITING:
                 self.waiting[pod.metadata.uid] = now
         elif old is None:
             record.created += 1
             self.waiting[pod.metadata.uid] = now
         if before is not after:
-            self._move(now, record, before, after, pod)
+            self._record_stage_change(now, record, before, after, pod)
         if pod.metadata.uid in self.waiting and (new is None or new.spec.node_name):
-            self.end_wait(now, pod)
+            self.end_scheduling_wait(now, pod)
             if new is not None:
                 self.bound.add(now)
-        self._occupy(now, old, new)
+        self._update_node_requests(now, old, new)
         if before is not after:
-            self._follow_readiness(now, pod, after)
+            self._track_readiness(now, pod, after)
         if new is not None and new.status is not (None if old is None else old.status):
-            self._judge(now, record, old, new)
+            self._record_status_change(now, record, old, new)
 
-    def _move(
-        self, now: float, record: WorkloadRecord, before: Stage | None, after: Stage | None, pod: Pod
+    def _record_stage_change(
+        self, now: float, record: WorkloadRecord, before: PodStage | None, after: PodStage | None, pod: Pod
     ) -> None:
         if before is not None:
             self.stages[before].add(now, -1)
         if after is not None:
             self.stages[after].add(now, 1)
-        if after is Stage.ENDED and pod.metadata.deletion_timestamp is None and self.has_begun:
+        if after is PodStage.ENDED and pod.metadata.deletion_timestamp is None and self.has_begun:
             if pod.status.phase == SUCCEEDED:
                 record.succeeded += 1
-            elif not _is_collected(pod):
+            elif not _is_deleted_by_pod_gc(pod):
                 record.failed += 1
 
-    def end_wait(self, now: float, pod: Pod) -> None:
+    def end_scheduling_wait(self, now: float, pod: Pod) -> None:
         """Records the pod's scheduling wait, once it is bound or has stopped waiting for another reason."""
         since = self.waiting.pop(pod.metadata.uid)
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
         record.waits.add(now - since)
         record.waits_then[min(int(since / self.length), PERIODS - 1)].add(now - since)
 
-    def _follow_readiness(self, now: float, pod: Pod, current: Stage | None) -> None:
+    def _track_readiness(self, now: float, pod: Pod, current: PodStage | None) -> None:
         uid = pod.metadata.uid
-        if current is Stage.STARTING:
+        if current is PodStage.STARTING:
             self._starting[uid] = pod
         else:
             self._starting.pop(uid, None)
-        is_stranded = current is Stage.STARTING and not self._node(pod.spec.node_name).is_ready
-        if current is Stage.UNREADY or is_stranded:
+        is_stranded = current is PodStage.STARTING and not self._get_node_record(pod.spec.node_name).is_ready
+        if current is PodStage.UNREADY or is_stranded:
             self.unready.setdefault(uid, now)
         else:
-            self.end_unready(now, pod)
+            self.end_unready_interval(now, pod)
         if current is None:
             self._were_unready.discard(uid)
 
-    def end_unready(self, now: float, pod: Pod) -> bool:
+    def end_unready_interval(self, now: float, pod: Pod) -> bool:
         """Closes the pod's unready interval, because it became ready, was deleted, or the run ended. Returns
         whether the interval was long enough to count.
         """
         seconds = now - self.unready.pop(pod.metadata.uid, now)
-        if seconds < BLINK:
+        if seconds < MIN_UNREADY_SECONDS:
             return False
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
         record.unready += pod.metadata.uid not in self._were_unready
@@ -193,44 +193,44 @@ class Collector:
         record.longest_unready = max(record.longest_unready, seconds)
         return True
 
-    def _judge(self, now: float, record: WorkloadRecord, old: Pod | None, new: Pod) -> None:
+    def _record_status_change(self, now: float, record: WorkloadRecord, old: Pod | None, new: Pod) -> None:
         """Counts the scheduling failures, restarts and disruptions that are new in the pod's status."""
         status = new.status
         scheduled = find_condition(status.conditions, POD_SCHEDULED)
-        if is_refusal(scheduled) and (
+        if is_unschedulable(scheduled) and (
             old is None or scheduled != find_condition(old.status.conditions, POD_SCHEDULED)
         ):
             self.turned_away.add(now)
-        record.restarts += _restarts(new) - (0 if old is None else _restarts(old))
+        record.restarts += _restart_count(new) - (0 if old is None else _restart_count(old))
         disrupted = find_condition(status.conditions, DISRUPTION_TARGET)
         if disrupted is not None and disrupted.status == "True":
             known = None if old is None else find_condition(old.status.conditions, DISRUPTION_TARGET)
             owner = controller_of(new.metadata)
-            is_usual = _is_collected(new) and owner is not None and owner.kind == "DaemonSet"
+            is_usual = _is_deleted_by_pod_gc(new) and owner is not None and owner.kind == "DaemonSet"
             if (known is None or known.status != "True") and not is_usual:
                 record.disruptions[disrupted.reason] += 1
 
     # ---- nodes
 
-    def _occupy(self, now: float, old: Pod | None, new: Pod | None) -> None:
-        before, after = _node_of(old), _node_of(new)
+    def _update_node_requests(self, now: float, old: Pod | None, new: Pod | None) -> None:
+        before, after = _occupied_node_name(old), _occupied_node_name(new)
         if before == after and (old is None or new is None or old.spec is new.spec or old.spec == new.spec):
             return
         for name, pod, sign in ((before, old, -1), (after, new, 1)):
             if name and pod is not None:
                 wanted = {resource: sign * amount for resource, amount in pod_requests(pod).items()}
                 wanted["pods"] = sign * NANO
-                node = self._node(name)
+                node = self._get_node_record(name)
                 add_amounts(node.requested, wanted)
                 node.update(now)
                 if node.is_open:
-                    _add(now, self.requested, wanted)
+                    _add_resource_amounts(now, self.requested, wanted)
 
-    def node(self, now: float, old: Node | None, new: Node | None) -> None:
+    def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
         """Handles the creation, update or deletion of a node."""
         known = new if new is not None else old
         assert known is not None
-        node = self._node(known.metadata.name)
+        node = self._get_node_record(known.metadata.name)
         if old is None or new is None:
             node.presence.set(now, float(new is not None))
         is_ready = new is not None and is_node_ready(new)
@@ -239,30 +239,30 @@ class Collector:
         if is_same and (is_ready, is_open) == (node.is_ready, node.is_open):
             return
         if node.is_open:
-            _add(now, self.allocatable, node.allocatable, -1)
-            _add(now, self.requested, node.requested, -1)
+            _add_resource_amounts(now, self.allocatable, node.allocatable, -1)
+            _add_resource_amounts(now, self.requested, node.requested, -1)
         node.is_ready, node.zone = is_ready, known.metadata.labels.get(ZONE_LABEL, "")
-        node.allocatable = amounts(known.status.allocatable)
+        node.allocatable = to_amounts(known.status.allocatable)
         node.is_open = is_open
         if is_open:
-            _add(now, self.allocatable, node.allocatable)
-            _add(now, self.requested, node.requested)
+            _add_resource_amounts(now, self.allocatable, node.allocatable)
+            _add_resource_amounts(now, self.requested, node.requested)
         node.update(now)
         for pod in [each for each in self._starting.values() if each.spec.node_name == known.metadata.name]:
-            self._follow_readiness(now, pod, Stage.STARTING)
+            self._track_readiness(now, pod, PodStage.STARTING)
 
-    def _node(self, name: str) -> NodeRecord:
+    def _get_node_record(self, name: str) -> NodeRecord:
         if name not in self.nodes:
             self.nodes[name] = NodeRecord(self.length)
         return self.nodes[name]
 
 
-def is_refusal(scheduled: PodCondition | None) -> bool:
+def is_unschedulable(scheduled: PodCondition | None) -> bool:
     """Returns whether the PodScheduled condition says that the scheduler found no node."""
     return scheduled is not None and scheduled.status == "False" and scheduled.reason == "Unschedulable"
 
 
-def obstacle(pod: Pod) -> str:
+def container_start_error(pod: Pod) -> str:
     """Returns why a container of the pod can't start, or an empty string if all are running or starting normally."""
     for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         waiting = each.state.waiting
@@ -271,21 +271,21 @@ def obstacle(pod: Pod) -> str:
     return ""
 
 
-def _is_collected(pod: Pod) -> bool:
+def _is_deleted_by_pod_gc(pod: Pod) -> bool:
     """Returns whether PodGC is deleting the pod because its node was removed."""
     disrupted = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     return disrupted is not None and disrupted.reason == "DeletionByPodGC"
 
 
-def _restarts(pod: Pod) -> int:
+def _restart_count(pod: Pod) -> int:
     return sum([each.restart_count for each in pod.status.container_statuses])
 
 
-def _node_of(pod: Pod | None) -> str:
+def _occupied_node_name(pod: Pod | None) -> str:
     """Returns the name of the node whose resources the pod uses, or an empty string."""
     return "" if pod is None or pod.status.phase in (SUCCEEDED, FAILED) else pod.spec.node_name
 
 
-def _add(now: float, levels: dict[str, Level], more: Amounts, sign: int = 1) -> None:
+def _add_resource_amounts(now: float, levels: dict[str, PeriodGauge], more: Amounts, sign: int = 1) -> None:
     for name, amount in more.items():
         levels[name].add(now, sign * amount / NANO)

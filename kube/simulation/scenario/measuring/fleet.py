@@ -5,44 +5,44 @@ from collections.abc import Callable
 from typing import Final
 
 from kube.api.types.core_v1 import Node
-from kube.simulation.scenario.measuring.periods import Level
+from kube.simulation.scenario.measuring.periods import PeriodGauge
 
 _HOUR: Final = 3600
 
 
-class Fleet:
+class NodeCostTracker:
     """Tracks node counts and cost. A node is billed for as long as its Node object exists, even if it is not ready."""
 
     def __init__(self, length: float, classify: Callable[[Node], tuple[str, float | None]]) -> None:
         """``classify`` returns a node's group and its hourly price, or None if it has no price."""
-        self.groups: dict[str, Level] = defaultdict(lambda: Level(length))
+        self.groups: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
         self.unpriced: dict[str, None] = {}
         """The names of the nodes without a price."""
         self.is_priced = False
         """Whether any node has a price."""
         self._classify = classify
-        self._nodes = Level(length)
-        self._spending = Level(length)
+        self._nodes = PeriodGauge(length)
+        self._spending = PeriodGauge(length)
         self._present: dict[str, tuple[str, float]] = {}
 
-    def node(self, now: float, old: Node | None, new: Node | None) -> None:
+    def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
         if old is None and new is not None:
             group, price = self._classify(new)
             if price is None:
                 self.unpriced[new.metadata.name] = None
             self.is_priced |= price is not None
             self._present[new.metadata.name] = group, price or 0.0
-            self._add(now, group, price or 0.0, 1)
+            self._adjust_totals(now, group, price or 0.0, 1)
         elif old is not None and new is None:
-            self._add(now, *self._present.pop(old.metadata.name), -1)
+            self._adjust_totals(now, *self._present.pop(old.metadata.name), -1)
 
-    def _add(self, now: float, group: str, price: float, sign: int) -> None:
+    def _adjust_totals(self, now: float, group: str, price: float, sign: int) -> None:
         self.groups[group].add(now, sign)
         self._nodes.add(now, sign)
         self._spending.add(now, sign * price)
 
     def node_hours(self, now: float) -> float:
-        return self._nodes.area(now) / _HOUR
+        return self._nodes.integral(now) / _HOUR
 
     def cost(self, now: float) -> float | None:
-        return self._spending.area(now) / _HOUR if self.is_priced else None
+        return self._spending.integral(now) / _HOUR if self.is_priced else None

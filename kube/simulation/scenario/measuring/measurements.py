@@ -3,15 +3,15 @@
 from typing import Final
 
 from kube.api.types.core_v1 import Event, Node, Pod
-from kube.simulation.scenario.measuring.availability import Tracker
-from kube.simulation.scenario.measuring.collector import Collector
-from kube.simulation.scenario.measuring.fleet import Fleet
-from kube.simulation.scenario.measuring.pod_log import PodLog
-from kube.simulation.scenario.names import reference_of
+from kube.simulation.scenario.measuring.availability import AvailabilityTracker
+from kube.simulation.scenario.measuring.collector import StatsCollector
+from kube.simulation.scenario.measuring.fleet import NodeCostTracker
+from kube.simulation.scenario.measuring.pod_log import PodTimeline
+from kube.simulation.scenario.names import format_reference
 from kube.why.evidence import Finding
 
-_MOST_WARNINGS: Final = 100
-_MEASURED: Final = (
+_MAX_WARNINGS: Final = 100
+_TRACKED_KINDS: Final = (
     "DaemonSet",
     "Deployment",
     "Node",
@@ -21,19 +21,25 @@ _MEASURED: Final = (
     "StatefulSet",
 )
 """Kinds whose warning Events are skipped, because their problems already show up as availability gaps."""
-_PASSING: Final = (
+_TRANSIENT_REASONS: Final = (
     "FailedComputeMetricsReplicas",
     "FailedGetResourceMetric",
     "FailedGetScale",
     "NoControllers",
 )
 """Warning reasons that are normal until a new workload and its pods exist."""
-_LASTING: Final = 8
+_PERSISTENT_WARNING_COUNT: Final = 8
 """A normally transient warning is reported once it has occurred this many times, which takes an HPA two minutes."""
 
 
 class Measurements:
-    def __init__(self, collector: Collector, tracker: Tracker, fleet: Fleet, log: PodLog | None) -> None:
+    def __init__(
+        self,
+        collector: StatsCollector,
+        tracker: AvailabilityTracker,
+        fleet: NodeCostTracker,
+        log: PodTimeline | None,
+    ) -> None:
         self.collector = collector
         self.tracker = tracker
         self.fleet = fleet
@@ -41,27 +47,29 @@ class Measurements:
         self.warnings: dict[tuple[str, str], str] = {}
         """Maps (object, reason) to the latest warning Event's message, such as for a Job that can't create pods."""
 
-    def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
-        self.collector.pod(now, old, new)
-        self.tracker.pod(now, old, new)
+    def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
+        self.collector.on_pod_change(now, old, new)
+        self.tracker.on_pod_change(now, old, new)
         if self.log is not None:
-            self.log.pod(now, old, new)
+            self.log.on_pod_change(now, old, new)
 
-    def node(self, now: float, old: Node | None, new: Node | None) -> None:
-        self.collector.node(now, old, new)
-        self.fleet.node(now, old, new)
+    def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
+        self.collector.on_node_change(now, old, new)
+        self.fleet.on_node_change(now, old, new)
         if old is not None and new is None:
             name = old.metadata.name
-            self.tracker.machine(now, name, Finding("NodeRemoved", f"Its node {name} was removed."))
+            self.tracker.set_node_loss(now, name, Finding("NodeRemoved", f"Its node {name} was removed."))
         elif old is None and new is not None:
-            self.tracker.machine(now, new.metadata.name, None)
+            self.tracker.set_node_loss(now, new.metadata.name, None)
 
-    def event(self, _now: float, _old: Event | None, new: Event | None) -> None:
+    def on_event_change(self, _now: float, _old: Event | None, new: Event | None) -> None:
         """Records a warning Event. Events that came with a cluster dump are ignored."""
         if new is None or new.type != "Warning" or not self.collector.has_begun:
             return
         about = new.involved_object
-        key = reference_of(about.namespace, about.kind, about.name), new.reason
-        is_news = about.kind not in _MEASURED and (new.reason not in _PASSING or new.count >= _LASTING)
-        if is_news and (key in self.warnings or len(self.warnings) < _MOST_WARNINGS):
+        key = format_reference(about.namespace, about.kind, about.name), new.reason
+        is_news = about.kind not in _TRACKED_KINDS and (
+            new.reason not in _TRANSIENT_REASONS or new.count >= _PERSISTENT_WARNING_COUNT
+        )
+        if is_news and (key in self.warnings or len(self.warnings) < _MAX_WARNINGS):
             self.warnings[key] = new.message

@@ -12,7 +12,7 @@ _STEP: Final = log(1.05)
 _SHORTEST: Final = 0.001
 
 
-class Level:
+class PeriodGauge:
     """A gauge that records its time-weighted mean for each period."""
 
     __slots__ = ("_areas", "_length", "_since", "highest", "value")
@@ -29,24 +29,25 @@ class Level:
         self.set(now, self.value + change)
 
     def set(self, now: float, value: float) -> None:
-        self._advance(now)
+        self._accumulate_until(now)
         self.value = value
         self.highest = max(self.highest, value)
 
-    def means(self, now: float) -> list[float]:
+    def period_means(self, now: float) -> list[float]:
         """Returns the mean of each period so far. The last period may be incomplete."""
-        self._advance(now)
+        self._accumulate_until(now)
         length = self._length
         return [
-            self._areas[period] / min(length, now - period * length) for period in range(begun(now, length))
+            self._areas[period] / min(length, now - period * length)
+            for period in range(count_started_periods(now, length))
         ]
 
-    def area(self, now: float) -> float:
+    def integral(self, now: float) -> float:
         """Returns the integral of the value over time, in value-seconds."""
-        self._advance(now)
+        self._accumulate_until(now)
         return sum(self._areas)
 
-    def _advance(self, now: float) -> None:
+    def _accumulate_until(self, now: float) -> None:
         since, self._since = self._since, now
         if not self.value:
             return
@@ -57,7 +58,7 @@ class Level:
             self._areas[period] += self.value * (end - max(since, period * length))
 
 
-class Counts:
+class PeriodCounter:
     """Counts the occurrences of an event in each period."""
 
     __slots__ = ("_length", "counts", "total")
@@ -75,16 +76,17 @@ class Counts:
         """Returns the events per second for each period so far."""
         length = self._length
         return [
-            self.counts[period] / min(length, now - period * length) for period in range(begun(now, length))
+            self.counts[period] / min(length, now - period * length)
+            for period in range(count_started_periods(now, length))
         ]
 
 
-def begun(now: float, length: float) -> int:
+def count_started_periods(now: float, length: float) -> int:
     """Returns the number of periods that have started by ``now``."""
     return min(PERIODS, ceil(now / length - 1e-9))
 
 
-class Spread:
+class DurationHistogram:
     """A histogram of durations with 5% precision."""
 
     __slots__ = ("count", "longest", "steps")
@@ -101,7 +103,7 @@ class Spread:
         self.count += 1
         self.longest = max(self.longest, seconds)
 
-    def include(self, other: "Spread") -> None:
+    def merge(self, other: "DurationHistogram") -> None:
         """Adds the samples of another histogram to this one."""
         self.steps.update(other.steps)
         self.count += other.count

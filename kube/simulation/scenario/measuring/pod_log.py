@@ -5,7 +5,13 @@ from msgspec import Struct
 from kube.api.helpers.pods import DISRUPTION_TARGET, POD_SCHEDULED
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of, find_condition
-from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, Stage, is_refusal, obstacle, stage
+from kube.simulation.scenario.measuring.collector import (
+    WORKLOAD_LABEL,
+    PodStage,
+    container_start_error,
+    is_unschedulable,
+    pod_stage,
+)
 
 
 class PodRow(Struct, kw_only=True, gc=False):
@@ -26,12 +32,12 @@ class PodRow(Struct, kw_only=True, gc=False):
     """Why the pod was disrupted, is unschedulable, or can't start."""
 
 
-class PodLog:
+class PodTimeline:
     def __init__(self) -> None:
         self.rows: dict[str, PodRow] = {}
         """Keyed by pod UID."""
 
-    def pod(self, now: float, old: Pod | None, new: Pod | None) -> None:
+    def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
         pod = new or old
         assert pod is not None
         meta, status, now = pod.metadata, pod.status, round(now, 3)
@@ -43,18 +49,18 @@ class PodLog:
             self.rows[meta.uid] = PodRow(
                 namespace=meta.namespace, pod=meta.name, workload=workload, created=now
             )
-        row, current = self.rows[meta.uid], stage(pod)
+        row, current = self.rows[meta.uid], pod_stage(pod)
         if pod.spec.node_name and not row.node:
             row.node, row.scheduled = pod.spec.node_name, now
-        if current is Stage.READY and row.ready is None:
+        if current is PodStage.READY and row.ready is None:
             row.ready = now
         if row.ended is not None:
             return
         if new is None or meta.deletion_timestamp is not None:
-            row.state = "deleted" if new is None or current is Stage.ENDED else "terminating"
+            row.state = "deleted" if new is None or current is PodStage.ENDED else "terminating"
         else:
-            row.state = status.phase.lower() if current is Stage.ENDED else current.value
-        if new is None or current is Stage.ENDED:
+            row.state = status.phase.lower() if current is PodStage.ENDED else current.value
+        if new is None or current is PodStage.ENDED:
             row.ended = now
         row.restarts = sum(each.restart_count for each in status.container_statuses)
         disruption = find_condition(status.conditions, DISRUPTION_TARGET)
@@ -63,5 +69,7 @@ class PodLog:
             row.reason = disruption.reason
         else:
             row.reason = (
-                scheduled.message if scheduled and is_refusal(scheduled) else status.reason or obstacle(pod)
+                scheduled.message
+                if scheduled and is_unschedulable(scheduled)
+                else status.reason or container_start_error(pod)
             )

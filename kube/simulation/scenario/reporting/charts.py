@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.simulation.scenario.reporting.words import span
+from kube.simulation.scenario.reporting.words import format_duration
 from kube.simulation.scenario.result import NodeRow, Outage
 
 WIDTH: Final = 560
@@ -42,7 +42,7 @@ _TIMES: Final = tuple(
 )
 
 
-class Scale(Struct, frozen=True, kw_only=True):
+class ChartScale(Struct, frozen=True, kw_only=True):
     """The axis ranges of a chart. Charts that are compared use the same scale."""
 
     seconds: float
@@ -53,55 +53,55 @@ class Scale(Struct, frozen=True, kw_only=True):
     """Formats a y-axis value."""
     outages: tuple[Outage, ...] = ()
 
-    def x(self, seconds: float, width: int = WIDTH) -> float:
+    def x_coordinate(self, seconds: float, width: int = WIDTH) -> float:
         return LEFT + (width - LEFT - RIGHT) * seconds / self.seconds
 
-    def y(self, value: float) -> float:
+    def y_coordinate(self, value: float) -> float:
         return HEIGHT - BOTTOM - (HEIGHT - TOP - BOTTOM) * min(1.0, value / self.top)
 
 
-def round_times(end: float, most: int) -> list[float]:
+def time_ticks(end: float, most: int) -> list[float]:
     """Returns evenly spaced round times from 0 to ``end``, with at most ``most`` intervals."""
     step = next((step for step in _TIMES if end / step <= most), 86400.0 * ceil(end / most / 86400))
     return [step * index for index in range(int(end / step + 1e-9) + 1)]
 
 
-def round_numbers(end: float, most: int) -> list[float]:
+def number_ticks(end: float, most: int) -> list[float]:
     unit = 10.0 ** floor(log10(end / most))
     step = next(unit * factor for factor in (1, 2, 5, 10) if end / (unit * factor) <= most)
     return [step * index for index in range(int(end / step + 1e-9) + 1)]
 
 
-def stacked(series: Series, scale: Scale, palette: str = "c") -> str:
+def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") -> str:
     """Draws a stacked area chart with the first series at the bottom. The ``l`` palette has no warning colors."""
     base = [0.0] * max(map(len, series.values()), default=0)
     shapes = []
     for index, values in enumerate(series.values()):
         upper = [low + value for low, value in zip(base, values, strict=True)]
         if any(values):
-            edge = f"M{_steps(upper, scale)}L{_steps(base, scale, backwards=True)}Z"
+            edge = f"M{_build_step_path(upper, scale)}L{_build_step_path(base, scale, backwards=True)}Z"
             shapes.append(f'<path class="area {palette}{index % _AREAS}" d="{edge}"/>')
         base = upper
-    return _legend(
+    return _draw_legend(
         [(f"{palette}{index % _AREAS}", name) for index, name in enumerate(series) if any(series[name])]
-    ) + _chart("".join(shapes), series, scale)
+    ) + _draw_chart("".join(shapes), series, scale)
 
 
-def lines(series: Series, scale: Scale) -> str:
+def draw_line_chart(series: Series, scale: ChartScale) -> str:
     shapes = [
-        f'<path class="line l{index}" d="M{_steps(values, scale)}"/>'
+        f'<path class="line l{index}" d="M{_build_step_path(values, scale)}"/>'
         for index, values in enumerate(series.values())
         if values
     ]
-    return _legend([(f"l{index}", name) for index, name in enumerate(series)]) + _chart(
+    return _draw_legend([(f"l{index}", name) for index, name in enumerate(series)]) + _draw_chart(
         "".join(shapes), series, scale
     )
 
 
-def replicas(ready: Sequence[float], desired: Sequence[float], scale: Scale) -> str:
+def draw_replica_sparkline(ready: Sequence[float], desired: Sequence[float], scale: ChartScale) -> str:
     """Draws a sparkline for a table cell. Replicas that are desired but not ready appear in the warning color."""
     areas = [
-        f'<path class="area {colour}" d="M{_steps(values, scale)}V{scale.y(0):.1f}H{LEFT}Z"/>'
+        f'<path class="area {colour}" d="M{_build_step_path(values, scale)}V{scale.y_coordinate(0):.1f}H{LEFT}Z"/>'
         for colour, values in (("c1", desired), ("c0", ready))
         if values
     ]
@@ -109,18 +109,18 @@ def replicas(ready: Sequence[float], desired: Sequence[float], scale: Scale) -> 
     return f'<svg viewBox="{box}" preserveAspectRatio="none" role="img">{"".join(areas)}</svg>'
 
 
-def _legend(entries: Sequence[tuple[str, str]]) -> str:
+def _draw_legend(entries: Sequence[tuple[str, str]]) -> str:
     """``entries`` are (CSS class, label) pairs."""
     items = [f'<li class="{colour}">{escape(name)}</li>' for colour, name in entries]
     return f"<ul>{''.join(items)}</ul>"
 
 
-def _steps(values: Sequence[float], scale: Scale, *, backwards: bool = False) -> str:
+def _build_step_path(values: Sequence[float], scale: ChartScale, *, backwards: bool = False) -> str:
     """Returns SVG path data for a step function that is constant within each period. The caller must prepend
     the initial command.
     """
-    ends = [scale.x(min(scale.seconds, scale.period * index)) for index in range(len(values) + 1)]
-    steps = list(zip(ends, ends[1:], map(scale.y, values), strict=False))
+    ends = [scale.x_coordinate(min(scale.seconds, scale.period * index)) for index in range(len(values) + 1)]
+    steps = list(zip(ends, ends[1:], map(scale.y_coordinate, values), strict=False))
     if backwards:
         steps = [(end, begin, y) for begin, end, y in reversed(steps)]
     path, last = [f"{steps[0][0]:.1f} {steps[0][2]:.1f}"], steps[0][2]
@@ -131,35 +131,35 @@ def _steps(values: Sequence[float], scale: Scale, *, backwards: bool = False) ->
     return "".join([*path, f"H{steps[-1][1]:.1f}"])
 
 
-def _chart(shapes: str, series: Series, scale: Scale) -> str:
+def _draw_chart(shapes: str, series: Series, scale: ChartScale) -> str:
     """Wraps the shapes in an SVG with axes, outage markers and a tooltip for each period."""
     return (
-        f'<svg viewBox="0 0 {WIDTH} {HEIGHT}" role="img">{_outages(scale, HEIGHT, WIDTH)}{"".join(_grid(scale))}'
-        f"{shapes}{_times(scale, HEIGHT, WIDTH)}{''.join(_notes(series, scale))}</svg>"
+        f'<svg viewBox="0 0 {WIDTH} {HEIGHT}" role="img">{_draw_outages(scale, HEIGHT, WIDTH)}{"".join(_draw_grid(scale))}'
+        f"{shapes}{_draw_time_axis(scale, HEIGHT, WIDTH)}{''.join(_draw_tooltips(series, scale))}</svg>"
     )
 
 
-def _grid(scale: Scale) -> Iterator[str]:
-    for value in (round_times if scale.text is span else round_numbers)(scale.top, 4):
-        y = scale.y(value)
+def _draw_grid(scale: ChartScale) -> Iterator[str]:
+    for value in (time_ticks if scale.text is format_duration else number_ticks)(scale.top, 4):
+        y = scale.y_coordinate(value)
         yield f'<path class="grid" d="M{LEFT} {y:.1f}H{WIDTH - RIGHT}"/>'
         yield f'<text class="value" x="{LEFT - 6}" y="{y + 4:.1f}">{escape(scale.text(value))}</text>'
 
 
-def _times(scale: Scale, height: int, width: int) -> str:
+def _draw_time_axis(scale: ChartScale, height: int, width: int) -> str:
     return "".join(
         [
-            f'<text class="time" x="{scale.x(time, width):.1f}" y="{height - 6}">{span(time)}</text>'
-            for time in round_times(scale.seconds, 8 if width == WIDTH else 14)
+            f'<text class="time" x="{scale.x_coordinate(time, width):.1f}" y="{height - 6}">{format_duration(time)}</text>'
+            for time in time_ticks(scale.seconds, 8 if width == WIDTH else 14)
         ]
     )
 
 
-def _outages(scale: Scale, height: int, width: int) -> str:
+def _draw_outages(scale: ChartScale, height: int, width: int) -> str:
     """Draws markers for failures and steps, with labels where there is room."""
     drawn, free = [], 0.0
     for each in sorted(scale.outages, key=lambda outage: outage.begin):
-        x, end = scale.x(each.begin, width), scale.x(each.end, width)
+        x, end = scale.x_coordinate(each.begin, width), scale.x_coordinate(each.end, width)
         drawn.append(
             f'<rect class="outage" x="{x:.1f}" y="{TOP}" width="{max(end - x, 2):.1f}" height="{height - TOP - BOTTOM}"/>'
         )
@@ -169,17 +169,17 @@ def _outages(scale: Scale, height: int, width: int) -> str:
     return "".join(drawn)
 
 
-def _notes(series: Series, scale: Scale) -> Iterator[str]:
+def _draw_tooltips(series: Series, scale: ChartScale) -> Iterator[str]:
     for index in range(max(map(len, series.values()), default=0)):
         begin, end = scale.period * index, min(scale.seconds, scale.period * (index + 1))
         values = "\n".join([f"{name}: {scale.text(each[index])}" for name, each in series.items()])
         yield (
-            f'<rect class="note" x="{scale.x(begin):.1f}" y="{TOP}" width="{scale.x(end) - scale.x(begin):.1f}" '
-            f'height="{HEIGHT - TOP - BOTTOM}"><title>{span(begin)}\n{escape(values)}</title></rect>'
+            f'<rect class="note" x="{scale.x_coordinate(begin):.1f}" y="{TOP}" width="{scale.x_coordinate(end) - scale.x_coordinate(begin):.1f}" '
+            f'height="{HEIGHT - TOP - BOTTOM}"><title>{format_duration(begin)}\n{escape(values)}</title></rect>'
         )
 
 
-def node_map(rows: Sequence[NodeRow], scale: Scale, width: int) -> str:
+def draw_node_heatmap(rows: Sequence[NodeRow], scale: ChartScale, width: int) -> str:
     """Draws a heat map with one row per node, colored by utilization."""
     size = max(2.0, min(16.0, 420 / max(1, len(rows))))
     height = int(TOP + size * len(rows) + BOTTOM)
@@ -187,10 +187,10 @@ def node_map(rows: Sequence[NodeRow], scale: Scale, width: int) -> str:
     texts, zone = [], None
     for number, row in enumerate(rows):
         y = TOP + size * number
-        for begin, end, colour in _runs(row):
+        for begin, end, colour in _iter_color_spans(row):
             x, right = (
-                scale.x(begin * scale.period, width),
-                scale.x(min(scale.seconds, end * scale.period), width),
+                scale.x_coordinate(begin * scale.period, width),
+                scale.x_coordinate(min(scale.seconds, end * scale.period), width),
             )
             paths[colour].append(f"M{x:.1f} {y:.1f}H{right:.1f}v{size - (size > 8):.1f}H{x:.1f}z")
         if row.zone != zone:
@@ -206,10 +206,10 @@ def node_map(rows: Sequence[NodeRow], scale: Scale, width: int) -> str:
     drawn = "".join(
         [f'<path class="{colour}" d="{"".join(parts)}"/>' for colour, parts in sorted(paths.items())]
     )
-    return f'<svg viewBox="0 0 {width} {height}" role="img">{_outages(scale, height, width)}{drawn}{"".join(texts)}{_times(scale, height, width)}</svg>'
+    return f'<svg viewBox="0 0 {width} {height}" role="img">{_draw_outages(scale, height, width)}{drawn}{"".join(texts)}{_draw_time_axis(scale, height, width)}</svg>'
 
 
-def _runs(row: NodeRow) -> Iterator[tuple[int, int, str]]:
+def _iter_color_spans(row: NodeRow) -> Iterator[tuple[int, int, str]]:
     """Yields (start, end, color) for each span of periods with the same color. Periods in which the node does
     not exist are skipped.
     """

@@ -3,8 +3,15 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from kube.simulation.scenario.reporting.verdict import scarcest
-from kube.simulation.scenario.reporting.words import count, money, percent, several, share, span
+from kube.simulation.scenario.reporting.verdict import scarcest_resource
+from kube.simulation.scenario.reporting.words import (
+    format_duration,
+    format_money,
+    format_number,
+    format_percent,
+    format_percent_floor,
+    pluralize,
+)
 from kube.simulation.scenario.result import OTHER, Result, WorkloadResult
 
 WORKLOAD_HEADINGS: Final = (
@@ -13,23 +20,23 @@ WORKLOAD_HEADINGS: Final = (
 )
 
 
-def title(result: Result) -> str:
+def format_title(result: Result) -> str:
     """Returns a title such as ``zone-failure: 30m, 12 nodes, seed 1``."""
-    lasted = span(result.simulated)
+    lasted = format_duration(result.simulated)
     if result.simulated < result.duration:
-        lasted = f"{lasted} of {span(result.duration)}, interrupted"
-    nodes = several(sum(len(row.names) for row in result.nodes), "node")
+        lasted = f"{lasted} of {format_duration(result.duration)}, interrupted"
+    nodes = pluralize(sum(len(row.names) for row in result.nodes), "node")
     return f"{result.name}: {lasted}, {nodes}, seed {result.seed}"
 
 
-def workload_row(each: WorkloadResult) -> tuple[str, ...]:
+def format_workload_row(each: WorkloadResult) -> tuple[str, ...]:
     """Returns a table row whose cells match WORKLOAD_HEADINGS."""
     counts = (each.created, each.succeeded, each.failed, each.unready, sum(each.disruptions.values()))
     waits = (each.waits.median, each.waits.p95, each.waits.longest)
-    return (each.name, *map(count, counts), *map(span, waits), count(each.waiting))
+    return (each.name, *map(format_number, counts), *map(format_duration, waits), format_number(each.waiting))
 
 
-class Figure(NamedTuple):
+class KeyFigure(NamedTuple):
     name: str
     value: float | None
     """None if the figure does not apply to the run."""
@@ -40,73 +47,81 @@ class Figure(NamedTuple):
         return "-" if self.value is None else self.write(self.value)
 
 
-def _figures(result: Result, resources: Iterable[str]) -> Iterator[Figure]:
+def _compute_key_figures(result: Result, resources: Iterable[str]) -> Iterator[KeyFigure]:
     workloads, replicas = result.workloads, result.availability
-    yield Figure(
-        "lowest share of ready replicas", min((each.lowest for each in replicas), default=None), percent
+    yield KeyFigure(
+        "lowest share of ready replicas",
+        min((each.lowest for each in replicas), default=None),
+        format_percent_floor,
     )
-    yield Figure(
-        "longest time without service", max((each.downtime for each in replicas), default=None), span
+    yield KeyFigure(
+        "longest time without service",
+        max((each.downtime for each in replicas), default=None),
+        format_duration,
     )
-    yield Figure("pods created", sum(each.created for each in workloads), count)
-    yield Figure("95% waited at most", result.waits.p95, span)
-    yield Figure("longest wait for a node", result.waits.longest, span)
-    yield Figure("still waiting in the end", sum(each.waiting for each in workloads), count)
-    yield Figure("pods were not ready", sum(each.unready for each in workloads), count)
-    yield Figure(
-        "displaced from their nodes", sum(sum(each.disruptions.values()) for each in workloads), count
+    yield KeyFigure("pods created", sum(each.created for each in workloads), format_number)
+    yield KeyFigure("95% waited at most", result.waits.p95, format_duration)
+    yield KeyFigure("longest wait for a node", result.waits.longest, format_duration)
+    yield KeyFigure("still waiting in the end", sum(each.waiting for each in workloads), format_number)
+    yield KeyFigure("pods were not ready", sum(each.unready for each in workloads), format_number)
+    yield KeyFigure(
+        "displaced from their nodes", sum(sum(each.disruptions.values()) for each in workloads), format_number
     )
     for name in filter(None, resources):
-        yield Figure(f"{name} requested on average", mean(result.requested.get(name, ())), share)
-    yield Figure("node-hours", result.node_hours, money)
-    yield Figure("cost", result.cost, money)
+        yield KeyFigure(f"{name} requested on average", mean(result.requested.get(name, ())), format_percent)
+    yield KeyFigure("node-hours", result.node_hours, format_money)
+    yield KeyFigure("cost", result.cost, format_money)
 
 
-def figures(result: Result) -> Iterator[tuple[str, str]]:
+def format_key_figures(result: Result) -> Iterator[tuple[str, str]]:
     """Returns the key figures as (name, formatted value) pairs."""
-    return ((each.name, each.text) for each in _figures(result, [scarcest(result)]) if each.value is not None)
+    return (
+        (each.name, each.text)
+        for each in _compute_key_figures(result, [scarcest_resource(result)])
+        if each.value is not None
+    )
 
 
-def comparison(results: Sequence[Result]) -> tuple[list[str], list[list[str]]]:
+def build_comparison_table(results: Sequence[Result]) -> tuple[list[str], list[list[str]]]:
     """Returns the headings and rows of a comparison table. Each run after the first has an extra column with
     its difference from the first run.
     """
-    resources = list(dict.fromkeys(map(scarcest, results)))
+    resources = list(dict.fromkeys(map(scarcest_resource, results)))
     headings = [
         "",
         results[0].name,
         *(cell for result in results[1:] for cell in (result.name, "difference")),
     ]
     rows = []
-    for first, *others in zip(*(_figures(result, resources) for result in results), strict=True):
+    for first, *others in zip(*(_compute_key_figures(result, resources) for result in results), strict=True):
         if any(each.value is not None for each in (first, *others)):
             rows.append(
                 [
                     first.name,
                     first.text,
-                    *(cell for each in others for cell in (each.text, _difference(first, each))),
+                    *(cell for each in others for cell in (each.text, _format_difference(first, each))),
                 ]
             )
     return headings, rows
 
 
-def _difference(first: Figure, other: Figure) -> str:
+def _format_difference(first: KeyFigure, other: KeyFigure) -> str:
     if first.value is None or other.value is None:
         return "-"
     change = other.value - first.value
-    text = (share if other.write is percent else other.write)(abs(change))
+    text = (format_percent if other.write is format_percent_floor else other.write)(abs(change))
     return "0" if text == other.write(0) else f"{'+' if change > 0 else '-'}{text}"
 
 
-def spending(result: Result) -> str:
+def format_cost_summary(result: Result) -> str:
     """Returns a sentence such as ``6.00 node-hours cost 2.28.``"""
     if result.cost is None:
-        return f"{money(result.node_hours)} node-hours."
-    rest = f", not counting {several(result.unpriced, 'node')} without a price" if result.unpriced else ""
-    return f"{money(result.node_hours)} node-hours cost {money(result.cost)}{rest}."
+        return f"{format_money(result.node_hours)} node-hours."
+    rest = f", not counting {pluralize(result.unpriced, 'node')} without a price" if result.unpriced else ""
+    return f"{format_money(result.node_hours)} node-hours cost {format_money(result.cost)}{rest}."
 
 
-def remarks(result: Result) -> Iterator[str]:
+def describe_other_problems(result: Result) -> Iterator[str]:
     """Yields notes on problems that the availability gaps don't cover: warnings, problems of other pods, and
     objects that the API server rejected.
     """
@@ -116,16 +131,16 @@ def remarks(result: Result) -> Iterator[str]:
     for each in result.workloads:
         if each.unready and each.name not in told:
             yield (
-                f"{each.name}: {several(each.unready, 'pod')} not ready for up to {span(each.longest_unready)}, "
-                f"{span(each.unready_seconds)} in total; {count(each.still_unready)} still not ready in the end"
+                f"{each.name}: {pluralize(each.unready, 'pod')} not ready for up to {format_duration(each.longest_unready)}, "
+                f"{format_duration(each.unready_seconds)} in total; {format_number(each.still_unready)} still not ready in the end"
             )
         if each.reason and not (each.name in told and each.reason in causes):
             verb = "waits" if each.waiting == 1 else "wait"
-            yield f"{each.name}: {several(each.waiting, 'pod')} {verb}: {each.reason}"
+            yield f"{each.name}: {pluralize(each.waiting, 'pod')} {verb}: {each.reason}"
         if each.stuck and each.name not in told:
-            yield f"{each.name}: {several(each.stuck, 'pod')} with a node can't run: {each.obstacle}"
+            yield f"{each.name}: {pluralize(each.stuck, 'pod')} with a node can't run: {each.obstacle}"
         if each.refused:
-            yield f"{each.name}: the API server rejected {several(each.refused, 'object')}: {each.refusal}"
+            yield f"{each.name}: the API server rejected {pluralize(each.refused, 'object')}: {each.refusal}"
 
 
 def mean(values: Sequence[float]) -> float:

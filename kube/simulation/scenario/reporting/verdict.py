@@ -5,16 +5,23 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kube.simulation.scenario.reporting.words import count, moment, percent, several, share, span
-from kube.simulation.scenario.result import OTHER, Availability, Gap, Result, StepResult
+from kube.simulation.scenario.reporting.words import (
+    format_duration,
+    format_number,
+    format_percent,
+    format_percent_floor,
+    format_vague_duration,
+    pluralize,
+)
+from kube.simulation.scenario.result import OTHER, Availability, AvailabilityGap, Result, StepResult
 
 HEADINGS: Final = ("workload", "ready", "lowest", "without service", "longest gap", "gaps")
-_GAPS: Final = 3
+_MAX_DESCRIBED_GAPS: Final = 3
 """The maximum number of gaps described per workload."""
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
 
 
-def problems(result: Result) -> list[str]:
+def describe_problems(result: Result) -> list[str]:
     """Returns a phrase for each type of problem, worst first. Each workload is counted only under its worst problem."""
     states = Counter(map(_severity, result.availability))
     rows, longest = (
@@ -33,7 +40,7 @@ def problems(result: Result) -> list[str]:
         (
             states[3],
             "workload",
-            f"had no service for {'up to ' * (longest >= 1)}{moment(longest)}",
+            f"had no service for {'up to ' * (longest >= 1)}{format_vague_duration(longest)}",
         ),
         (states[2], "workload", "ended with too few replicas"),
         (states[1], "workload", "had too few replicas for a while"),
@@ -44,51 +51,51 @@ def problems(result: Result) -> list[str]:
         (sum(each.failed for each in rows), "pod", "failed"),
         (sum(sum(each.disruptions.values()) for each in rows), "pod", "had to leave a node"),
         (
-            sum(each.unready for each in rows if _is_task(each.name, result)),
+            sum(each.unready for each in rows if _is_batch_workload(each.name, result)),
             "pod",
             "did not stay ready",
         ),
         (sum(each.restarts for each in rows), "container restart", "happened"),
         (len(result.warnings), "warning", "came from controllers"),
     )
-    said = [f"{several(number, noun)} {what}" for number, noun, what in found if number]
+    said = [f"{pluralize(number, noun)} {what}" for number, noun, what in found if number]
     return said + (
-        [f"pods waited for a node for up to {span(result.waits.longest)}"]
+        [f"pods waited for a node for up to {format_duration(result.waits.longest)}"]
         if result.waits.longest >= 60
         else []
     )
 
 
-def headline(result: Result) -> str:
-    found = problems(result)
+def format_headline(result: Result) -> str:
+    found = describe_problems(result)
     text = ", ".join(found) or (
         "Every workload kept its replicas ready" if result.availability else "No pod had any trouble"
     )
     text = f"{text[0].upper()}{text[1:]}."
-    if name := scarcest(result):
+    if name := scarcest_resource(result):
         peak = max(result.requested.get(name, ()), default=None)
         text += f" The scarcest resource is {name}" + (
-            "." if peak is None else f": up to {share(peak)} is requested."
+            "." if peak is None else f": up to {format_percent(peak)} is requested."
         )
     return text
 
 
-def scarcest(result: Result) -> str:
+def scarcest_resource(result: Result) -> str:
     """Returns the resource with the highest peak utilization. If the scheduler reported insufficient
     resources, only those are considered.
     """
     texts = [each.reason for each in result.workloads]
     texts += [cause.text for each in result.availability for gap in each.gaps for cause in gap.causes]
-    missed = sorted({name for text in texts for name in insufficient(text)})
+    missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
-    def height(name: str) -> tuple[float, float]:
+    def peak_and_mean(name: str) -> tuple[float, float]:
         values = result.requested.get(name) or (1.0,)  # no pod that requests this resource was scheduled
         return round(max(values), 2), sum(values) / len(values)
 
-    return max(missed or result.requested, key=height, default="")
+    return max(missed or result.requested, key=peak_and_mean, default="")
 
 
-def insufficient(message: str) -> list[str]:
+def parse_insufficient_resources(message: str) -> list[str]:
     """Returns the resources that a scheduler message reports as insufficient."""
     return [resource or pods for resource, pods in _INSUFFICIENT.findall(message)]
 
@@ -99,12 +106,12 @@ def _severity(each: Availability) -> int:
     return 0 if not each.gaps else 1 if each.lowest else 3
 
 
-def _is_task(workload: str, result: Result) -> bool:
+def _is_batch_workload(workload: str, result: Result) -> bool:
     """Returns whether a scenario workload has no long-running replicas whose availability is tracked."""
     return all((each.workload or OTHER) != workload for each in result.availability)
 
 
-def ranked(result: Result) -> list[tuple[str, Availability]]:
+def sort_by_severity(result: Result) -> list[tuple[str, Availability]]:
     """Returns (name, availability) pairs, worst first. An entry uses the scenario workload's name if it is
     that workload's only entry.
     """
@@ -116,50 +123,54 @@ def ranked(result: Result) -> list[tuple[str, Availability]]:
     ]
 
 
-def row(name: str, each: Availability) -> tuple[str, ...]:
+def format_availability_row(name: str, each: Availability) -> tuple[str, ...]:
     """Returns a table row whose cells match HEADINGS."""
-    downtime = span(each.downtime) if not each.lowest else "-"
-    recovery = "not recovered" if each.ready < each.desired else span(each.recovery) if each.gaps else "-"
+    downtime = format_duration(each.downtime) if not each.lowest else "-"
+    recovery = (
+        "not recovered" if each.ready < each.desired else format_duration(each.recovery) if each.gaps else "-"
+    )
     return (
         name,
         f"{each.ready}/{each.desired}",
-        percent(each.lowest),
+        format_percent_floor(each.lowest),
         downtime,
         recovery,
-        count(each.gap_count),
+        format_number(each.gap_count),
     )
 
 
-def gap_remarks(named: Sequence[tuple[str, Availability]]) -> Iterator[str]:
+def describe_gaps(named: Sequence[tuple[str, Availability]]) -> Iterator[str]:
     for name, each in named:
-        worst = sorted(each.gaps, key=lambda gap: (gap.end is not None, gap.lowest, -gap.downtime))[:_GAPS]
+        worst = sorted(
+            each.gaps, key=lambda gap: (gap.end is not None, gap.lowest_ready_ratio, -gap.downtime)
+        )[:_MAX_DESCRIBED_GAPS]
         texts = [
-            f"{name}: {_describe(gap, each)} {' '.join(cause.text for cause in gap.causes)}".strip()
+            f"{name}: {_describe_gap(gap, each)} {' '.join(cause.text for cause in gap.causes)}".strip()
             for gap in sorted(worst, key=lambda gap: gap.begin)
         ]
         yield from dict.fromkeys(texts)
 
 
-def _describe(gap: Gap, each: Availability) -> str:
+def _describe_gap(gap: AvailabilityGap, each: Availability) -> str:
     if gap.end is None:
         state = f"{each.ready} of {each.desired} ready" if each.ready else "without service"
-        return f"{state} in the end, after a gap that began at {span(gap.begin)}."
+        return f"{state} in the end, after a gap that began at {format_duration(gap.begin)}."
     if gap.ready:
         state = f"{gap.ready} of {gap.desired} ready"
     else:
-        state = f"without service for {moment(gap.downtime)}"
-    return f"{state} at {span(gap.begin)}, recovered after {moment(gap.end - gap.begin)}."
+        state = f"without service for {format_vague_duration(gap.downtime)}"
+    return f"{state} at {format_duration(gap.begin)}, recovered after {format_vague_duration(gap.end - gap.begin)}."
 
 
-def step_remarks(result: Result) -> Iterator[str]:
+def describe_steps(result: Result) -> Iterator[str]:
     """Yields a line for each step. For a node-by-node drain, only nodes whose drain was blocked get their own line."""
     for each in result.steps:
         if each.obstacle or not each.node:
-            yield f"At {span(each.begin)}, {each.what}: {_ending(each)}"
+            yield f"At {format_duration(each.begin)}, {each.what}: {_describe_step_outcome(each)}"
 
 
-def _ending(step: StepResult) -> str:
+def _describe_step_outcome(step: StepResult) -> str:
     if not step.completed or step.end is None:
         return f"not completed. {step.obstacle}".strip()
-    took = f"took {span(step.end - step.begin)}" if step.end - step.begin >= 1 else "done"
+    took = f"took {format_duration(step.end - step.begin)}" if step.end - step.begin >= 1 else "done"
     return f"{took}. For a while, {step.obstacle}" if step.obstacle else f"{took}."

@@ -2,43 +2,43 @@
 
 from math import floor
 
-from kube.api.printers.duration import human
+from kube.api.printers.duration import human_duration
 
 
-def span(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Formats a duration, such as ``0s``, ``0.3s`` or ``4m12s``."""
-    return f"{seconds:.1g}s" if 0 < seconds < 1 else human(seconds)
+    return f"{seconds:.1g}s" if 0 < seconds < 1 else human_duration(seconds)
 
 
-def moment(seconds: float) -> str:
+def format_vague_duration(seconds: float) -> str:
     """Formats a duration, but says "a moment" below one second, because simulated pods can start instantly
     and real pods can't.
     """
-    return span(seconds) if seconds >= 1 else "a moment"
+    return format_duration(seconds) if seconds >= 1 else "a moment"
 
 
-def share(value: float) -> str:
+def format_percent(value: float) -> str:
     return f"{100 * value:.0f} %"
 
 
-def count(number: float) -> str:
+def format_number(number: float) -> str:
     return f"{number:,.0f}"
 
 
-def several(number: int, noun: str) -> str:
+def pluralize(number: int, noun: str) -> str:
     """Formats a count with its noun, such as ``1 node`` or ``5,000 nodes``."""
-    return f"{count(number)} {noun}{'' if number == 1 else 's'}"
+    return f"{format_number(number)} {noun}{'' if number == 1 else 's'}"
 
 
-def rate(number: float) -> str:
+def format_rate(number: float) -> str:
     """Formats a rate, such as ``0.25`` or ``1,500``."""
-    return count(number) if number >= 100 else f"{number:.3g}"
+    return format_number(number) if number >= 100 else f"{number:.3g}"
 
 
-def percent(value: float) -> str:
+def format_percent_floor(value: float) -> str:
     """Rounds down, so that a value just below a limit does not appear to meet it."""
     return f"{floor(100 * value + 1e-9)} %"
 
 
-def money(amount: float) -> str:
+def format_money(amount: float) -> str:
     return f"{amount:,.2f}"

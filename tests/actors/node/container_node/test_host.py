@@ -166,7 +166,7 @@ async def test_secrets_never_reach_the_disk_and_a_pod_leaves_nothing_open(
 
         assert node.server is not None
         address = await node.server.port_address("default", "web", 80)
-        memory = node.machine.machine.path("/run")
+        memory = node.machine.machine.resolve_path("/run")
         assert files_with(memory, first)
         await client.delete(Pod, "web")
         await until(lambda: not list(nodes.glob("*/pods/*")) and not list(nodes.glob("*/logs/*")))

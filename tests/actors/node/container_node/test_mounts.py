@@ -9,7 +9,7 @@ from kube import Cluster
 from kube.actors.node.container_node import ContainerNode
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import Pod
-from kube.kubelet.volumes.sub_paths import bind, read
+from kube.kubelet.volumes.sub_paths import bind_mount_sub_path, read_sub_path
 
 MODES = ("None", "HostToContainer", "Bidirectional")
 
@@ -63,22 +63,32 @@ async def test_a_part_of_a_volume_does_not_lead_out_of_it(cluster: Cluster, tmp_
     assert isinstance(node, ContainerNode)
     run, volume = node.machine.machine.run, Path("/run/volume")  # this process has another /run
     await run("sh", "-ec", "mkdir -m 711 $0; echo hello >$0/file; ln -s /etc $0/link", str(volume))
-    made = await bind(volume, "new/folder", tmp_path / "places/0", run)
+    made = await bind_mount_sub_path(volume, "new/folder", tmp_path / "places/0", run)
     assert await run("stat", "-c", "%a", str(made), str(volume / "new")) == b"711\n711\n"
     for _ in range(2):  # as after a restart of the kubelet
-        assert await run("cat", str(await bind(volume, "file", tmp_path / "places/1", run))) == b"hello\n"
-    assert await read(volume, "file", 4, run) == b"hell"
+        assert (
+            await run("cat", str(await bind_mount_sub_path(volume, "file", tmp_path / "places/1", run)))
+            == b"hello\n"
+        )
+    assert await read_sub_path(volume, "file", 4, run) == b"hell"
     # The same place follows a part that is replaced, also by a file of another type.
     for make, kind in (("mkfifo", b"fifo\n"), ("mkdir", b"directory\n"), ("touch", b"regular empty file\n")):
         await run("sh", "-ec", f"cd $0; rm -r file; {make} {make}; ln -s {make} file", str(volume))
         assert (
-            await run("stat", "-c", "%F", str(await bind(volume, "file", tmp_path / "places/1", run))) == kind
+            await run(
+                "stat", "-c", "%F", str(await bind_mount_sub_path(volume, "file", tmp_path / "places/1", run))
+            )
+            == kind
         )
-    await run("test", "-p", str(await bind(Path("/"), "run/volume/mkfifo", tmp_path / "places/3", run)))
+    await run(
+        "test",
+        "-p",
+        str(await bind_mount_sub_path(Path("/"), "run/volume/mkfifo", tmp_path / "places/3", run)),
+    )
     for path in ("mkfifo", "mkdir", "missing/file", "link/passwd"):
         with pytest.raises(ValueError, match="no such file"):
-            await read(volume, path, 4, run)
+            await read_sub_path(volume, path, 4, run)
     for path in ("link", "link/new", "link/passwd", "file/new"):
         with pytest.raises(ValueError, match="failed to prepare subPath"):
-            await bind(volume, path, tmp_path / "places/2", run)
+            await bind_mount_sub_path(volume, path, tmp_path / "places/2", run)
     await run("test", "!", "-e", "/etc/new")

@@ -9,7 +9,7 @@ from kube.api.types.core_v1 import ConfigMap, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import SystemClock
 from kube.cli.errors import CommandError
-from kube.cli.join.process import Joining, joined
+from kube.cli.join.process import JoinOptions, run_joined_node
 from kube.cli.token import calls as token_calls
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
@@ -39,14 +39,16 @@ async def test_containers_run_on(
         connection, client = cluster.kubeconfig().connection(), cluster.client
         transport = HTTPTransport(connection)
         token = (
-            await token_calls.create(TypedClient(transport), connection, SystemClock().now(), 600.0, "")
+            await token_calls.create_join_token(
+                TypedClient(transport), connection, SystemClock().now(), 600.0, ""
+            )
         ).token
         await transport.aclose()
-        node = Joining(cluster.url, token, "far", None, 0, tmp_path, "oci", keep_containers=True)
+        node = JoinOptions(cluster.url, token, "far", None, 0, tmp_path, "oci", keep_containers=True)
         settings = ConfigMap(metadata=ObjectMeta(name="settings"), data={"color": "red"})
         await client.create(settings)
         try:
-            async with joined(node):
+            async with run_joined_node(node):
                 await client.create_from_manifest(POD.format(image=image))
                 first = await client.wait_for(
                     Pod, "web", lambda pod: pod.status.phase == "Running", timeout=30
@@ -54,7 +56,7 @@ async def test_containers_run_on(
         except CommandError as error:
             refuse(error)
         await client.patch(ConfigMap, "settings", {"data": {"color": "blue"}})
-        async with joined(node._replace(keep_containers=False)):
+        async with run_joined_node(node._replace(keep_containers=False)):
             pod = await client.wait_for(Pod, "web", lambda pod: pod.status.phase == "Succeeded", timeout=60)
         (before,), (after,) = first.status.container_statuses, pod.status.container_statuses
         assert after.container_id == before.container_id

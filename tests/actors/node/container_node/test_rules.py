@@ -121,7 +121,7 @@ async def test_a_pod_from_its_variables_to_its_log_after_a_clean_stop(
         ended = await client.wait_for(Pod, "app", lambda each: each.status.phase == "Succeeded", timeout=60)
     assert not list((images / "holds").glob(f"{ended.status.container_statuses[0].container_id[6:]}*"))
     async with kept(images, tmp_path) as cluster:
-        await says(partial(node_of(cluster).server.page, "/pods", {}), pod.metadata.uid)
+        await says(partial(node_of(cluster).server.get_endpoint_content, "/pods", {}), pod.metadata.uid)
         assert await log(cluster, "app") == "blue"
         await cluster.client.delete(Pod, "app")
         await until(lambda: not list(tmp_path.glob("nodes/node-0/machine/*/*/record.json")))

@@ -55,7 +55,7 @@ async def test_the_summary_of_a_real_node(cluster: Cluster, image: str, tmp_path
     await cluster.client.wait_for(Pod, "web", is_pod_ready, timeout=90)
     server = cluster.nodes["node-0"].server
     assert server is not None
-    page = await server.page("/stats/summary", {})
+    page = await server.get_endpoint_content("/stats/summary", {})
     assert page is not None
     summary = json.loads(page[1])
     node, (pod,) = summary["node"], summary["pods"]
@@ -78,7 +78,7 @@ async def test_the_summary_of_a_real_node(cluster: Cluster, image: str, tmp_path
     assert kept["usedBytes"] >= 1 << 16
     assert disk["usedBytes"] >= 1 << 20 > memory["usedBytes"] > 0
     assert disk["usedBytes"] < pod["ephemeral-storage"]["usedBytes"] < 2 << 20
-    metrics = await server.page("/metrics", {})
+    metrics = await server.get_endpoint_content("/metrics", {})
     assert metrics is not None
     assert b'kubelet_runtime_operations_total{operation_type="run_podsandbox"} 1.0' in metrics[1]
     for line in (
@@ -90,15 +90,15 @@ async def test_the_summary_of_a_real_node(cluster: Cluster, image: str, tmp_path
     ):
         assert line in metrics[1].decode()
     assert b'kubelet_volume_stats_used_bytes{namespace="default",persistentvolumeclaim="data"}' in metrics[1]
-    groups = await server.page("/metrics/cadvisor", {})
+    groups = await server.get_endpoint_content("/metrics/cadvisor", {})
     assert groups is not None
     for name in ("cpu_cfs_throttled_periods_total", "memory_cache"):
         assert f'container_{name}{{container="main"'.encode() in groups[1]
     assert b"container_network_receive_packets_total" in groups[1]
-    resources = await server.page("/metrics/resource", {})
+    resources = await server.get_endpoint_content("/metrics/resource", {})
     assert resources is not None
     assert b"node_swap_usage_bytes" in resources[1]
-    probes = await server.page("/metrics/probes", {})
+    probes = await server.get_endpoint_content("/metrics/probes", {})
     assert probes is not None
     assert b"prober_probe_duration_seconds_count" in probes[1]
 

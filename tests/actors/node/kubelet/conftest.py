@@ -27,12 +27,12 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.admission.chain import Chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.verbs import Verbs
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.table import serve
+from kube.apiserver.registry.table import install_resource
 from kube.apiserver.storage.factory import StorageFactory
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.kubelet.config import KubeletConfig
@@ -65,17 +65,19 @@ class World:
         self.system = system
         self.clock = clock
         self.broadcaster = broadcaster
-        self.nodes = SimulatedNodes(client, broadcaster, Chance(6))
+        self.nodes = SimulatedNodes(client, broadcaster, SeededRandom(6))
 
     def node(self, name: str = "node-0", **changes: Any) -> SimulatedNode:
         config = KubeletConfig(node_name=name, node_ip="10.0.0.1", pod_cidr="10.244.0.0/20", **changes)
-        return self.nodes.node(config)
+        return self.nodes.create_node(config)
 
     def connect(self) -> Connection:
         """Nodes that are created from now on get a connection that can have faults."""
         trace = Trace(asyncio.get_running_loop().time)
-        line = Connection(self.client.transport, "nodes", Chance(9), trace)
-        self.nodes = SimulatedNodes(Client(line, resources=builtin_table()), self.broadcaster, Chance(6))
+        line = Connection(self.client.transport, "nodes", SeededRandom(9), trace)
+        self.nodes = SimulatedNodes(
+            Client(line, resources=builtin_table()), self.broadcaster, SeededRandom(6)
+        )
         return line
 
     async def create(
@@ -124,7 +126,7 @@ class World:
 
     def kubelet(self, node: SimulatedNode) -> Kubelet:
         """The actor itself, for states that only a bug can cause."""
-        return next(cell.actor for cell in self.system._cells() if cell.ref is node.ref)
+        return next(cell.actor for cell in self.system._walk_cells() if cell.ref is node.ref)
 
     async def crash(self, node: SimulatedNode) -> None:
         """Make the kubelet crash, and wait for its restart."""
@@ -153,16 +155,16 @@ class World:
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
     clock, table = SystemClock(), builtin_table()
-    async with ActorSystem(clock=clock, chance=Chance(7)) as system:
-        store = LocalStore(StoreConfig(), clock, Chance(8))
+    async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
+        store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_members(system, store)
         factory = StorageFactory(store, clock)
         registry = Registry(table)
         for group, plural in RESOURCES:
             row = table.get(group, "v1", plural)
             assert row is not None
-            serve(registry, row, factory.storage, strategy_of(row))
-        verbs = Verbs(registry, ALLOW_ALL, Chain(), clock=clock, chance=Chance(3))
+            install_resource(registry, row, factory.storage, strategy_of(row))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=SeededRandom(3))
         client = Client(LocalTransport(verbs, ADMIN), resources=table)
         yield client
         await client.aclose()
@@ -178,7 +180,7 @@ def clock() -> Clock:
 
 @pytest.fixture
 async def world(client: Client, clock: Clock) -> AsyncIterator[World]:
-    broadcaster = EventBroadcaster(client, clock, Chance(4))
-    async with ActorSystem(clock=clock, chance=Chance(5)) as system:
+    broadcaster = EventBroadcaster(client, clock, SeededRandom(4))
+    async with ActorSystem(clock=clock, chance=SeededRandom(5)) as system:
         yield World(client, system, clock, broadcaster)
     await broadcaster.aclose()

@@ -7,7 +7,7 @@ from kube.apimachinery.serializer import decode
 from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.registry.pods.streams import PodStream
-from kube.apiserver.webhook.tls import Trust
+from kube.apiserver.webhook.tls import TlsConfig
 from tests.apiserver.webhook.servers import answer, serve
 
 
@@ -22,12 +22,12 @@ async def test_requests_name_the_kubelets_host():
             return decode(Node, b'{"status": {%s, %s}}' % (status, endpoints))
 
     async with serve(reply) as server:
-        kubelets = RemoteKubelets(Nodes(), lambda: Trust(ca=server.ca))
+        kubelets = RemoteKubelets(Nodes(), lambda: TlsConfig(ca=server.ca))
         request = HttpRequest("GET", "/", CIMultiDict())
-        request.end()
+        request.finish_body()
         pod = PodStream(
             node="far", namespace="default", name="web", container="main", options=PodLogOptions()
         )
         assert [piece async for piece in await kubelets.container_logs(request, pod)] == [b"a line"]
-        assert (await kubelets.page(request, "far", "/stats/summary")).status == 200
+        assert (await kubelets.proxy_request(request, "far", "/stats/summary")).status == 200
     assert [each.headers["host"] for each in server.received] == [f"127.0.0.1:{server.port}"] * 2

@@ -21,12 +21,12 @@ from kube.api.types.authorization_v1 import (
 from kube.api.types.rbac_v1 import ClusterRoleBinding, RoleRef, Subject
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import FieldSelectorRequirement, LabelSelectorRequirement, ObjectMeta
-from kube.apiserver.authorization.default_roles import default_objects
+from kube.apiserver.authorization.default_roles import default_rbac_objects
 from kube.apiserver.authorization.interface import Decision, PrivilegedGroups, UnionAuthorizer, Verdict
 from kube.apiserver.authorization.rbac import Policy
-from kube.apiserver.registry.auth.access_reviews import access_reviews
+from kube.apiserver.registry.auth.access_reviews import access_review_handlers
 from kube.apiserver.registry.context import Context
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.base.offload import offload
 
 TABLE = builtin_table()
@@ -37,7 +37,7 @@ HEALTH = NonResourceAttributes(verb="get", path="/healthz")
 
 @pytest.fixture
 def policy():
-    policy = Policy(default_objects())
+    policy = Policy(default_rbac_objects())
     policy.set(
         ClusterRoleBinding(
             metadata=ObjectMeta(name="viewers"),
@@ -50,13 +50,16 @@ def policy():
 
 @pytest.fixture
 def ask(policy):
-    reviews = access_reviews(
+    reviews = access_review_handlers(
         UnionAuthorizer(PrivilegedGroups("system:masters"), policy), policy, offload=offload
     )
 
     async def ask(review, *, user=JANE, namespace="", validated=None):
         row = next(row for row in TABLE if row.kind == review.kind)
-        ctx, action = Context(user, row, 0.0, Chance(1), namespace=namespace), reviews[row.group, row.plural]
+        ctx, action = (
+            Context(user, row, 0.0, SeededRandom(1), namespace=namespace),
+            reviews[row.group, row.plural],
+        )
         checked = await action.checked(ctx, review)
         if validated is not None:
             validated.append(checked)
@@ -134,7 +137,7 @@ async def test_all_my_rules(ask, policy):
     assert (status.incomplete, status.evaluation_error) == (False, "")
     with pytest.raises(ApiError, match="no namespace on request"):
         await ask(mine(""))
-    policy.remove(next(obj for obj in default_objects() if obj.metadata.name == "view"))
+    policy.remove(next(obj for obj in default_rbac_objects() if obj.metadata.name == "view"))
     status = (await ask(mine("ns"))).status
     assert (status.incomplete, status.evaluation_error) == (
         True,
@@ -196,11 +199,11 @@ async def test_what_a_selector_means_counts_and_the_rest_is_ignored():
             seen.append((attributes.label_selector, attributes.field_selector))
             return Verdict(Decision.ALLOW)
 
-    reviews = access_reviews(Judge(), Policy(()), offload=offload)
+    reviews = access_review_handlers(Judge(), Policy(()), offload=offload)
     row = next(row for row in TABLE if row.kind == "SelfSubjectAccessReview")
 
     async def error(**selectors):
-        ctx = Context(user=JANE, resource=row, now=0.0, chance=Chance(1))
+        ctx = Context(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
         return (
             await reviews[row.group, row.plural].create(ctx, narrowed(**selectors))
         ).object.status.evaluation_error
@@ -220,8 +223,8 @@ async def test_a_denial_is_told_apart():
         def authorize(self, attributes):
             return Verdict(Decision.DENY, f"no {attributes.verb}")
 
-    reviews = access_reviews(Never(), Policy(), offload=offload)
+    reviews = access_review_handlers(Never(), Policy(), offload=offload)
     row = TABLE.get("authorization.k8s.io", "v1", "subjectaccessreviews")
-    ctx = Context(user=JANE, resource=row, now=0.0, chance=Chance(1))
+    ctx = Context(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
     status = (await reviews[row.group, row.plural].create(ctx, about("jane"))).object.status
     assert (status.allowed, status.denied, status.reason) == (False, True, "no list")

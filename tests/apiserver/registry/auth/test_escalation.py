@@ -20,7 +20,12 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authorization.interface import UnionAuthorizer
 from kube.apiserver.authorization.rbac import Policy
-from kube.apiserver.registry.auth.escalation import EscalationGuard, compact, compacted, uncovered
+from kube.apiserver.registry.auth.escalation import (
+    EscalationGuard,
+    compact_rules,
+    find_uncovered_rules,
+    format_rule,
+)
 from kube.client.interface import Options, Request
 
 GROUP = "rbac.authorization.k8s.io"
@@ -178,7 +183,7 @@ async def test_masters_may_do_anything(api, policy):
     ],
 )
 def test_what_is_missing(owned, wanted, missing):
-    assert [compact(rule) for rule in compacted(uncovered([owned], [wanted]))] == missing
+    assert [format_rule(rule) for rule in compact_rules(find_uncovered_rules([owned], [wanted]))] == missing
 
 
 words = st.lists(st.sampled_from(["a", "b", "*", "a/s"]), min_size=1, max_size=3, unique=True).map(tuple)
@@ -187,6 +192,6 @@ rules = st.builds(PolicyRule, verbs=words, api_groups=words, resources=words)
 
 @given(rules, rules)
 def test_every_rule_covers_itself_and_no_less_when_joined(rule, other):
-    assert uncovered([rule], [rule]) == []
-    assert len(uncovered([rule, other], [other])) == 0
-    assert uncovered([], [rule]) != []
+    assert find_uncovered_rules([rule], [rule]) == []
+    assert len(find_uncovered_rules([rule, other], [other])) == 0
+    assert find_uncovered_rules([], [rule]) != []

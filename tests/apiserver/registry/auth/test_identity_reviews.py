@@ -5,19 +5,19 @@ import pytest
 from kube.api.resources import builtin_table
 from kube.api.types.authentication_v1 import SelfSubjectReview, TokenReview, TokenReviewSpec, UserInfo
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokens
-from kube.apiserver.registry.auth.identity_reviews import identity_reviews
+from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
+from kube.apiserver.registry.auth.identity_reviews import identity_review_handlers
 from kube.apiserver.registry.context import Context
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 TABLE = builtin_table()
 JANE = UserInfo(username="jane", groups=("dev",), uid="u-1", extra={"k": ("v",)})
-REVIEWS = identity_reviews(BearerAuthenticator(StaticTokens({"s3cret": JANE})))
+REVIEWS = identity_review_handlers(BearerAuthenticator(StaticTokenAuthenticator({"s3cret": JANE})))
 
 
 async def ask(review, namespace=""):
     row = next(row for row in TABLE if row.kind == review.kind)
-    ctx = Context(user=JANE, resource=row, namespace=namespace, now=0.0, chance=Chance(1))
+    ctx = Context(user=JANE, resource=row, namespace=namespace, now=0.0, chance=SeededRandom(1))
     action = REVIEWS[row.group, row.plural]
     return (await action.create(ctx, await action.checked(ctx, review))).object.status
 

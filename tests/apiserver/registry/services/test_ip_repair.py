@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import Service, ServiceSpec
 from kube.api.types.networking_v1 import IPAddressSpec, ParentReference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.registry.services.ip_addresses import ip_address
-from kube.apiserver.registry.services.ip_repair import Fault, fault_of_address, fault_of_service
+from kube.apiserver.registry.services.ip_addresses import build_ip_address
+from kube.apiserver.registry.services.ip_repair import RepairAction, diagnose_ip_address, diagnose_service_ip
 
 IP = "10.96.0.7"
 
@@ -17,7 +17,7 @@ def service(name, *ips):
 
 
 A, B = service("a", IP), service("b", IP)
-OWN = ip_address(IP, A, 0.0)
+OWN = build_ip_address(IP, A, 0.0)
 BARE = replace(OWN, metadata=ObjectMeta(name=IP))
 GATEWAY = replace(
     OWN, spec=IPAddressSpec(parent_ref=ParentReference(group="x", resource="gateways", name="g"))
@@ -32,14 +32,16 @@ GATEWAY = replace(
             None,
             None,
             True,
-            Fault("write", "ClusterIPNotAllocated", f"Cluster IP [IPv4]: {IP} is not allocated; repairing"),
+            RepairAction(
+                "write", "ClusterIPNotAllocated", f"Cluster IP [IPv4]: {IP} is not allocated; repairing"
+            ),
             id="missing",
         ),
         pytest.param(
             GATEWAY,
             None,
             True,
-            Fault(
+            RepairAction(
                 "write",
                 "ClusterIPNotAllocated",
                 f"the ClusterIP [IPv4]: {IP} for Service n/a has a wrong reference; repairing",
@@ -47,10 +49,10 @@ GATEWAY = replace(
             id="of a gateway",
         ),
         pytest.param(
-            ip_address(IP, B, 0.0),
+            build_ip_address(IP, B, 0.0),
             B,
             True,
-            Fault(
+            RepairAction(
                 "report",
                 "ClusterIPAlreadyAllocated",
                 f"Cluster IP [IPv4]:{IP} was assigned to multiple services; please recreate service",
@@ -61,18 +63,18 @@ GATEWAY = replace(
             OWN,
             A,
             False,
-            Fault(
+            RepairAction(
                 "report",
                 "ClusterIPOutOfRange",
                 f"Cluster IP [IPv4]: {IP} is not within any configured Service CIDR; please recreate service",
             ),
             id="of no range",
         ),
-        pytest.param(BARE, A, True, Fault("write"), id="without labels"),
+        pytest.param(BARE, A, True, RepairAction("write"), id="without labels"),
     ],
 )
 def test_faults_of_a_service(address, parent, in_range, fault):
-    assert fault_of_service(A, IP, address, parent, in_range=in_range) == fault
+    assert diagnose_service_ip(A, IP, address, parent, in_range=in_range) == fault
 
 
 @pytest.mark.parametrize(
@@ -82,7 +84,7 @@ def test_faults_of_a_service(address, parent, in_range, fault):
         pytest.param(
             OWN,
             None,
-            Fault(
+            RepairAction(
                 "delete",
                 "IPAddressNotAllocated",
                 f"IPAddress: {IP} for Service n/a appears to have leaked: cleaning up",
@@ -92,7 +94,7 @@ def test_faults_of_a_service(address, parent, in_range, fault):
         pytest.param(
             OWN,
             service("a", "10.96.0.8"),
-            Fault(
+            RepairAction(
                 "delete",
                 "IPAddressWrongReference",
                 f"IPAddress: {IP} for Service n/a has a wrong reference; cleaning up",
@@ -102,7 +104,7 @@ def test_faults_of_a_service(address, parent, in_range, fault):
         pytest.param(
             GATEWAY,
             None,
-            Fault(
+            RepairAction(
                 "delete",
                 "IPAddressNotAllocated",
                 f"IPAddress {IP} appears to have been modified, not referencing a Service "
@@ -113,4 +115,4 @@ def test_faults_of_a_service(address, parent, in_range, fault):
     ],
 )
 def test_faults_of_an_address(address, parent, fault):
-    assert fault_of_address(address, parent) == fault
+    assert diagnose_ip_address(address, parent) == fault

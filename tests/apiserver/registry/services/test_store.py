@@ -19,10 +19,10 @@ from kube.api.types.networking_v1 import (
 )
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
-from kube.apiserver.registry.services.ip_allocator import addresses_in
-from kube.apiserver.registry.services.number_allocator import AllocationError, NumberAllocator, Span
+from kube.apiserver.registry.services.ip_allocator import cidr_to_range
+from kube.apiserver.registry.services.number_allocator import AllocationError, NumberAllocator, NumberRange
 from kube.apiserver.storage.factory import StorageFactory
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 
 NOW = "2026-01-02T03:04:05Z"
 
@@ -387,15 +387,15 @@ async def test_servers_of_one_store_give_each_value_once(api, other):
 @given(st.integers(1, 60), st.integers(0, 60), st.integers(0, 2**32))
 def test_numbers_are_given_once_and_the_static_ones_last(size, static, seed):
     static = min(static, size)
-    allocator = NumberAllocator(Span(100, 100 + size - 1, static))
-    chance = Chance(seed)
-    given_out = [allocator.next(chance, 0.0) for _ in range(size)]
+    allocator = NumberAllocator(NumberRange(100, 100 + size - 1, static))
+    chance = SeededRandom(seed)
+    given_out = [allocator.reserve_next(chance, 0.0) for _ in range(size)]
     assert sorted(given_out) == list(range(100, 100 + size))
     assert all(number >= 100 + static for number in given_out[: size - static])
     with pytest.raises(AllocationError, match="range is full"):
-        allocator.next(chance, 0.0)
-    allocator.give_back(given_out[0])
-    assert allocator.next(chance, 0.0) == given_out[0]
+        allocator.reserve_next(chance, 0.0)
+    allocator.unreserve(given_out[0])
+    assert allocator.reserve_next(chance, 0.0) == given_out[0]
 
 
 async def test_the_lower_ports_are_not_given_automatically(api):
@@ -407,4 +407,4 @@ async def test_the_lower_ports_are_not_given_automatically(api):
     ("cidr", "static"), [("10.0.0.0/28", 0), ("10.0.0.0/24", 16), ("10.0.0.0/20", 255), ("10.0.0.0/12", 256)]
 )
 def test_the_lower_addresses_of_a_range_are_given_last(cidr, static):
-    assert addresses_in(cidr).static == static
+    assert cidr_to_range(cidr).static == static

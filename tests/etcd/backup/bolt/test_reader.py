@@ -16,12 +16,12 @@ from kube.etcd.backup.bolt.pages import (
     PAGE_BYTES,
     Meta,
     encode_branch,
+    encode_inline_leaf,
     encode_leaf,
     encode_meta,
     fnv1a,
-    inline_leaf,
 )
-from kube.etcd.backup.bolt.reader import DamagedError, Database
+from kube.etcd.backup.bolt.reader import CorruptFileError, Database
 
 
 def made(page_bytes: int = PAGE_BYTES, **root: bytes) -> bytearray:
@@ -43,7 +43,7 @@ def made(page_bytes: int = PAGE_BYTES, **root: bytes) -> bytearray:
     return bytearray(b"".join(page.ljust(page_bytes, b"\0") for page in pages))
 
 
-INLINE = BUCKET.pack(0, 5) + inline_leaf([(b"x", b"y")])
+INLINE = BUCKET.pack(0, 5) + encode_inline_leaf([(b"x", b"y")])
 TREE = BUCKET.pack(4, 0)
 
 
@@ -78,7 +78,7 @@ def test_a_bucket_within_a_bucket_is_a_key_without_a_value() -> None:
     [(_, outer)] = database.buckets()
     assert [(key, bytes(value)) for key, value in outer.items()] == [(b"x", b"")]
     [(_, value, _, offset)] = outer.elements()
-    assert [key for key, _ in database.bucket(value, offset).items()] == [b"x"]
+    assert [key for key, _ in database.open_bucket(value, offset).items()] == [b"x"]
 
 
 def metas(first: Meta | None, second: Meta | None, page_bytes: int = PAGE_BYTES) -> bytes:
@@ -161,7 +161,7 @@ def test_damage_is_reported_with_its_position(
     data[PAGE_BYTES : 2 * PAGE_BYTES] = bytes(PAGE_BYTES)  # otherwise the other meta page would be used
     assert b"out" in contents(data)
     damage(data)
-    with pytest.raises(DamagedError, match=detail) as raised:
+    with pytest.raises(CorruptFileError, match=detail) as raised:
         contents(data)
     assert raised.value.offset == offset
 
@@ -176,13 +176,13 @@ def test_damage_is_reported_with_its_position(
     ids=["nothing", "a branch", "cut off"],
 )
 def test_a_damaged_inline_bucket(value: bytes, detail: str) -> None:
-    with pytest.raises(DamagedError, match=detail):
+    with pytest.raises(CorruptFileError, match=detail):
         contents(made(out=value))
 
 
 @pytest.mark.parametrize("size", [0, 15, 79, 80, 4095, 4096, 8 * 4096 - 1])
 def test_a_part_of_a_file(size: int) -> None:
-    with pytest.raises(DamagedError):
+    with pytest.raises(CorruptFileError):
         contents(made(out=TREE)[:size])
 
 
@@ -190,14 +190,14 @@ def test_a_big_endian_machines_file_is_named_in_the_error() -> None:
     data = made(out=TREE)
     data[16:20] = data[16:20][::-1]
     data[PAGE_BYTES : 2 * PAGE_BYTES] = bytes(PAGE_BYTES)
-    with pytest.raises(DamagedError, match="big-endian"):
+    with pytest.raises(CorruptFileError, match="big-endian"):
         contents(data)
 
 
 @pytest.mark.parametrize("pages", [1 << 63, (1 << 64) - 1, 9])
 def test_a_meta_page_with_too_many_pages_takes_no_memory(pages: int) -> None:
     promising = Meta(PAGE_BYTES, 3, NO_FREELIST, pages, 9)
-    with pytest.raises(DamagedError, match="the file ends here"):
+    with pytest.raises(CorruptFileError, match="the file ends here"):
         contents(metas(promising, promising))
 
 
@@ -229,7 +229,7 @@ def test_any_damage_is_refused_or_read(changes: list[tuple[int, bytes]], cut: in
     for each in (data, resealed(data), data[:cut]):
         try:
             found = contents(each)
-        except DamagedError as error:
+        except CorruptFileError as error:
             assert 0 <= error.offset <= len(each)  # noqa: PT017  # most damage is refused, but some of it is in free space
         else:
             assert sum(map(len, found.values())) < 512

@@ -29,7 +29,7 @@ def written(contents: Contents) -> bytes:
     writer = BulkWriter([Bucket(name, contents[name]) for name in sorted(contents)])
     for _ in writer.lay_out():
         pass
-    data = b"".join(node for _, node in writer.nodes())
+    data = b"".join(node for _, node in writer.encode_nodes())
     assert len(data) == writer.size
     return data
 

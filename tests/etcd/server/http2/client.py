@@ -27,14 +27,14 @@ class Heard:
         self.drains = 0
         stream.receiver = self
 
-    def data(self, payload: bytes, *, ended: bool) -> None:
+    def on_data(self, payload: bytes, *, ended: bool) -> None:
         self.body += payload
         self.ended = ended
 
-    def reset(self, code: ErrorCode) -> None:
+    def on_reset(self, code: ErrorCode) -> None:
         self.reset_by = code
 
-    def drained(self) -> None:
+    def on_drained(self) -> None:
         self.drains += 1
 
 
@@ -48,7 +48,7 @@ class Peer:
         self.connection.opened = self._opened
         self.connection.start()
         if greet:
-            self.send(frames.PREFACE, frames.settings({}))
+            self.send(frames.PREFACE, frames.encode_settings({}))
             self.got()
 
     def _opened(self, stream: Stream, headers: Headers) -> None:
@@ -58,7 +58,7 @@ class Peer:
         self.connection.receive(b"".join(pieces))
 
     def open(self, stream: int, flags: int = frames.END_HEADERS, block: bytes = REQUEST) -> Heard:
-        self.send(frames.frame(frames.HEADERS, flags, stream, block))
+        self.send(frames.encode_frame(frames.HEADERS, flags, stream, block))
         return self.heard[stream]
 
     def got(self) -> list[tuple[int, int, int, bytes]]:
@@ -87,11 +87,11 @@ class Peer:
 
 
 def setting(key: int, value: int) -> bytes:
-    return frames.frame(frames.SETTINGS, 0, 0, struct.pack(">HI", key, value))
+    return frames.encode_frame(frames.SETTINGS, 0, 0, struct.pack(">HI", key, value))
 
 
 def window(stream: int, increment: int) -> bytes:
-    return frames.window_update(stream, increment)
+    return frames.encode_window_update(stream, increment)
 
 
 def sent(peer: Peer) -> dict[int, int]:

@@ -44,10 +44,10 @@ def test_streams_share_the_connections_window_by_turns() -> None:
 def test_a_full_transport_holds_data_back() -> None:
     peer = Peer()
     call = peer.open(1, END)
-    peer.connection.pause()
+    peer.connection.pause_writing()
     peer.connection.respond(call.stream, HEAD, b"v", TAIL)
     assert not sent(peer)
-    peer.connection.resume()
+    peer.connection.resume_writing()
     assert [kind for kind, *_ in peer.got()] == [frames.DATA, frames.HEADERS]
 
 
@@ -65,11 +65,11 @@ def test_what_the_transport_has_not_taken_yet_counts_for_congestion() -> None:
         answered += 1
     assert answered == 9
     turns: list[str] = []
-    connection.wait(lambda: bool(turns.append("next") or True))
-    connection.let_next()
+    connection.wait_for_capacity(lambda: bool(turns.append("next") or True))
+    connection.wake_next_waiter()
     assert not turns
     connection.output = []
-    connection.let_next()
+    connection.wake_next_waiter()
     assert turns == ["next"]
     assert not connection.is_congested()
 
@@ -77,9 +77,9 @@ def test_what_the_transport_has_not_taken_yet_counts_for_congestion() -> None:
 def test_the_client_may_send_as_much_as_was_consumed() -> None:
     peer = Peer(stream_window=1000)
     call = peer.open(1)
-    peer.send(frames.frame(frames.DATA, 0, 1, bytes(600)))
+    peer.send(frames.encode_frame(frames.DATA, 0, 1, bytes(600)))
     assert not peer.got()
-    peer.connection.consumed(call.stream, 600)
+    peer.connection.acknowledge_data(call.stream, 600)
     assert peer.got() == [(frames.WINDOW_UPDATE, 0, 1, struct.pack(">I", 600))]
 
 
@@ -87,7 +87,7 @@ def test_the_window_of_the_connection_opens_by_itself() -> None:
     peer = Peer(connection_window=70_000)
     peer.open(1)
     for _ in range(20):
-        peer.send(frames.frame(frames.DATA, 0, 1, bytes(10_000)))
+        peer.send(frames.encode_frame(frames.DATA, 0, 1, bytes(10_000)))
     assert not peer.connection.closed
 
 

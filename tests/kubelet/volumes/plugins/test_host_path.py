@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from kube.api.types.core_v1 import HostPathVolumeSource
-from kube.kubelet.volumes.plugins.host_path import host_path
+from kube.kubelet.volumes.plugins.host_path import ensure_host_path
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="needs a POSIX shell")
 
@@ -29,6 +29,6 @@ async def run(*command):
 )
 async def test_a_path_of_another_type_is_refused(tmp_path, name, type_, message):
     file = tmp_path / "file"
-    assert await host_path(HostPathVolumeSource(path=str(file), type="FileOrCreate"), run) == file
+    assert await ensure_host_path(HostPathVolumeSource(path=str(file), type="FileOrCreate"), run) == file
     with pytest.raises(ValueError, match=message):
-        await host_path(HostPathVolumeSource(path=str(tmp_path / name), type=type_), run)
+        await ensure_host_path(HostPathVolumeSource(path=str(tmp_path / name), type=type_), run)

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from kube.api.types.core_v1 import PersistentVolumeSpec, Volume
-from kube.kubelet.volumes.plugins.unsupported import unsupported
+from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
 
 
 @pytest.mark.parametrize("kind", [Volume, PersistentVolumeSpec])
@@ -18,4 +18,4 @@ from kube.kubelet.volumes.plugins.unsupported import unsupported
     ],
 )
 def test_messages(kind, source, words):
-    assert words in str(unsupported(msgspec.convert(source, kind)))
+    assert words in str(unsupported_volume_error(msgspec.convert(source, kind)))

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 from volume_objects import BOUND, claim, disk, placed, scheduler, user
 
-from kube.api.helpers.volumes import bound_volume
+from kube.api.helpers.volumes import with_claim_ref
 from kube.scheduler.framework.status import Code, Status
 
 CASES = {
@@ -61,7 +61,7 @@ def test_the_pods_of_one_claim_go_to_the_volume_that_the_first_one_got():
 @pytest.mark.parametrize("phase", ["Pending", "Available", "Bound"])
 def test_a_volume_that_names_the_claim_comes_before_free_ones(phase):
     """The binder writes the volume first, so a volume can be Bound while its claim is still Pending."""
-    meant = bound_volume(disk("meant", "south", "2Gi"), claim("c"))
+    meant = with_claim_ref(disk("meant", "south", "2Gi"), claim("c"))
     meant = replace(meant, status=replace(meant.status, phase=phase))
     core = scheduler(claim("c"), meant, disk("free", "north"))
     assert {placed(core, "c") for _ in range(6)} == {"b"}
@@ -72,6 +72,6 @@ def test_a_pod_that_fails_leaves_the_choice_of_an_earlier_pod_of_its_claim(of):
     core = scheduler(claim("c", of), disk("south", "south"), disk("north", "north"))
     first = placed(core, "c")
     core.pod_changed(None, second := user("c"), 0.0)
-    core.bind_failed(core.schedule_one(0.0), Status(Code.ERROR, ("conflict",)), 0.0, None)
+    core.on_bind_failed(core.schedule_one(0.0), Status(Code.ERROR, ("conflict",)), 0.0, None)
     core.pod_changed(second, None, 0.0)
     assert placed(core, "c") == first

@@ -10,13 +10,13 @@ from cryptography.x509.oid import NameOID
 
 from kube.api.helpers.bootstrap_tokens import NAME_PREFIX
 from kube.api.helpers.bootstrap_tokens import TYPE as JOIN_TOKEN
-from kube.api.helpers.legacy_tokens import ACCOUNT_NAME, SINCE, TRACKING, TRACKING_NAMESPACE, day_of
+from kube.api.helpers.legacy_tokens import ACCOUNT_NAME, SINCE, TRACKING, TRACKING_NAMESPACE, format_date
 from kube.api.helpers.legacy_tokens import TYPE as ACCOUNT_TOKEN
 from kube.api.types.certificates_v1 import CertificateSigningRequest
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
 from kube.api.types.rbac_v1 import ClusterRole
 from kube.apimachinery.time import from_seconds
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from tests.simulation.cluster.users import NAMESPACES, Users
 
 WHOLE: Final = "whole"
@@ -41,7 +41,9 @@ async def make_account(users: Users) -> str | None:
     if users.chance.random() < 0.4:
         await users.client.delete(ServiceAccount, name, namespace=namespace)
         return "Account deleted"
-    since = {"data": {SINCE: day_of(users.cluster.system.clock.now())}}  # an API server with a port writes it
+    since = {
+        "data": {SINCE: format_date(users.cluster.system.clock.now())}
+    }  # an API server with a port writes it
     await users.ensure(msgspec.convert(_meta(TRACKING, TRACKING_NAMESPACE) | since, ConfigMap))
     secret = f"{name}-token-{users.chance.suffix()}"
     account = _meta(name, namespace) | {"secrets": [{"name": secret}]}
@@ -95,7 +97,7 @@ async def ask_for_certificate(users: Users) -> str | None:
     return "Certificate asked for"
 
 
-def _request(chance: Chance, node: str, names: tuple[str, ...]) -> bytes:
+def _request(chance: SeededRandom, node: str, names: tuple[str, ...]) -> bytes:
     subject = x509.Name(
         [
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, "system:nodes"),

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import StorageClass, VolumeAttributesClass
 from tests.simulation.cluster import manifests
@@ -101,7 +101,7 @@ async def delete_disk(users: Users) -> str | None:
 
 async def _users_of(users: Users, namespace: str, claim: str) -> list[Pod]:
     pods = (await users.client.list(Pod, namespace=namespace)).items
-    return [pod for pod in pods if any(name == claim for name, _ in claims_of(pod))]
+    return [pod for pod in pods if any(name == claim for name, _ in iter_pod_pvcs(pod))]
 
 
 async def delete_claim(users: Users) -> str | None:

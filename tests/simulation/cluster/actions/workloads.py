@@ -11,9 +11,9 @@ from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import ReplicationController, Service
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery.meta.v1 import OwnerReference
-from kube.base.chance import Chance
+from kube.base.chance import SeededRandom
 from kube.client.typed import PropagationPolicy
-from kube.controllers.deployment.revisions import without_hash
+from kube.controllers.deployment.revisions import strip_hash_label
 from tests.simulation.cluster import manifests
 from tests.simulation.cluster.users import NAMESPACES, Users
 
@@ -25,7 +25,7 @@ NAMES: Final[Mapping[type, tuple[str, ...]]] = {
     ReplicationController: ("old",),
     Service: ("web", "api", "agent"),
 }
-MAKE: Final[Mapping[type, Callable[[Chance, str, str], Any]]] = {
+MAKE: Final[Mapping[type, Callable[[SeededRandom, str, str], Any]]] = {
     Deployment: manifests.deployment,
     Job: manifests.job,
     DaemonSet: manifests.daemon_set,
@@ -103,7 +103,7 @@ async def roll_back_deployment(users: Users) -> str | None:
     owned = await users.client.list(ReplicaSet, namespace=namespace, label_selector=f"app={name}")
     if not owned.items:
         return None
-    template = without_hash(users.chance.choice(owned.items).spec.template)
+    template = strip_hash_label(users.chance.choice(owned.items).spec.template)
     await users.client.update(replace(known, spec=replace(known.spec, template=template)))
     return "Deployment rolled back"
 

@@ -40,7 +40,9 @@ async def differences(cluster: SimulatedCluster) -> list[str]:
             found += _different(f"{component}'s informer of {kind.__name__}", informers.lister(kind), newest)
     manager = cluster.system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
     assert manager is not None
-    for controller, lines in (await manager.ask(controller_manager.Compare(), timeout=SECONDS)).items():
+    for controller, lines in (
+        await manager.ask(controller_manager.CheckConsistency(), timeout=SECONDS)
+    ).items():
         found += [f"{controller}: {line}" for line in lines]
     found += [f"scheduler: {line}" for line in actor_differences(cluster.actor(f"/{SCHEDULER_NAME}"))]
     pods = (await cluster.reader.list(Pod)).items
@@ -53,7 +55,7 @@ async def differences(cluster: SimulatedCluster) -> list[str]:
 
 async def _watch_caches(cluster: SimulatedCluster) -> Any:
     """Compares the API server's watch caches, from which it answers lists, with the store."""
-    for resource in builtin_table().storages():
+    for resource in builtin_table().storage_resources():
         cached = (await cluster.reader.list(resource, resource_version="0")).items
         stored = (await cluster.reader.list(resource)).items
         if cached != stored:

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from kube.api.helpers.pods import group_key, is_pod_terminal
-from kube.api.helpers.volumes import BOUND, claims_of
+from kube.api.helpers.pods import is_pod_terminal, pod_group_key
+from kube.api.helpers.volumes import BOUND, iter_pod_pvcs
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.api.types.storage_v1 import VolumeAttachment, VolumeAttributesClass
@@ -17,11 +17,11 @@ def _claims(pod: Pod) -> Iterable[str]:
     """Only a kubelet uses claims."""
     if not pod.spec.node_name or is_pod_terminal(pod) or is_shut_down(pod):
         return ()
-    return [f"{pod.metadata.namespace}/{name}" for name, _ in claims_of(pod)]
+    return [f"{pod.metadata.namespace}/{name}" for name, _ in iter_pod_pvcs(pod)]
 
 
 def _group(pod: Pod) -> Iterable[str]:
-    key = group_key(pod)
+    key = pod_group_key(pod)
     return () if key is None or is_pod_terminal(pod) else (key,)
 
 

@@ -20,7 +20,7 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
-from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, Collector, Stage
+from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL, PodStage, StatsCollector
 from kube.simulation.scenario.measuring.periods import PERIODS
 
 CPU = {"cpu": Quantity("2")}
@@ -52,12 +52,12 @@ READY = ("Ready", "True", "")
 LOST = ("DisruptionTarget", "True", "DeletionByTaintManager")
 
 
-def play(*steps: tuple[float, Any]) -> Collector:
+def play(*steps: tuple[float, Any]) -> StatsCollector:
     """Each step is a time and the next version of the pod or the node. None is a deletion of the pod."""
-    collector, known = Collector(PERIODS), {}
+    collector, known = StatsCollector(PERIODS), {}
     for now, new in steps:
         kind = Node if isinstance(new, Node) else Pod
-        (collector.node if kind is Node else collector.pod)(now, known.get(kind), new)
+        (collector.on_node_change if kind is Node else collector.on_pod_change)(now, known.get(kind), new)
         known[kind] = new
     return collector
 
@@ -76,11 +76,11 @@ def test_a_pod_waits_runs_and_ends() -> None:
     web = seen.workloads["web"]
     assert (web.created, web.succeeded, web.failed, web.restarts, web.waits.longest) == (1, 1, 0, 2, 4)
     assert (seen.turned_away.total, seen.bound.total, seen.waiting) == (1, 1, {})
-    times = {each: sum(level.means(12)) for each, level in seen.stages.items()}
+    times = {each: sum(level.period_means(12)) for each, level in seen.stages.items()}
     assert times == pytest.approx(
-        {Stage.WAITING: 4, Stage.STARTING: 1, Stage.READY: 1, Stage.UNREADY: 2, Stage.ENDED: 1}
+        {PodStage.WAITING: 4, PodStage.STARTING: 1, PodStage.READY: 1, PodStage.UNREADY: 2, PodStage.ENDED: 1}
     )
-    assert seen.nodes["node-0"].fullness.means(12) == pytest.approx([0] * 5 + [0.25] * 4 + [0] * 3)
+    assert seen.nodes["node-0"].fullness.period_means(12) == pytest.approx([0] * 5 + [0.25] * 4 + [0] * 3)
 
 
 def test_a_pod_that_is_not_ready_twice_counts_once_with_both_times() -> None:
@@ -117,6 +117,6 @@ def test_the_pods_and_the_room_of_a_lost_node_do_not_count() -> None:
     lost = pod("node-0", "Running", READY, LOST)
     seen = play((0, node()), (0, running), (4, node("Unknown")), (6, lost), (8, node()))
     for levels, value in ((seen.requested, 2), (seen.allocatable, 8)):
-        assert levels["cpu"].means(10) == pytest.approx([value] * 4 + [0] * 4 + [value] * 2)
-    assert seen.nodes["node-0"].readiness.means(10) == pytest.approx([1] * 4 + [0] * 4 + [1] * 2)
+        assert levels["cpu"].period_means(10) == pytest.approx([value] * 4 + [0] * 4 + [value] * 2)
+    assert seen.nodes["node-0"].readiness.period_means(10) == pytest.approx([1] * 4 + [0] * 4 + [1] * 2)
     assert seen.workloads["web"].disruptions == {"DeletionByTaintManager": 1}

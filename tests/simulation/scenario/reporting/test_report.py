@@ -6,12 +6,18 @@ from html.parser import HTMLParser
 import pytest
 from msgspec.structs import replace
 
-from kube.simulation.scenario.reporting.charts import Scale, lines, round_numbers, round_times, stacked
-from kube.simulation.scenario.reporting.report import report
-from kube.simulation.scenario.reporting.words import count, rate, several
-from kube.simulation.scenario.result import NodeRow, Outage, Result, Waits, WorkloadResult
+from kube.simulation.scenario.reporting.charts import (
+    ChartScale,
+    draw_line_chart,
+    draw_stacked_chart,
+    number_ticks,
+    time_ticks,
+)
+from kube.simulation.scenario.reporting.report import render_html_report
+from kube.simulation.scenario.reporting.words import format_number, format_rate, pluralize
+from kube.simulation.scenario.result import NodeRow, Outage, Result, WaitTimes, WorkloadResult
 
-WAITS = Waits(median=0, p95=90, longest=600)
+WAITS = WaitTimes(median=0, p95=90, longest=600)
 RESULT = Result(
     name="busy",
     description="A busy day",
@@ -79,17 +85,17 @@ class Page(HTMLParser):
 
 
 def test_a_page_for_one_run_and_for_two() -> None:
-    one = Page(report([RESULT]))
+    one = Page(render_html_report([RESULT]))
     assert {"busy", "1,200", "90s", "A busy day", "duration: 1m\n", "web: 3 pods wait: no room"} <= set(
         one.text
     )
-    other = Page(report([RESULT, replace(RESULT, name="calm")]))
+    other = Page(render_html_report([RESULT, replace(RESULT, name="calm")]))
     assert other.text.count("Pods") == 2
     assert "calm" in other.text
 
 
 def test_nothing_is_loaded() -> None:
-    page = report([RESULT])
+    page = render_html_report([RESULT])
     names = {name for name, _ in Page(page).attributes}
     assert not names & {"src", "href", "xlink:href", "style", "onclick"}
     assert not re.search(r"url\(|@import|https?:", page)
@@ -108,20 +114,20 @@ def test_users_text_stays_text() -> None:
         outages=(replace(outage, what=attack),),
         requested={attack: (1, 1, 1)},
     )
-    page = Page(report([result]))
+    page = Page(render_html_report([result]))
     assert "script" not in page.tags
     assert page.text.count(attack) >= 6
     assert "onload" not in {name for name, _ in page.attributes}
 
 
 def test_shapes_are_level_in_each_period() -> None:
-    scale = Scale(seconds=40, period=10, top=4, text=count)
+    scale = ChartScale(seconds=40, period=10, top=4, text=format_number)
     x, y = (
-        [f"{scale.x(10 * index):.1f}" for index in range(5)],
-        [f"{scale.y(index):.1f}" for index in range(4)],
+        [f"{scale.x_coordinate(10 * index):.1f}" for index in range(5)],
+        [f"{scale.y_coordinate(index):.1f}" for index in range(4)],
     )
-    assert f'd="M{x[0]} {y[1]}H{x[1]}V{y[3]}H{x[3]}"' in lines({"a": (1, 3, 3)}, scale)
-    areas = stacked({"a": (1, 1), "b": (0, 2)}, scale)
+    assert f'd="M{x[0]} {y[1]}H{x[1]}V{y[3]}H{x[3]}"' in draw_line_chart({"a": (1, 3, 3)}, scale)
+    areas = draw_stacked_chart({"a": (1, 1), "b": (0, 2)}, scale)
     assert f'd="M{x[0]} {y[1]}H{x[1]}V{y[3]}H{x[2]}L{x[2]} {y[1]}H{x[0]}Z"' in areas
 
 
@@ -130,7 +136,7 @@ def test_shapes_are_level_in_each_period() -> None:
     [(60, [0, 10, 20, 30, 40, 50, 60]), (3600, [0, 600, 1200, 1800, 2400, 3000, 3600]), (7 * 86400, None)],
 )
 def test_round_times(end: float, times: list[float] | None) -> None:
-    found = round_times(end, 8)
+    found = time_ticks(end, 8)
     assert found == (times or [86400 * day for day in range(8)])
 
 
@@ -138,15 +144,15 @@ def test_round_times(end: float, times: list[float] | None) -> None:
     ("end", "numbers"), [(3, [0, 1, 2, 3]), (107, [0, 50, 100]), (0.04, [0, 0.01, 0.02, 0.03, 0.04])]
 )
 def test_round_numbers(end: float, numbers: list[float]) -> None:
-    assert round_numbers(end, 4) == pytest.approx(numbers)
+    assert number_ticks(end, 4) == pytest.approx(numbers)
 
 
 def test_numbers_are_written_out() -> None:
-    assert [rate(number) for number in (0, 0.25, 12.5, 1500.0, 20_000.0)] == [
+    assert [format_rate(number) for number in (0, 0.25, 12.5, 1500.0, 20_000.0)] == [
         "0",
         "0.25",
         "12.5",
         "1,500",
         "20,000",
     ]
-    assert [several(number, "node") for number in (0, 1, 5000)] == ["0 nodes", "1 node", "5,000 nodes"]
+    assert [pluralize(number, "node") for number in (0, 1, 5000)] == ["0 nodes", "1 node", "5,000 nodes"]

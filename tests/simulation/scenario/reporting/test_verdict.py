@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.simulation.scenario.expectations import checks, overall
+from kube.simulation.scenario.expectations import check_expectations, overall_outcome
 from kube.simulation.scenario.inputs.definition import Expectation
-from kube.simulation.scenario.inputs.values import Ready
+from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.reporting import verdict
-from kube.simulation.scenario.reporting.summary import comparison, remarks
+from kube.simulation.scenario.reporting.summary import build_comparison_table, describe_other_problems
 from kube.simulation.scenario.result import Result
 from tests.simulation.scenario.objects import of, play, pod_spec, workload
 
@@ -41,7 +41,9 @@ MOUNTED = {
 
 
 def said(result: Result) -> str:
-    return "\n".join([*verdict.gap_remarks(verdict.ranked(result)), *remarks(result)])
+    return "\n".join(
+        [*verdict.describe_gaps(verdict.sort_by_severity(result)), *describe_other_problems(result)]
+    )
 
 
 @pytest.fixture(scope="module")
@@ -72,15 +74,16 @@ def test_an_outage_that_ended_differs_from_one_that_lasts(lost_zone: Result) -> 
     assert (db.ready, db.downtime, db.gaps[0].end) == (0, 540, None)
     assert (pair.lowest, pair.downtime) == (0.5, 0)
     assert (web.ready_over_time[0], web.ready_over_time[40], web.desired_over_time[40]) == (1, 0, 1)
-    assert "1 workload ended without service, 1 workload had no service for up to 5m" in verdict.headline(
-        lost_zone
+    assert (
+        "1 workload ended without service, 1 workload had no service for up to 5m"
+        in verdict.format_headline(lost_zone)
     )
 
 
 def test_expectations_hold_fail_or_are_not_checked(lost_zone: Result) -> None:
     outcomes = [each.outcome for each in lost_zone.expectations]
     assert outcomes == ["holds", "fails", "fails", "fails", "holds", "fails", "fails", "unchecked"]
-    assert [overall(outcomes[:1]), overall(outcomes), overall(outcomes[::7])] == [
+    assert [overall_outcome(outcomes[:1]), overall_outcome(outcomes), overall_outcome(outcomes[::7])] == [
         "holds",
         "fails",
         "unchecked",
@@ -88,13 +91,15 @@ def test_expectations_hold_fail_or_are_not_checked(lost_zone: Result) -> None:
 
 
 def test_an_interrupted_run_proves_nothing(lost_zone: Result) -> None:
-    expectations = [Expectation(min_ready=Ready("50%"))] * 2
-    found = checks(expectations, ("deployment/pair", ""), replace(lost_zone, duration=3600))
+    expectations = [Expectation(min_ready=ReadyThreshold("50%"))] * 2
+    found = check_expectations(expectations, ("deployment/pair", ""), replace(lost_zone, duration=3600))
     assert [each.outcome for each in found] == ["unchecked", "fails"]
 
 
 def test_a_comparison_has_the_differences(lost_zone: Result) -> None:
-    headings, rows = comparison([replace(lost_zone, cost=4.0), replace(lost_zone, name="other", cost=2.5)])
+    headings, rows = build_comparison_table(
+        [replace(lost_zone, cost=4.0), replace(lost_zone, name="other", cost=2.5)]
+    )
     assert headings == ["", "s", "other", "difference"]
     assert rows[-1] == ["cost", "4.00", "2.50", "-1.50"]
     assert {row[-1] for row in rows[:-1]} == {"0"}
@@ -108,7 +113,7 @@ def test_pods_that_are_never_created_are_explained(kind: str, tmp_path: Path) ->
         obj["spec"].pop("selector")
         obj["spec"]["template"]["spec"]["restartPolicy"] = "Never"
     result = play(tmp_path, obj, duration="30s")
-    assert verdict.problems(result)
+    assert verdict.describe_problems(result)
     assert 'serviceaccount "absent" not found' in said(result)
 
 
@@ -183,8 +188,8 @@ def test_starting_scaling_and_deleting_are_no_gaps(tmp_path: Path) -> None:
             {"at": "90s", "delete": "pod/bare"},
         ],
     )
-    assert verdict.problems(result) == []
-    assert verdict.headline(result).startswith("Every workload kept its replicas ready.")
+    assert verdict.describe_problems(result) == []
+    assert verdict.format_headline(result).startswith("Every workload kept its replicas ready.")
     assert max(of(result, "deployment/web").ready_over_time) == 6
 
 
@@ -197,4 +202,4 @@ def test_the_headline_names_the_scarcest_resource(gpus: int, peak: str, tmp_path
     result = play(
         tmp_path, workload("web", 2), workload("train", containers=[container]), nodes=nodes, duration="10s"
     )
-    assert verdict.headline(result).endswith(f"The scarcest resource is nvidia.com/gpu{peak}")
+    assert verdict.format_headline(result).endswith(f"The scarcest resource is nvidia.com/gpu{peak}")

@@ -6,7 +6,7 @@ from typing import Final
 from kube.api.helpers.nodes import TTL_ANNOTATION
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.helpers.taints import NO_EXECUTE, NO_SCHEDULE, find_untolerated_taint
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.apimachinery.quantity import parse_quantity
 from kube.client.keys import meta_namespace_key
@@ -69,7 +69,7 @@ def _is_admitted(pod: Pod, node: Node, effects: tuple[str, ...]) -> bool:
 
 def _home(pod: Pod, view: View) -> str:
     """The name of the node that has the pod's volume, even if the node is gone; "" if any node will do."""
-    used = {f"{pod.metadata.namespace}/{name}" for name, _ in claims_of(pod)}
+    used = {f"{pod.metadata.namespace}/{name}" for name, _ in iter_pod_pvcs(pod)}
     claims = view.of(PersistentVolumeClaim)
     names = [claim.spec.volume_name for claim in claims if meta_namespace_key(claim) in used]
     for volume in view.of(PersistentVolume):

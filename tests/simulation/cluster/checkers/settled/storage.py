@@ -6,7 +6,7 @@ from typing import Final
 
 from kube.api.helpers.nodes import ATTACH_DETACH_ANNOTATION
 from kube.api.helpers.pods import is_pod_terminal
-from kube.api.helpers.volumes import claims_of
+from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.resource_v1 import DeviceTaintRule, ResourceClaim
 from kube.api.types.storage_v1 import VolumeAttachment
@@ -33,7 +33,7 @@ def attachments(view: View) -> Iterator[str]:
     users: dict[str, set[str]] = defaultdict(set)
     for pod in view.of(Pod):
         if pod.spec.node_name in managed and not is_pod_terminal(pod):
-            for name, _ in claims_of(pod):
+            for name, _ in iter_pod_pvcs(pod):
                 users[f"{pod.metadata.namespace}/{name}"].add(pod.spec.node_name)
     found: dict[str, list[str]] = defaultdict(list)
     for each in view.of(VolumeAttachment):
