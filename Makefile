@@ -1,6 +1,6 @@
 # make up         run a cluster in the foreground; Ctrl-C stops it
 # make test       run the quick tests
-# make test-long  run the others: seeds, planted bugs, real nodes
+# make test-long  run the long tests: seeds, planted bugs, real nodes
 # make check      check format, lint, import contracts and types
 # make docs       build the manual as a site in site/
 # make bench      run the benchmarks
@@ -14,7 +14,7 @@ BIN := $(VENV)/bin
 RUNTIME := $(VENV)/.runtime-installed
 DEV := $(VENV)/.dev-installed
 DOCS := $(VENV)/.docs-installed
-# One more than CI has cores, because the tests wait a third of their time for disks, timers and other processes.
+# One more than CI has cores, because the tests often wait for disks, timers and other processes.
 PYTEST_WORKERS ?= 3
 PYTEST := $(BIN)/python -m pytest -n $(PYTEST_WORKERS) --dist worksteal
 ARGS ?=
@@ -22,7 +22,7 @@ SIMULATION ?= cluster
 SEEDS ?= 1000
 FIRST ?= 1
 
-# Without stored bytecode, every process that the tests start would compile the modules again.
+# Without cached bytecode, every process that the tests start would compile the modules again.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: up test test-long check docs format install bench sim mutants clean
@@ -44,7 +44,7 @@ check: $(DEV)
 	$(BIN)/lint-imports
 	@$(MAKE) --no-print-directory -j 2 types-linux types-darwin types-win32
 
-# Each platform has its own cache, because mypy discards the cache of another one.
+# Each platform has its own cache, because mypy discards a cache written for another platform.
 types-%: $(DEV)
 	$(BIN)/mypy --platform $* --cache-dir .mypy_cache/$*
 

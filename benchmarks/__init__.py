@@ -1,1 +1,1 @@
-"""The benchmarks of `kube bench`. `harness.py` says what a benchmark consists of."""
+"""The benchmarks of `kube bench`. `harness.py` describes the structure of a benchmark."""

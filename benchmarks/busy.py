@@ -1,4 +1,4 @@
-"""How much of the machine other processes use during a benchmark. That changes every time on the wall clock."""
+"""Measures how much CPU other processes use during a benchmark, which affects all wall-clock times."""
 
 import os
 from collections.abc import Mapping
@@ -6,19 +6,19 @@ from pathlib import Path
 from typing import Any
 
 LIMIT = 0.15
-"""The machine is busy if others use a larger share of its processors."""
+"""The machine counts as busy if other processes use a larger fraction of its CPUs."""
 _LEAST_SECONDS = 0.2
-"""Linux counts in ticks, so less processor time may be an error of rounding."""
+"""Linux counts in ticks, so less CPU time than this may be a rounding error."""
 
 
 class Meter:
-    """Measures from its creation on. The benchmark's child processes count as its own once they have ended."""
+    """Measures from its creation. The benchmark's child processes count as its own once they have exited."""
 
     def __init__(self) -> None:
         self._start = _read_seconds()
 
     def share(self) -> float | None:
-        """From 0 to 1, or None without Linux's /proc."""
+        """Returns a value from 0 to 1, or None without Linux's /proc."""
         if self._start is None or (end := _read_seconds()) is None:
             return None
         total, others = (after - before for before, after in zip(self._start, end, strict=True))
@@ -26,7 +26,7 @@ class Meter:
 
 
 def _read_seconds() -> tuple[float, float] | None:
-    """The time of the processors that this process may use: in all, and for others, including other virtual machines."""
+    """Returns the total time of the CPUs available to this process, and the part used by other processes and VMs."""
     try:
         lines = [line.split() for line in Path("/proc/stat").read_text().splitlines()]
     except OSError:
@@ -39,7 +39,10 @@ def _read_seconds() -> tuple[float, float] | None:
 
 
 def share_of(machine: Mapping[str, Any]) -> float:
-    """Of a result's ``machine``. Older results and other systems have only the load average, less an earlier benchmark."""
+    """Returns the fraction of the CPUs that other processes used, from a result's ``machine``.
+
+    Older results and other systems have only the load average. 1 is subtracted from it for a preceding benchmark.
+    """
     match machine:
         case {"busy": int() | float() as share}:
             return share

@@ -24,12 +24,12 @@ from kube.cli.errors import CommandError, warn
 FOLDER = Path(__file__).parent
 TURNS = 5
 FORMER = {"scheduler_perf/scheduling_basic": ["scheduler_perf", "SchedulingBasic"]}
-"""Names of earlier releases."""
+"""Maps benchmark names of earlier releases to the current arguments."""
 USAGE = """Usage: kube bench NAME [OPTIONS]
        kube bench compare BEFORE.json AFTER.json
        kube bench --list
 
-  Run a benchmark, or all of a folder such as store. It prints a table, and
+  Run a benchmark, or a whole group such as store. It prints a table, and
   writes JSON and an HTML report to benchmarks/results in the working directory.
   kube bench NAME --help shows its options and its method.
 
@@ -69,7 +69,7 @@ def split_program(arguments: list[str]) -> tuple[list[str], list[str]]:
 
 
 def sources() -> dict[str, str]:
-    """The source of each benchmark, by name. Importing them all would take seconds, and some need extra packages."""
+    """Maps each benchmark's name to its source. Importing them all would take seconds, and some need extra packages."""
     paths = [*FOLDER.glob("*.py"), *sorted(FOLDER.glob("*/*.py"))]
     texts = {path.relative_to(FOLDER).with_suffix("").as_posix(): path.read_text("utf-8") for path in paths}
     return {name: text for name, text in texts.items() if "\nDESCRIPTION" in text}
@@ -84,7 +84,7 @@ def titles(known: dict[str, str]) -> str:
 
 
 def run(title: str, names: list[str], arguments: list[str], options: Namespace) -> None:
-    """The report is written again after each benchmark, so that a later failure loses nothing."""
+    """The report is rewritten after each benchmark, so that a later failure loses nothing."""
     if options.turns and not options.against:
         raise click.UsageError("--turns can only be used with --against")
     other = options.against and python_of(options.against)
@@ -116,7 +116,7 @@ def compare_files(arguments: list[str], options: Namespace) -> None:
     parser.add_argument("before", type=Path, metavar="BEFORE.json", help="the result of a benchmark")
     parser.add_argument("after", type=Path, metavar="AFTER.json", help="a later result of the same benchmark")
     parser.add_argument(
-        "--results", metavar="DIR", help="the folder for the HTML report [benchmarks/results]"
+        "--results", metavar="DIR", help="the directory for the HTML report [benchmarks/results]"
     )
     parser.add_argument("-o", "--output", choices=("text", "json"), help="what to print [text]")
     files = parser.parse_args(arguments)
@@ -130,7 +130,7 @@ def compare_files(arguments: list[str], options: Namespace) -> None:
 
 
 def python_of(folder: Path) -> str:
-    """Raises UsageError."""
+    """Returns the interpreter of a virtual environment or checkout. Raises UsageError."""
     for place in (".venv/bin", "bin", ".venv/Scripts", "Scripts"):
         if found := shutil.which("python", path=folder.absolute() / place):
             return found
@@ -140,12 +140,12 @@ def python_of(folder: Path) -> str:
 
 
 def measure(python: str, name: str, arguments: list[str]) -> Result:
-    """Run a benchmark with this interpreter. Exits if the benchmark ends without a result."""
+    """Run a benchmark with the interpreter ``python``. Exits if the benchmark produces no result."""
     with directory() as folder:
         root = FOLDER.parent
         if (
             python != sys.executable
-        ):  # in a checkout, the folder `kube` beside ours would hide that interpreter's
+        ):  # in a checkout, the sibling directory `kube` would shadow that interpreter's package
             root = shutil.copytree(
                 FOLDER, folder / "benchmarks", ignore=shutil.ignore_patterns("results")
             ).parent
@@ -176,7 +176,7 @@ def passing_signals_to(worker: subprocess.Popen[bytes]) -> Iterator[None]:
 
 
 def by_turns(other: str, name: str, arguments: list[str], turns: int) -> tuple[Result, Result]:
-    """The results of the other interpreter and of this one. The median of each turn is one sample."""
+    """Returns the results of the other interpreter and of this one. The median of each run is one sample."""
     pythons = (other, sys.executable)
     runs: tuple[list[Result], list[Result]] = ([], [])
     for number in range(turns):
@@ -201,7 +201,7 @@ def encoded(result: Result) -> str:
 
 
 def check_folder(folder: Path) -> None:
-    """Find out before the benchmark runs whether its result can be written. Raises CommandError."""
+    """Check that results can be written, before the benchmark runs. Raises CommandError."""
     there = next(each for each in (folder, *folder.parents) if os.path.lexists(each))
     if not there.is_dir() or not os.access(there, os.W_OK):
         raise CommandError(f"{there} is not a folder that you can write to; choose another with --results")

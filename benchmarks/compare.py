@@ -1,4 +1,4 @@
-"""Say what has changed beyond the noise between two results of a benchmark."""
+"""Report the significant differences between two results of a benchmark."""
 
 import json
 import subprocess
@@ -19,9 +19,9 @@ from kube.cli.errors import CommandError
 CHANCE = 0.05
 LEAST_CHANGE = 0.03
 METHOD = (
-    "A row has changed if its medians differ by 3 percent or more, and the Mann-Whitney U test gives the difference "
-    "between its samples a chance below 0.05. That takes about four runs on each side. If the machine was busy, "
-    "only sizes, counts and processor times get a verdict."
+    "A row has changed if its medians differ by 3 percent or more, and the Mann-Whitney U test of its samples gives a "
+    "p-value below 0.05. That takes about four runs on each side. If the machine was busy, only sizes, counts and CPU "
+    "times get a verdict."
 )
 AMOUNTS = frozenset({"B", "KB", "MB", "per object"})
 
@@ -40,7 +40,7 @@ def read(path: Path) -> Result:
 
 
 def chance(before: list[float], after: list[float]) -> float:
-    """How likely samples this far apart are if nothing has changed: the U test in its normal approximation."""
+    """Returns the p-value of the Mann-Whitney U test, in its normal approximation."""
     pairs = len(before) * len(after)
     above = sum((new > old) + (new == old) / 2 for old in before for new in after)
     deviation = sqrt(pairs * (len(before) + len(after) + 1) / 12)
@@ -61,7 +61,7 @@ def depends_on_wall_time(row: Row) -> bool:
 
 
 def compare(before: Result, after: Result) -> Result:
-    """A result with both sides of each row, and the changes as its summary. Raises CommandError."""
+    """Returns a result with both sides of each row, and the changes as its summary. Raises CommandError."""
     if before.benchmark != after.benchmark:
         raise CommandError(
             f"these are results of different benchmarks: {before.benchmark} and {after.benchmark}"
@@ -103,7 +103,7 @@ def compare(before: Result, after: Result) -> Result:
 
 
 def _differences(before: Result, after: Result) -> list[str]:
-    """What makes two results hard to compare."""
+    """Returns the differences that make two results hard to compare."""
     old, new = before.settings | before.machine, after.settings | after.machine
     return [
         f"The results differ in {key}: {old[key]} and {value}."
@@ -113,7 +113,7 @@ def _differences(before: Result, after: Result) -> list[str]:
 
 
 def merged(results: list[Result]) -> Result:
-    """One result whose samples are the medians of these."""
+    """Returns one result whose samples are the medians of ``results``."""
     rows: dict[tuple[str, str], Row] = {}
     for row in (row for result in results for row in result.rows):
         rows.setdefault((row.name, row.unit), replace(row, samples=[])).samples.append(row.median)

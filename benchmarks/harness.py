@@ -1,9 +1,9 @@
-"""The frame of every benchmark: its options, its progress, and the report that collects its rows.
+"""The harness for all benchmarks: its options, its progress, and the report that collects its rows.
 
 A benchmark is a module with
 
 - a docstring, whose first line is its title;
-- ``DESCRIPTION``: what is built before the clock starts, and what is checked;
+- ``DESCRIPTION``: what is set up before timing starts, and what is checked;
 - ``add_options(parser)``, and ``POSITIONAL`` if some of these options may be given without their names;
 - ``run(report, options)``, which adds rows to the report.
 
@@ -45,7 +45,7 @@ class Report:
         self._began = time.monotonic()
 
     def row(self, name: str, unit: str, **fields: Any) -> Row:
-        """The row of this name, which is added if it is new. ``fields`` are those of ``Row``."""
+        """Returns the row with this name, adding it if it is new. ``fields`` are passed to ``Row``."""
         for row in self.result.rows:
             if (row.name, row.unit) == (name, unit):
                 return row
@@ -60,7 +60,7 @@ class Report:
             self.result.notes.append(text)
 
     def progress(self, text: str) -> None:
-        """Say what begins now. Nothing is drawn in between, because that would disturb the measurement."""
+        """Report the step that is starting. Nothing is drawn during a step, to avoid disturbing it."""
         minutes, seconds = divmod(int(time.monotonic() - self._began), 60)
         line = f"[{minutes}:{seconds:02}] {self.result.benchmark}: {text}"
         if sys.stderr.isatty():
@@ -78,28 +78,28 @@ class Report:
 
 @contextmanager
 def timed(row: Row) -> Iterator[None]:
-    """Add the seconds that the block takes."""
+    """Add the block's duration in seconds to the row."""
     start = time.perf_counter()
     yield
     row.samples.append(time.perf_counter() - start)
 
 
 def count(text: str) -> int:
-    """The type of an option that takes 0 or more."""
+    """Parses an option value that is an integer of 0 or more."""
     if not text.isdecimal():
         raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of 0 or more")
     return int(text)
 
 
 def positive(text: str) -> int:
-    """The type of an option that takes 1 or more."""
+    """Parses an option value that is an integer of 1 or more."""
     if not text.isdecimal() or not int(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of 1 or more")
     return int(text)
 
 
 def amount(text: str) -> float:
-    """The type of an option that takes any number above 0."""
+    """Parses an option value that is any number above 0."""
     with suppress(ValueError):
         if 0 < float(text) < inf:
             return float(text)
@@ -107,7 +107,7 @@ def amount(text: str) -> float:
 
 
 class Parser(argparse.ArgumentParser):
-    """Shows defaults in the help, and reports a mistake as the other commands do."""
+    """Shows defaults in the help, and reports usage errors like the other commands."""
 
     def option(self, flag: str, default: Any, text: str, **settings: Any) -> None:
         """Add an option. Unless ``settings`` say otherwise, it takes a positive number, or several if the default is a list."""
@@ -119,14 +119,14 @@ class Parser(argparse.ArgumentParser):
         self.add_argument(flag, default=default, help=f"{text} [{shown}]" if shown else text, **settings)
 
     def runs(self, default: int) -> None:
-        self.option("--runs", default, "how often everything is measured")
+        self.option("--runs", default, "number of runs")
 
     def error(self, message: str) -> Any:
         self.exit(2, f"Error: {message}\nTry '{self.prog} --help' for help.\n")
 
 
 def common_options() -> Parser:
-    """The options of every benchmark, which `command.py` carries out."""
+    """Returns a parser for the options that all benchmarks share, which `command.py` implements."""
     parser = Parser(prog="kube bench", add_help=False, allow_abbrev=False)
     group = parser.add_argument_group("options of every benchmark")
     group.add_argument(
@@ -134,7 +134,7 @@ def common_options() -> Parser:
         type=Path,
         default=Path("benchmarks/results"),
         metavar="DIR",
-        help="the folder for the JSON file and the HTML report [%(default)s]",
+        help="the directory for the JSON file and the HTML report [%(default)s]",
     )
     group.add_argument(
         "-o", "--output", choices=("text", "json"), default="text", help="what to print [text]"
@@ -143,10 +143,10 @@ def common_options() -> Parser:
         "--against",
         type=Path,
         metavar="DIR",
-        help="also measure the kube-actors of this virtual environment or checkout, by turns, and compare",
+        help="compare with the kube-actors of this virtual environment or checkout, in alternating runs",
     )
     group.add_argument(
-        "--turns", type=positive, metavar="N", help="the turns of each side with --against [5]"
+        "--turns", type=positive, metavar="N", help="alternating runs per side with --against [5]"
     )
     return parser
 
@@ -165,13 +165,13 @@ def parse(name: str, module: ModuleType, arguments: list[str]) -> argparse.Names
     flags = getattr(module, "POSITIONAL", ())
     if not unnamed or not flags or any(each.startswith("-") for each in unnamed):
         return parser.parse_args(arguments)
-    # Earlier releases took these options by their position. The last one takes all that are left.
+    # For compatibility, these options are also accepted positionally. The last takes all remaining arguments.
     named = [word for pair in zip(flags, unnamed, strict=False) for word in pair]
     return parser.parse_args([*named, *unnamed[len(flags) :]], given)
 
 
 def load(name: str) -> ModuleType:
-    """Raises BenchmarkError if it cannot run here."""
+    """Imports a benchmark. Raises BenchmarkError if it cannot run on this machine."""
     try:
         return import_module(f"benchmarks.{name.replace('/', '.')}")
     except ImportError as error:

@@ -1,4 +1,4 @@
-"""The two ways in which embedded clusters are measured: as in a program that sets nothing, and as in `kube up`."""
+"""The two setups for measuring embedded clusters: Python's defaults, and the settings of `kube up`."""
 
 import asyncio
 import gc
@@ -10,12 +10,12 @@ import uvloop
 
 T = TypeVar("T")
 GC_THRESHOLDS: Final = (20_000, 125, 100)
-"""Those of `kube up`. They are repeated here because older checkouts keep them in another module."""
+"""The GC thresholds of `kube up`. They are duplicated here because older checkouts keep them in another module."""
 
 
 @contextmanager
 def collector_of_kube_up() -> Iterator[None]:
-    """Fewer collections of garbage, as `kube up` and `kube simulate` set them."""
+    """Collect garbage less often, as `kube up` and `kube simulate` do."""
     thresholds = gc.get_threshold()
     gc.collect()
     gc.freeze()
@@ -28,7 +28,7 @@ def collector_of_kube_up() -> Iterator[None]:
 
 
 def run_as_kube_up(main: Coroutine[Any, Any, T]) -> T:
-    """Run on uvloop, with fewer collections of garbage."""
+    """Run on uvloop, with less frequent garbage collection."""
     with collector_of_kube_up():
         return uvloop.run(main)
 

@@ -29,14 +29,15 @@ from kube.shake.settings import ShakeSetupError
 from kube.shake.tap import OPERATOR
 
 DESCRIPTION = (
-    "Each run has a new cluster with simulated nodes, and starts the command with an administrator's $KUBECONFIG. The clock "
-    "starts when the operator has listed or watched the object's kind, and stops when every copy is ready. Requests and "
-    "processor time count until the writes have ended. Memory is the sum of the peaks of the operator's processes."
+    "Each run has a new cluster with simulated nodes, and starts the command with an administrator's $KUBECONFIG. "
+    "Timing starts when the operator has listed or watched the object's kind, and stops when every copy is ready. "
+    "Requests and CPU time are counted until the writes stop. Memory is the sum of the peaks of the operator's "
+    "processes."
 )
 POLL_SECONDS = 0.05
 SETTLE_SECONDS = 10
 SATURATED = 0.85
-"""The share of a core from which the cluster, and not the operator, limits the rate."""
+"""Above this fraction of a core, the cluster limits the rate rather than the operator."""
 
 
 def add_options(parser: Parser) -> None:
@@ -48,7 +49,7 @@ def add_options(parser: Parser) -> None:
         action="append",
         default=[],
         metavar="PATH",
-        help="a file or folder to apply first, such as the CRDs; can be repeated",
+        help="a file or directory to apply first, such as the CRDs; can be repeated",
     )
     parser.option("--count", 1000, "the number of copies")
     parser.option(
@@ -83,7 +84,7 @@ def run(report: Report, options: Namespace) -> None:
 
 
 def manifests_in(path: Path, report: Report) -> Path:
-    """Kubebuilder's config/crd is a kustomization, whose CRDs are in the folder bases."""
+    """Kubebuilder's config/crd is a kustomization, whose CRDs are in the subdirectory `bases`."""
     if not (path / "kustomization.yaml").exists():
         return path
     if not (path / "bases").is_dir():
@@ -113,7 +114,7 @@ def as_tree(obj: Any) -> Any:
 
 
 class Observer:
-    """Counts the operator's requests, and notes when each copy is first ready."""
+    """Counts the operator's requests, and records when each copy first becomes ready."""
 
     def __init__(self, operator: CommandProgram, options: Namespace) -> None:
         self._operator = operator
@@ -256,7 +257,7 @@ async def load(
 
 
 def add_requests(report: Report, observer: Observer, objects: int) -> None:
-    """A request that only some runs have made counts as 0 in the others."""
+    """A request that occurs in only some runs counts as 0 in the other runs."""
     counts = {"all": observer.requests.total(), "failed": observer.failed}
     counts |= {" ".join(key): number for key, number in observer.requests.most_common()}
     rows = [report.row(f"requests: {name}", "per object", chart="Requests") for name in counts]

@@ -1,4 +1,4 @@
-"""Results as one HTML page that refers to nothing outside of it, with the charts and the style of `kube simulate`."""
+"""Renders results as one self-contained HTML page, with the charts and the style of `kube simulate`."""
 
 import re
 from collections import defaultdict
@@ -12,7 +12,7 @@ from kube.simulation.scenario.reporting.report_style import STYLE
 TITLES = {"1/s": "Throughput", "/s": "Throughput", "s": "Time", "ms": "Time", "us": "Time"} | dict.fromkeys(
     ("B", "KB", "MB"), "Memory"
 )
-"""The title of a chart by its unit, for rows that name none."""
+"""The default title of a chart, by unit."""
 UNITS = {"1/s": "per second", "/s": "per second", "s": "seconds", "ms": "milliseconds", "us": "microseconds"}
 STEP = 34
 """The height of a row in a chart."""
@@ -48,7 +48,7 @@ def page(title: str, results: Sequence[Result]) -> str:
 
 
 def plot(result: Result) -> str:
-    """The first chart as an SVG file."""
+    """Returns the first chart as an SVG document."""
     (title, unit), rows = next(iter(_grouped(result).items()))
     heading = f'<text class="label" x="{LEFT}" y="16" style="font-size: 14px; font-weight: 600">{escape(title)}</text>'
     drawn, height = _bars(rows, unit, 26)
@@ -89,7 +89,7 @@ def _cells(tag: str, cells: Sequence[str]) -> str:
 
 
 def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
-    """The rows of each chart, by its title and unit."""
+    """Groups the rows by chart title and unit."""
     groups: dict[tuple[str, str], list[Row]] = defaultdict(list)
     for row in result.rows:
         groups[row.chart or TITLES.get(row.unit, row.name.strip()), row.unit].append(row)
@@ -112,7 +112,7 @@ def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
 
 
 def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
-    """A bar for each median, a dot for each sample and a line for each target, on one axis. Also returns the height."""
+    """Draws a bar per median, a dot per sample and a line per target, on one axis. Also returns the height."""
     end = max(max(*row.samples, row.bar or 0, 0) for row in rows) or 1.0
     bottom = top + STEP * len(rows) + 4
 

@@ -1,4 +1,4 @@
-"""Servers as processes of their own, and what they use of the machine."""
+"""Runs servers as separate processes, and measures their resource usage."""
 
 import os
 import re
@@ -26,7 +26,7 @@ def free_port() -> int:
 
 @contextmanager
 def directory(below: str | None = None) -> Iterator[Path]:
-    """A temporary one. Raises BenchmarkError."""
+    """Yields a temporary directory. Raises BenchmarkError."""
     try:
         made = tempfile.TemporaryDirectory(dir=below, prefix="kube-bench-")
     except OSError as error:
@@ -37,7 +37,7 @@ def directory(below: str | None = None) -> Iterator[Path]:
 
 @contextmanager
 def process(command: Sequence[str | Path], log: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """A process that is killed at the end. Its home is the log's folder, so it leaves nothing in the user's."""
+    """Runs a process and kills it on exit. Its home is the log's directory, so the user's home stays untouched."""
     with log.open("wb") as output:
         environment = os.environ | {"HOME": str(log.parent)}
         started = subprocess.Popen(
@@ -56,14 +56,14 @@ def require_linux() -> None:
 
 
 def processor_seconds(pids: Iterable[int]) -> float:
-    """The processor time of all these processes so far."""
+    """Returns the total CPU time of these processes so far."""
     return sum(
         time.clock_gettime(~pid << 3 | 2) for pid in pids
     )  # the clock that clock_getcpuclockid(3) names
 
 
 def megabytes(pid: int | str = "self", kind: str = "VmRSS") -> float:
-    """The resident set of a process in 2**20 bytes. VmHWM is its peak, and RssAnon the part that is not of files."""
+    """Returns the RSS of a process in units of 2**20 bytes. VmHWM is the peak, and RssAnon the anonymous part."""
     require_linux()
     [kilobytes] = re.findall(rf"{kind}:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())
     return int(kilobytes) / 1024

@@ -1,4 +1,4 @@
-"""What a benchmark has measured, in the form of its JSON file."""
+"""The results of a benchmark, in the schema of its JSON file."""
 
 import statistics
 from typing import Annotated, Any, Literal
@@ -17,9 +17,9 @@ class Row(Struct):
     bar: Finite | None = None
     better: Literal["less", "more"] = "less"
     chart: str = ""
-    """The title of its chart. Rows with the same title and unit share a scale."""
+    """The title of the row's chart. Rows with the same title and unit share a scale."""
     side: int = 0
-    """Its colour in a chart that compares two things."""
+    """Selects the row's colour in a chart that compares two sides."""
 
     @property
     def median(self) -> float:
@@ -27,7 +27,7 @@ class Row(Struct):
 
     @property
     def target(self) -> str:
-        """The bar, and whether the median meets it. Empty if there is no bar."""
+        """The target, and whether the median meets it. Empty if there is no target."""
         if self.bar is None:
             return ""
         is_met = self.median <= self.bar if self.better == "less" else self.median >= self.bar
@@ -53,9 +53,9 @@ class Result(Struct, kw_only=True):
     rows: list[Row]
     timelines: list[Timeline] = []
     notes: list[str] = []
-    """What a reader must know before trusting the figures."""
+    """Caveats about the figures."""
     summary: list[list[str]] = []
-    """A table with its headings, which is shown in place of all rows."""
+    """A table, including its header row, that is shown instead of the rows."""
 
     def table(self) -> list[list[str]]:
         return self.summary or [
@@ -73,7 +73,7 @@ class Result(Struct, kw_only=True):
 
 
 def figure(value: float) -> str:
-    """``0.0123``, ``26.4``, ``101,250``."""
+    """Formats a number, as in ``0.0123``, ``26.4`` or ``101,250``."""
     return f"{value:,.0f}" if abs(value) >= 99.95 else f"{value:.3g}"
 
 

@@ -1,4 +1,4 @@
-"""`kube up` beside Kubernetes' own programs, under the same load, by turns."""
+"""`kube up` compared with the upstream Kubernetes binaries, in alternating runs under the same load."""
 
 import time
 from argparse import Namespace
@@ -15,12 +15,13 @@ from benchmarks.processes import megabytes, processor_seconds
 from benchmarks.results import Row, with_unit
 
 DESCRIPTION = (
-    "Each round starts both sides afresh: etcd on a tmpfs, kube-apiserver, and the controller manager and scheduler with "
-    "client limits of 5,000 requests a second; and `kube up --nodes 0` with three store members. The rows run in their order "
-    "on one cluster, each when the servers are idle, over HTTPS and HTTP/1.1, with an administrator's token and a connection "
-    "for each worker or watcher. Except in the Deployment, the pods all differ and name a scheduler that does not exist. "
-    "The informer uses protobuf, and HTTP/2 if the server offers it. A ratio is the median of the rounds' ratios, and above 1 "
-    "if kube-actors is ahead. Checked: every response, the number of events of each watcher, and the number of pods in each list."
+    "Each round restarts both sides. One is etcd on a tmpfs, kube-apiserver, and the controller manager and scheduler "
+    "with client limits of 5,000 requests per second. The other is `kube up --nodes 0` with three store members. The "
+    "rows run in order on one cluster, each when the servers are idle, over HTTPS and HTTP/1.1, with an "
+    "administrator's token and one connection per worker or watcher. Except in the Deployment, the pods all differ "
+    "and name a scheduler that does not exist. The informer uses protobuf, and HTTP/2 if the server offers it. A "
+    "ratio is the median of the rounds' ratios, and is above 1 if kube-actors is ahead. Checked: every response, the "
+    "number of events of each watcher, and the number of pods in each list."
 )
 PHASES = (
     "start",
@@ -40,24 +41,26 @@ SIDES = ("kube-actors", "Kubernetes")
 def add_options(parser: Parser) -> None:
     add_kubernetes_options(parser)
     parser.add_argument("--alone", action="store_true", help="measure only kube-actors")
-    parser.option("--rounds", 5, "how often each side is started and measured")
+    parser.option("--rounds", 5, "how many times each side is started and measured")
     parser.option("--rows", list(PHASES), "what to measure", choices=PHASES, metavar="ROW")
-    parser.option("--watchers", 1000, "the watchers")
-    parser.option("--patches", 100, "the single writes that they get")
-    parser.option("--burst", 100, "the pods that are created on 8 connections while they watch")
+    parser.option("--watchers", 1000, "number of watchers")
+    parser.option("--patches", 100, "number of single writes that the watchers receive")
+    parser.option("--burst", 100, "pods created on 8 connections during the watches")
     parser.option(
         "--pods",
         7000,
-        "the pods that are created on 1, 16 and 64 connections, as 1 to 3 to 3; a seventh as many in protobuf",
+        "pods created on 1, 16 and 64 connections, split 1:3:3; a seventh as many in protobuf",
     )
-    parser.option("--replicas", 1000, "the pods of the Deployment")
+    parser.option("--replicas", 1000, "replicas of the Deployment")
     parser.add_argument(
         "--informer",
         type=Path,
         metavar="PROGRAM",
         help="for the row informer: a build of benchmarks/peers/informer.go",
     )
-    parser.option("--gets", 10_000, "the GETs on 64 connections; one connection sends a fifth as many")
+    parser.option(
+        "--gets", 10_000, "number of GETs on 64 connections; a single connection sends a fifth as many"
+    )
     parser.add_argument(
         "--profile", metavar="FILE", help="write cProfile's statistics of `kube up` to this file"
     )
@@ -98,7 +101,7 @@ def record(report: Report, side: int, measured: Measured) -> None:
 
 
 def summarize(report: Report, works: list[Measured]) -> None:
-    """Make the table, and order the rows: the ratios, both sides of each work, and then the costs."""
+    """Build the summary table, and order the rows: the ratios, both sides of each measurement, then the costs."""
     result, ratios, sides = report.result, [], []
     result.summary = [["Work", "Kubernetes", "kube-actors", "Ratio", "Range", "Processor time", "Generator"]]
     for work, _, unit, processor, sample, _ in works:

@@ -12,7 +12,7 @@ from benchmarks.harness import STOP_SIGNALS, BenchmarkError, measure
 
 
 def interrupt_once() -> None:
-    """Ctrl-C arrives twice, from the terminal and from `command.py`. The second must not break off the cleanup."""
+    """Ctrl-C arrives twice, from the terminal and from `command.py`. The second must not interrupt the cleanup."""
     last = -inf
 
     def interrupt(*_: object) -> None:

@@ -1,4 +1,4 @@
-# A pod that prefers node-1 and fails there: something to ask `kube why` about.
+# A pod that prefers node-1 and fails there, for trying out `kube why`.
 apiVersion: v1
 kind: Pod
 metadata: {name: migrate}

@@ -1,7 +1,7 @@
-"""Writes the API types: ``python -m scripts.generate_api_types`` (``--check`` only compares).
+"""Generates the API types: ``python -m scripts.generate_api_types`` (``--check`` only compares).
 
-Input is the field table (``kube.api.schema``); output is one module per group and version under
-``kube/api/types`` and ``kube/apimachinery/meta/v1.py``. The same table gives the same bytes.
+The input is the field table (``kube.api.schema``). The output is one module per group and version under
+``kube/api/types``, and ``kube/apimachinery/meta/v1.py``. The output is deterministic.
 """
 
 import keyword
@@ -107,7 +107,7 @@ _WORDS = re.compile(r"[A-Z]+s(?=[A-Z]|$)|[A-Z]+(?=[A-Z][a-z])|[A-Z]?[a-z0-9]+|[A
 
 
 def attribute_name(wire: str) -> str:
-    """``podCIDRs`` is ``pod_cidrs``; a keyword, or a type that annotations name, gets a trailing underscore."""
+    """Converts ``podCIDRs`` to ``pod_cidrs``. Keywords and type names used in annotations get a trailing underscore."""
     if wire in _ATTRIBUTES:
         return _ATTRIBUTES[wire]
     name = "_".join(word.lower() for part in wire.split("-") for word in _WORDS.findall(part))
@@ -115,7 +115,7 @@ def attribute_name(wire: str) -> str:
 
 
 def module_name(package: str) -> str:
-    """``apps/v1`` is ``kube.api.types.apps_v1``; ``meta/v1`` belongs to the API machinery."""
+    """Maps ``apps/v1`` to ``kube.api.types.apps_v1``. ``meta/v1`` is in ``kube.apimachinery``."""
     if package == "meta/v1":
         return "kube.apimachinery.meta.v1"
     return f"kube.api.types.{package.replace('/', '_')}"
@@ -147,7 +147,7 @@ def annotation(package: str, go_type: GoType) -> str:
     else:
         text = SCALARS[go_type.name]
         if wrappers and go_type.name in ("Time", "MicroTime"):
-            text = f"{text} | None"  # an element that is null is the zero time, and stays so
+            text = f"{text} | None"  # a null element is the zero time, and stays null
     for wrapper in reversed(wrappers):
         text = f"tuple[{text}, ...]" if wrapper == "[]" else f"Mapping[str, {text}]"
     return text
@@ -180,8 +180,9 @@ def declaration(package: str, name: str, field: Field) -> str:
 
 
 def declared(package: str) -> list[str]:
-    """The package's types, and those that it names without declaring (empty Go structs), value structs
-    before their holders: a zero instance of each is the default of its holders.
+    """Returns the package's types, and those that it references without declaring (empty Go structs).
+
+    A struct comes before the types that contain it by value, because its zero instance is the default of that field.
     """
     names = dict.fromkeys(schema.type_names_in_package(package))
     if package == "meta/v1":
@@ -282,7 +283,7 @@ def render(package: str) -> str:
 
 
 def outputs(root: Path) -> dict[Path, str]:
-    """Every generated file with its text, under the directory that holds ``kube``."""
+    """Maps the path of each generated file to its content. ``root`` is the directory that contains ``kube``."""
     files = {}
     for package in GENERATED:
         path = root.joinpath(*module_name(package).split(".")).with_suffix(".py")
@@ -295,7 +296,7 @@ def main(arguments: list[str]) -> int:
     stale = [path for path, text in outputs(root).items() if not path.exists() or path.read_text() != text]
     if "--check" in arguments:
         for path in stale:
-            sys.stderr.write(f"{path.relative_to(root)} is not what the generator writes\n")
+            sys.stderr.write(f"{path.relative_to(root)} is out of date\n")
         return 1 if stale else 0
     files = outputs(root)
     for path in stale:

@@ -1,4 +1,4 @@
-"""Reconciles through the controller actor, with a reconciler that does nothing."""
+"""Reconcile throughput of the controller actor, with a no-op reconciler."""
 
 import asyncio
 import gc
@@ -29,7 +29,7 @@ class NoOp:
 
 
 async def measure(keys: int, workers: int) -> float:
-    """Reconciles per second."""
+    """Returns reconciles per second."""
     names = [f"default/web-{number}" for number in range(keys)]
     async with ActorSystem() as system:
         reconciler = NoOp(keys, asyncio.get_running_loop().create_future())
@@ -46,7 +46,7 @@ async def measure(keys: int, workers: int) -> float:
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--keys", [1000, 10_000, 100_000], "the keys")
+    parser.option("--keys", [1000, 10_000, 100_000], "number of keys")
     parser.option("--loop", "asyncio", "the event loop", choices=PLAIN_LOOPS)
 
 

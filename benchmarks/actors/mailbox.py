@@ -1,4 +1,4 @@
-"""Messages through one actor's mailbox."""
+"""Message throughput of one actor's mailbox."""
 
 import asyncio
 import gc
@@ -15,7 +15,7 @@ from kube.actors.runtime.system import ActorSystem
 
 DESCRIPTION = "400,000 messages in bursts of 1,000. Checked: each one arrived, once and in order."
 MESSAGES = 400_000
-BURST = 1_000  # messages that wait at the same time, as in a bounded mailbox
+BURST = 1_000  # messages queued at the same time, as in a bounded mailbox
 ASKS = 50_000
 ACTORS = 10_000
 
@@ -34,7 +34,7 @@ class Plain(Actor[int]):
 
 
 class Coroutine(Plain):
-    async def receive(self, message: int) -> None:  # type: ignore[override]  # a handler may be either
+    async def receive(self, message: int) -> None:  # type: ignore[override]  # a handler may be sync or async
         super().receive(message)
 
 
@@ -71,7 +71,7 @@ def telling(kind: Callable[["asyncio.Future[int]"], Actor[int]]) -> Callable[[Ac
         for start in range(0, MESSAGES, BURST):
             for message in range(start, start + BURST):
                 tell(message)
-            while ref.depth:  # noqa: ASYNC110  # turns are what is measured
+            while ref.depth:  # noqa: ASYNC110  # loop iterations are what is measured
                 await asyncio.sleep(0)
         return await done
 
@@ -103,7 +103,7 @@ CASES: dict[str, Callable[[ActorSystem], Awaitable[int]]] = {
 
 
 async def measure(case: Callable[[ActorSystem], Awaitable[int]]) -> float:
-    """Operations per second."""
+    """Returns operations per second."""
     async with ActorSystem() as system:
         gc.collect()
         begin = time.perf_counter()

@@ -1,4 +1,4 @@
-"""The work that `kube bench versus` gives each side. Every row begins when the servers are idle."""
+"""The load that `kube bench versus` puts on each side. Each measurement starts when the servers are idle."""
 
 import subprocess
 import time
@@ -19,7 +19,7 @@ from benchmarks.processes import processor_seconds
 
 LISTS = 5
 _IDLE_SHARE = 0.15
-"""Of a core."""
+"""A fraction of one core."""
 _IDLE_SECONDS = 0.5
 _PODS_PER_NODE = 10
 _NEW_CRD_SECONDS = 5.0
@@ -31,7 +31,7 @@ class Measured(NamedTuple):
     value: float
     unit: str
     processor: float | None = None
-    """The servers' processor seconds for each request, event or start, if they are known."""
+    """The servers' CPU seconds per request, event or start, if known."""
     sample: Sample | None = None
     note: str = ""
 
@@ -51,7 +51,7 @@ def _used(target: Target) -> float:
 
 
 def wait_until_idle(target: Target) -> None:
-    """Without the servers' processor times it can only pause. Raises BenchmarkError."""
+    """Only sleeps if the servers' CPU times are unknown. Raises BenchmarkError."""
     end = time.monotonic() + TIMEOUT
     while True:
         before = _used(target)
@@ -75,7 +75,7 @@ def _in_new_namespace(target: Target, name: str) -> Target:
 
 
 def load(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measured]:
-    """Everything but the start."""
+    """Runs every measurement except startup."""
     target.create_namespace()
     if {"watchers", "burst"} & set(options.rows):
         yield from _watches(_in_new_namespace(target, "watches"), options)
@@ -85,7 +85,7 @@ def load(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measu
         yield from _protobuf(_in_new_namespace(target, "protobuf"), max(1, options.pods // 7))
     if "custom" in options.rows:
         yield from _custom_resources(target, max(1, options.pods // 14))
-    if "deployment" in options.rows:  # last, because its nodes have no kubelets, and fail after a while
+    if "deployment" in options.rows:  # last, because its nodes have no kubelets and eventually fail
         yield _deployment(replace(_in_new_namespace(target, "deployment"), scheduler=""), options.replicas)
 
 
@@ -149,7 +149,7 @@ def _informer(target: Target, program: Path, kubeconfig: Path, pods: int) -> Mea
 
 
 def _protobuf(target: Target, count: int) -> Iterator[Measured]:
-    """Nothing has read these pods in protobuf before, so each one has to be encoded."""
+    """These pods have not been read as protobuf before, so the server has to encode each one."""
     endpoint, names = target.endpoint, [f"pod-{number}" for number in range(count)]
     creates = [endpoint.request("POST", target.pods, target.pod(name), PROTOBUF) for name in names]
     yield _send(target, "protobuf: create pods", creates, 1)

@@ -1,6 +1,6 @@
-"""HTTP/1.1 over TLS, with as little work for each request as Python allows.
+"""HTTP/1.1 over TLS, with as little work per request as Python allows.
 
-Reading from the socket and decrypting are separate steps, so that `recording.py` can put off the second.
+Reading from the socket and decrypting are separate steps, so that `recording.py` can defer decryption.
 """
 
 import json
@@ -16,13 +16,13 @@ import httptools
 from benchmarks.harness import BenchmarkError
 
 TIMEOUT = 60.0
-"""Seconds that a server may stay silent."""
+"""How long a server may send nothing, in seconds."""
 JSON = "application/json"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 MERGE_PATCH = "application/merge-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 RECORD = 16_384
-"""The most bytes in a record of TLS."""
+"""The maximum size of a TLS record, in bytes."""
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ class Endpoint:
     server_name: str = ""
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = JSON) -> bytes:
-        """The bytes to send. Make them before the clock starts. With ``PROTOBUF`` the response is in that format too."""
+        """Returns the bytes to send. Call it before timing starts. With ``PROTOBUF``, the response is protobuf too."""
         address = urlsplit(self.url)
         accept = PROTOBUF if content_type == PROTOBUF else JSON
         headers = [
@@ -55,7 +55,7 @@ class Endpoint:
         return f"{method} {address.path.rstrip('/')}{path} HTTP/1.1\r\n{lines}\r\n".encode() + content
 
     def call(self, method: str, path: str, body: Any = None, *, allowed: int = 0) -> Any:
-        """One request on a new connection. Returns None for the status ``allowed``. Raises BenchmarkError."""
+        """Sends one request on a new connection. Returns None for the status ``allowed``. Raises BenchmarkError."""
         with closing(Connection(self)) as connection:
             connection.send(self.request(method, path, body))
             while not connection.status:
@@ -68,7 +68,7 @@ class Endpoint:
 
 
 class Connection:
-    """``status`` is 0 until the answer to the last request is complete. All methods raise BenchmarkError."""
+    """``status`` is 0 until the response to the last request is complete. All methods raise BenchmarkError."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.status = 0
@@ -133,7 +133,7 @@ class Connection:
             while self._incoming.pending and (plain := self._tls.read(RECORD)):
                 self._parser.feed_data(plain)
         except ssl.SSLWantReadError:
-            return  # the rest of the record comes later
+            return  # the rest of the TLS record arrives later
         except (ssl.SSLError, httptools.HttpParserError) as error:
             raise self.broken(error) from None
 
@@ -144,7 +144,7 @@ class Connection:
         self.status = self._parser.get_status_code()
 
     def check(self) -> None:
-        """Raises BenchmarkError unless the answer is a success."""
+        """Raises BenchmarkError unless the response is successful."""
         if self.status < 300:
             return
         asked = self._request.partition(b" HTTP/")[0].decode()

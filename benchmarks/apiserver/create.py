@@ -1,4 +1,4 @@
-"""Pods that are created over HTTPS."""
+"""Creating pods over HTTPS."""
 
 from argparse import Namespace
 
@@ -6,8 +6,8 @@ from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report, count
 
 DESCRIPTION = (
-    "Each connection sends its next request when the last one is answered. Requests pass authentication, RBAC and "
-    "the default admission plugins. The pods name a scheduler that does not exist. Checked: every pod is there."
+    "Each connection sends its next request after the previous response. Requests go through authentication, RBAC and "
+    "the default admission plugins. The pods name a scheduler that does not exist. Checked: every pod exists."
 )
 BARS = {1: 1500.0, 16: 2500.0, 64: 2500.0}
 WARM_UP = 200
@@ -15,11 +15,13 @@ WARM_UP = 200
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--requests", 3000, "the pods that each run creates")
+    parser.option("--requests", 3000, "pods created per run")
     parser.option(
-        "--connections", [1, 16, 64], "the connections; 16 with all but the first number of --before"
+        "--connections",
+        [1, 16, 64],
+        "number of connections; always 16 for all but the first value of --before",
     )
-    parser.option("--before", [0, 1000, 10_000], "the pods that are there before", type=count)
+    parser.option("--before", [0, 1000, 10_000], "number of existing pods", type=count)
     add_pod_options(parser)
 
 

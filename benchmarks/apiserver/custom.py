@@ -9,10 +9,10 @@ from benchmarks.apiserver.target import Target, add_target_options, removed_afte
 from benchmarks.harness import BenchmarkError, Parser, Report
 
 DESCRIPTION = (
-    "The definition is like one from kubebuilder: a schema with defaults, limits, a rule in CEL, lists with keys, and "
-    "conditions in a status subresource. Each object is created, gets an annotation and a status by merge patches, and a "
-    "changed spec by server-side apply. A tenth as many objects go first and are not counted. The definition is removed "
-    "afterwards. Checked: every object is there, and the last one has all changes."
+    "The CRD resembles one from kubebuilder: a schema with defaults, limits, a CEL rule, lists with keys, and "
+    "conditions in a status subresource. Each object is created, gets an annotation and a status by merge patches, "
+    "and a changed spec by server-side apply. The warm-up uses a tenth as many objects and is not counted. The CRD is "
+    "deleted afterwards. Checked: every object exists, and the last one has all changes."
 )
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 TEXT = {"type": "string"}
@@ -20,8 +20,8 @@ TEXT = {"type": "string"}
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--objects", 1000, "the objects of each run")
-    parser.option("--connections", 4, "the connections")
+    parser.option("--objects", 1000, "objects per run")
+    parser.option("--connections", 4, "number of connections")
     add_target_options(parser)
 
 

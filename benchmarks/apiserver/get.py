@@ -1,4 +1,4 @@
-"""One pod that is read over HTTPS."""
+"""Reading one pod over HTTPS."""
 
 from argparse import Namespace
 
@@ -6,17 +6,17 @@ from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report
 
 DESCRIPTION = (
-    "Each connection sends its next request when the last one is answered. Requests pass authentication and RBAC, and "
-    "ask for the newest version. Checked: every answer is 200 and complete."
+    "Each connection sends its next request after the previous response. Requests go through authentication and RBAC, "
+    "and ask for the latest version. Checked: every response is 200 and complete."
 )
 BARS = {1: 3000.0, 64: 9000.0}
 
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--requests", 10_000, "the requests of each run")
-    parser.option("--connections", [1, 64], "the connections")
-    parser.option("--before", [100, 1000, 10_000], "the pods that are there")
+    parser.option("--requests", 10_000, "requests per run")
+    parser.option("--connections", [1, 64], "number of connections")
+    parser.option("--before", [100, 1000, 10_000], "number of existing pods")
     add_pod_options(parser)
 
 

@@ -17,7 +17,7 @@ from kube.client.tls import tls_context
 
 
 def endpoint_of(path: Path, context: str | None, *, ask: bool) -> Endpoint:
-    """Nothing is sent or looked up, and no plugin is run, before the user has agreed. Raises BenchmarkError."""
+    """Sends nothing, resolves no name and runs no plugin until the user has confirmed. Raises BenchmarkError."""
     try:
         connection = load(path).checked_connection(context)
         if connection.proxy_url:
@@ -44,7 +44,7 @@ def is_loopback(url: str) -> bool:
 
 
 def confirm(url: str) -> None:
-    """Raises BenchmarkError unless the user agrees."""
+    """Raises BenchmarkError unless the user confirms."""
     print(
         f"{url} is not on this machine. The benchmark sends it thousands of requests as fast as it can,\n"
         "which slows the cluster down for everyone who uses it. Go on? [y/N] ",

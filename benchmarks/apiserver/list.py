@@ -1,4 +1,4 @@
-"""All pods of a namespace, listed over HTTPS."""
+"""Listing all pods of a namespace over HTTPS."""
 
 from argparse import Namespace
 
@@ -7,15 +7,15 @@ from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report
 
 DESCRIPTION = (
-    "From the request to the last byte, on an open connection, without compression, after one list that is not "
-    "counted. Checked: every answer has all pods."
+    "Timed from the request to the last byte, on an open connection, without compression, after one warm-up list. "
+    "Checked: every response has all pods."
 )
 BARS = {1000: 10.0, 10_000: 80.0}
 
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--before", [100, 1000, 10_000], "the pods that are there")
+    parser.option("--before", [100, 1000, 10_000], "number of existing pods")
     add_pod_options(parser)
 
 

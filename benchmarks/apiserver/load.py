@@ -1,4 +1,4 @@
-"""The load generator: many connections in one thread, and an account of the time that it takes itself."""
+"""The load generator: many connections in one thread. It also measures its own CPU time."""
 
 import gc
 import selectors
@@ -17,7 +17,7 @@ from kube.base import descriptors
 BUSY = 0.85
 """A generator that uses more of a core than this may keep the server waiting."""
 BUSY_ALONE = 0.5
-"""The same with one connection, where the generator and the server take turns."""
+"""The limit in place of ``BUSY`` for one connection, where the generator and the server alternate."""
 GENERATOR_WAS_THE_LIMIT = (
     "The load generator was the limit in '{}', so the server may be faster than that row says."
 )
@@ -25,18 +25,18 @@ GENERATOR_WAS_THE_LIMIT = (
 
 @dataclass
 class Sample:
-    """One measured phase. ``count`` is its requests or events, and times are seconds."""
+    """One measured phase. ``count`` is the number of requests or events. Times are in seconds."""
 
     count: int = 0
     seconds: float = 0.0
     latencies: list[float] = field(default_factory=list)
     server: float | None = None
-    """The server's processor time, if it is known."""
+    """The server's CPU time, if known."""
     generator: float = 0.0
-    """The share of a core that the generator has used."""
+    """The fraction of a core that the generator used."""
     most: float = BUSY
     dropped: int = 0
-    """The watches that the server has ended."""
+    """The number of watches that the server closed."""
 
     @property
     def rate(self) -> float:
@@ -53,7 +53,7 @@ class Sample:
         self.add_costs_to(report, name)
 
     def add_costs_to(self, report: Report, name: str, side: int = 0) -> None:
-        """Add the processor time of the server and of the generator, and a note if the generator was the limit."""
+        """Add the CPU time of the server and the generator, and a note if the generator was the bottleneck."""
         if self.server is not None:
             row = report.row(f"{name}: CPU", "us", chart="The server's processor time for each", side=side)
             row.samples.append(self.server / self.count * 1e6)
@@ -66,7 +66,7 @@ class Sample:
 
 
 class Generator:
-    """Owns connections, and calls a function for each one that has data. ``pids`` are the server's processes."""
+    """Owns connections, and calls a callback for each one that has data. ``pids`` are the server's processes."""
 
     def __init__(self, pids: tuple[int, ...] = ()) -> None:
         self._pids = pids
@@ -91,7 +91,7 @@ class Generator:
         self._selector.register(connection.socket, selectors.EVENT_READ, on_data)
 
     def poll(self, timeout: float) -> bool:
-        """Handle what arrives first. Returns False if nothing does."""
+        """Handle the first data that arrives. Returns False on timeout."""
         ready = self._selector.select(timeout)
         for key, _ in ready:
             key.data()
@@ -107,7 +107,10 @@ class Generator:
         self._own, self.began = time.process_time(), time.perf_counter()
 
     def sample(self, count: int, latencies: list[float], until: tuple[float, float] | None = None) -> Sample:
-        """The phase since ``start_clock``. ``until`` is its end by ``perf_counter`` and ``process_time``, by default now."""
+        """Returns the phase since ``start_clock``.
+
+        ``until`` is its end as ``perf_counter`` and ``process_time`` values, and defaults to now.
+        """
         end, own = until or (time.perf_counter(), time.process_time())
         server = None if self._server is None else processor_seconds(self._pids) - self._server
         seconds = end - self.began
@@ -116,14 +119,14 @@ class Generator:
 
 
 class Caller:
-    """A connection with one request at a time. It calls ``on_answer`` with itself when it is free again."""
+    """A connection with one request in flight at a time. Calls ``on_answer`` with itself when it is free again."""
 
     def __init__(
         self, generator: Generator, endpoint: Endpoint, on_answer: Callable[["Caller"], None]
     ) -> None:
         self.connection = Connection(endpoint)
         self.since = 0.0
-        """When its request was due."""
+        """When the current request was due."""
         self._on_answer = on_answer
         generator.add(self.connection, self._receive)
 
@@ -138,7 +141,7 @@ class Caller:
 
 
 class ClosedLoop:
-    """Each connection sends the next request when its last one is answered. Any answer but a success is an error."""
+    """Each connection sends its next request after the previous response. An unsuccessful response is an error."""
 
     def __init__(
         self, generator: Generator, endpoint: Endpoint, requests: Iterable[bytes], connections: int
@@ -163,7 +166,7 @@ class ClosedLoop:
 
 
 class OpenLoop:
-    """Sends each request when it is due, or as soon afterwards as a connection is free. Any answer but a success is an error."""
+    """Sends each request when it is due, or later when a connection is free. An unsuccessful response is an error."""
 
     def __init__(self, generator: Generator, endpoint: Endpoint, connections: int) -> None:
         self._free = deque(Caller(generator, endpoint, self._answered) for _ in range(connections))
@@ -175,7 +178,7 @@ class OpenLoop:
         return len(self._waiting) + len(self._busy)
 
     def send(self, request: bytes, due: float, latencies: list[float]) -> None:
-        """The seconds from ``due`` until the answer are added to ``latencies``."""
+        """Appends the seconds from ``due`` until the response to ``latencies``."""
         if self._free:
             caller = self._free.popleft()
             self._busy[caller] = latencies
@@ -194,7 +197,7 @@ class OpenLoop:
 def closed_loop(
     endpoint: Endpoint, requests: Iterable[bytes], connections: int, pids: tuple[int, ...] = ()
 ) -> Sample:
-    """The clock starts when the connections are open. Raises BenchmarkError."""
+    """Timing starts when the connections are open. Raises BenchmarkError."""
     with Generator(pids) as generator:
         loop = ClosedLoop(generator, endpoint, requests, connections)
         generator.start_clock()

@@ -19,11 +19,12 @@ from benchmarks.processes import megabytes, require_linux
 from benchmarks.results import percentile
 
 DESCRIPTION = (
-    "The load comes from an ordinary user, who ignores Retry-After. 32 connections find the rate that the server can serve. "
-    "Then requests are due at a multiple of it. One that finds no free connection is dropped, so 'sent' is lower if the server "
-    "cannot even refuse so many. The backlog lasts from the last request to the last answer. A node is NotReady after 50 s "
-    "without a heartbeat. The watchers get single writes, by turns with and without one more that has 8 MB of unread events. "
-    "Checked: every answer is a success or 429, no node was ever NotReady, and a second after the load a request succeeds."
+    "The load comes from an ordinary user that ignores Retry-After. First, 32 connections measure the rate that the "
+    "server can serve. Then requests are scheduled at a multiple of that rate. A request that finds no free "
+    "connection is dropped, so 'sent' is lower if the server cannot even reject that many. The backlog is the time "
+    "from the last request to the last response. A node is NotReady after 50 s without a heartbeat. The watchers "
+    "receive single writes, alternately with and without a stalled watcher that has 8 MB of unread events. Checked: "
+    "every response is a success or 429, no node was ever NotReady, and a request succeeds one second after the load."
 )
 LOADS = ("list", "patch", "get")
 NODES = 10
@@ -37,10 +38,10 @@ def add_options(parser: Parser) -> None:
     parser.option("--rows", list(rows), "what to measure", choices=rows, metavar="ROW")
     parser.option("--times", 10, "the load, as a multiple of what the server can serve")
     parser.option("--seconds", 60, "how long each load lasts", type=amount)
-    parser.option("--connections", 2000, "the connections of the load")
-    parser.option("--pods", 500, "the pods that are listed, patched and read")
-    parser.option("--watchers", 1000, "the watchers that read")
-    parser.option("--patches", 500, "the writes that they get with the stalled one, and without it")
+    parser.option("--connections", 2000, "number of connections for the load")
+    parser.option("--pods", 500, "number of pods to list, patch and read")
+    parser.option("--watchers", 1000, "number of active watchers")
+    parser.option("--patches", 500, "number of writes, both with and without the stalled watcher")
 
 
 def requests_of(load: str, target: Target, pods: int) -> Iterator[bytes]:
@@ -74,7 +75,7 @@ class Heartbeats(Connection):
 
 
 class Flood:
-    """Sends requests on free connections, and counts the answers by their status."""
+    """Sends requests on free connections, and counts the responses by status."""
 
     def __init__(self, generator: Generator, endpoint: Endpoint, connections: int) -> None:
         self._generator, self._connections = generator, connections
@@ -142,7 +143,7 @@ def overload(report: Report, load: str, target: Target, admin: Endpoint, options
 
 @contextmanager
 def one_more_watcher(other: Target, *, is_stalled: bool) -> Iterator[None]:
-    """Make large events in the ``other`` namespace, which only the stalled watcher gets."""
+    """Generate large events in the ``other`` namespace, which only the stalled watcher receives."""
     endpoint, path = other.endpoint, f"{other.pods}/large-0"
     bodies = [{"metadata": {"labels": {"turn": str(number)}}} for number in range(UNREAD)]
     with closing(Watcher(endpoint, "/api/v1/pods?watch=1")) as watcher:

@@ -1,6 +1,6 @@
-"""Phases in which the server sends more than Python can decrypt and parse as it arrives: watches and large lists.
+"""Phases in which the server sends faster than Python can decrypt and parse: watches and large lists.
 
-The generator only stores the bytes with their time of arrival, and reads them when the server has fallen silent.
+The generator only stores the bytes with their arrival time, and parses them when the server has stopped sending.
 """
 
 import json
@@ -18,7 +18,7 @@ from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
 
 QUIET = 0.1
-"""Seconds of silence after which stored bytes are read."""
+"""The stored bytes are parsed after this many seconds without new data."""
 MOST_BYTES = 1 << 30
 READ_BYTES = 1 << 20
 ADDED, MODIFIED = b'{"type":"ADDED"', b'{"type":"MODIFIED"'
@@ -26,23 +26,23 @@ ADDED, MODIFIED = b'{"type":"ADDED"', b'{"type":"MODIFIED"'
 
 class Recorded(Connection):
     arrival = 0.0
-    """When the bytes that are being parsed came."""
+    """The arrival time of the bytes being parsed."""
     missing = 0
-    """Bytes that are yet to come before the recording counts this connection as served."""
+    """The bytes still to be received before the recording counts this connection as served."""
 
 
 class Recording:
-    """``expected`` is a number of bytes. If more come, they are read at once, and the generator's time shows it."""
+    """Buffers ``expected`` bytes. Any more are parsed immediately, which shows in the generator's CPU time."""
 
     def __init__(self, generator: Generator, expected: int) -> None:
         self._generator = generator
-        # The multiplication touches every page now, rather than while the clock runs.
+        # The multiplication touches every page now, rather than during the measurement.
         self._space = memoryview(bytearray(1) * (min(expected, MOST_BYTES) + 2 * READ_BYTES))
         self._used = 0
         self._pieces: deque[tuple[Recorded, float, int, int]] = deque()
         self.unserved = 0
         self.until = (0.0, 0.0)
-        """When the last bytes came, by ``perf_counter`` and ``process_time``."""
+        """When the last bytes arrived, as ``perf_counter`` and ``process_time`` values."""
 
     def add(self, connection: Recorded) -> None:
         self._generator.add(connection, partial(self._record, connection))
@@ -72,7 +72,7 @@ class Recording:
             self._used = 0
 
     def finish(self, is_done: Callable[[], object]) -> None:
-        """Record and replay until everything is read and ``is_done``."""
+        """Record and replay until everything is parsed and ``is_done`` returns true."""
         while self._pieces or not is_done():
             if not self._pieces:
                 self._generator.wait()
@@ -84,7 +84,7 @@ class Recording:
 
 
 class Watcher(Recorded):
-    """A watch that keeps the times of its events. It has a ``status`` once the server has ended it."""
+    """A watch that records the times of its events. ``status`` is set when the server closes it."""
 
     def __init__(self, endpoint: Endpoint, path: str) -> None:
         super().__init__(endpoint)
@@ -118,7 +118,7 @@ class Watcher(Recorded):
 
 
 class Watchers:
-    """``count`` watches of a namespace's pods. ``pod`` names one that exists, and ``events`` is the most in one phase."""
+    """``count`` watches of a namespace's pods. ``pod`` names an existing pod. ``events`` is the maximum per phase."""
 
     def __init__(self, generator: Generator, target: Target, pod: str, count: int, events: int) -> None:
         self._generator, self._target, self._path = generator, target, f"{target.pods}/{pod}"
@@ -133,7 +133,7 @@ class Watchers:
             self._recording.add(watcher)
 
     def single_writes(self, patches: int) -> Sample:
-        """Patch the pod, again as soon as all have the event. A latency lasts until the last watcher has it."""
+        """Patch the pod repeatedly, each time after all watchers have the event. Latency is that of the last watcher."""
         generator, recording, endpoint = self._generator, self._recording, self._target.endpoint
         bodies = [{"metadata": {"annotations": {"turn": f"turn-{number}"}}} for number in range(patches)]
         requests = [endpoint.request("PATCH", self._path, body, MERGE_PATCH) for body in bodies]
@@ -162,8 +162,8 @@ class Watchers:
     def burst(self, pods: int, connections: int) -> tuple[Sample, float]:
         """Create pods as fast as possible. Also returns the creates per second.
 
-        The sample counts all events until the last watcher has the last pod.
-        A server may end a watch that falls behind. Its events count until then.
+        The sample counts all events until the last watcher has the last pod. A server may close a watch that falls
+        behind, and its events count until then.
         """
         generator, watchers = self._generator, self._all
         loop = ClosedLoop(generator, self._target.endpoint, self._target.creates("burst", pods), connections)
@@ -187,7 +187,7 @@ class _List(msgspec.Struct):
 
 
 def whole_list(target: Target, items: int, media: str = JSON) -> Sample:
-    """One list of all pods, from the request to the last byte. It must have ``items`` of them."""
+    """Times one list of all pods, from the request to the last byte. The list must have ``items`` pods."""
     endpoint, collection = target.endpoint, target.pods
     with Generator(target.pids) as generator:
         recording, connection = Recording(generator, items * 6_000), Recorded(endpoint)

@@ -1,6 +1,7 @@
-"""`kube` on another event loop, or with a profiler: ``python -m benchmarks.apiserver.serve LOOP FILE ARGUMENTS...``.
+"""Runs `kube` on another event loop or with a profiler.
 
-SIGUSR1 starts the profiler. SIGUSR2 writes its statistics to the file, and ends the process.
+Usage: ``python -m benchmarks.apiserver.serve LOOP FILE ARGUMENTS...``. SIGUSR1 starts the profiler. SIGUSR2 writes
+its statistics to the file and exits.
 """
 
 import cProfile

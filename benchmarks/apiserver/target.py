@@ -1,4 +1,4 @@
-"""The cluster that an HTTP benchmark loads: a `kube up` of its own, or any cluster from `--kubeconfig`."""
+"""The cluster that an HTTP benchmark loads: its own `kube up`, or any cluster from `--kubeconfig`."""
 
 import json
 import secrets
@@ -34,14 +34,14 @@ class Target:
     scheduler: str = NO_SCHEDULER
     pod_size: int = 0
     pods_differ: bool = False
-    """Whether each pod has values and keys of its own, so that no cache of a server has seen its parts before."""
+    """Whether each pod has unique values and keys, so that a server's caches get no hits."""
 
     @property
     def pods(self) -> str:
         return f"{NAMESPACES}/{self.namespace}/pods"
 
     def create_namespace(self) -> None:
-        """With the default service account, which admission demands before a controller may have made it."""
+        """Also creates the default service account, which admission may require before a controller has created it."""
         self.endpoint.call("POST", NAMESPACES, {"metadata": {"name": self.namespace}})
         accounts = f"{NAMESPACES}/{self.namespace}/serviceaccounts"
         self.endpoint.call("POST", accounts, {"metadata": {"name": "default"}}, allowed=409)
@@ -52,7 +52,7 @@ class Target:
         ]
 
     def pod(self, name: str) -> dict[str, Any]:
-        """The server makes 2.7 KB of it, with defaults, managed fields and a status. ``pod_size`` pads the request."""
+        """Returns a pod that has 2.7 KB with defaults, managed fields and status. ``pod_size`` pads the request."""
         number = zlib.crc32(name.encode()) if self.pods_differ else 0
         own = f"{number:x}" if self.pods_differ else ""
         container = {
@@ -91,11 +91,11 @@ def add_target_options(parser: Parser) -> None:
     )
     other("--context", metavar="NAME", help="the context of the kubeconfig [its current one]")
     other("--yes", action="store_true", help="do not ask before loading a server on another machine")
-    own = parser.add_argument_group("the `kube up` that is started otherwise").add_argument
+    own = parser.add_argument_group("the `kube up` that is started without --kubeconfig").add_argument
     own("--loop", choices=("asyncio", "uvloop"), help="its event loop [uvloop]")
-    own("--replicas", type=int, choices=(1, 3, 5), help="the members of its store [3]")
-    own("--store", metavar="URL", help="an etcd in place of the members: etcd://HOST:PORT")
-    own("--profile", metavar="FILE", help="write cProfile's statistics of it to this file")
+    own("--replicas", type=int, choices=(1, 3, 5), help="number of store members [3]")
+    own("--store", metavar="URL", help="use an external etcd as the store: etcd://HOST:PORT")
+    own("--profile", metavar="FILE", help="write its cProfile statistics to this file")
 
 
 def add_pod_options(parser: Parser) -> None:
@@ -104,7 +104,7 @@ def add_pod_options(parser: Parser) -> None:
 
 
 def targets(options: Namespace) -> Callable[[], AbstractContextManager[Target]]:
-    """A function that gives an empty namespace each time. Asks the user once if necessary. Raises BenchmarkError."""
+    """Returns a factory of empty namespaces. Prompts the user once if necessary. Raises BenchmarkError."""
     is_own = options.kubeconfig is None
     for flag in ("context", "yes") if is_own else ("loop", "replicas", "store", "profile"):
         if getattr(options, flag):
@@ -121,7 +121,7 @@ def _new_target(endpoint: Endpoint, options: Namespace, pids: tuple[int, ...] = 
 
 
 def permit_user(cluster: Programs) -> None:
-    """Allow everything to the ordinary user."""
+    """Grant all permissions to the ordinary user."""
     rbac = "rbac.authorization.k8s.io"
     binding = {
         "metadata": {"name": "kube-bench"},
@@ -134,7 +134,7 @@ def permit_user(cluster: Programs) -> None:
 
 @contextmanager
 def _own(options: Namespace) -> Iterator[Target]:
-    """The load comes from an ordinary user, so that RBAC and priority and fairness have their work."""
+    """The load comes from an ordinary user, so that it exercises RBAC and API Priority and Fairness."""
     store = f"--store={options.store}" if options.store else f"--replicas={options.replicas or 3}"
     with programs() as cluster:
         kube_up(cluster, "--nodes=0", store, loop=options.loop or "uvloop", profile=options.profile)
@@ -155,7 +155,7 @@ def _borrowed(endpoint: Endpoint, options: Namespace) -> Iterator[Target]:
 
 @contextmanager
 def removed_afterwards(endpoint: Endpoint, path: str) -> Iterator[None]:
-    """Delete an object however the block ends, and wait until it is gone. Warns if it may be left."""
+    """Delete an object when the block exits, even on error, and wait for the deletion. Warns if it may remain."""
     try:
         yield
     finally:

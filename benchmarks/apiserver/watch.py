@@ -8,9 +8,9 @@ from benchmarks.apiserver.target import add_pod_options, targets
 from benchmarks.harness import Parser, Report
 
 DESCRIPTION = (
-    "Each watch has a connection, which is open before the clock starts. First one pod is patched, again as soon as the "
-    "last watch has the event. Then pods are created as fast as possible. Checked: every watch has as many events as "
-    "there were writes."
+    "Each watch has its own connection, which is opened before timing starts. First, one pod is patched repeatedly, "
+    "each time after the last watch has the event. Then pods are created as fast as possible. Checked: every watch "
+    "receives one event per write."
 )
 BAR_DELIVERIES = {1000: 100_000.0}
 BAR_CREATES = {1000: 500.0}
@@ -18,10 +18,10 @@ BAR_CREATES = {1000: 500.0}
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--streams", [10, 100, 1000], "the watches")
-    parser.option("--patches", 100, "the single writes")
-    parser.option("--requests", 100, "the pods that are created in the burst")
-    parser.option("--connections", 16, "the connections that create them")
+    parser.option("--streams", [10, 100, 1000], "number of watches")
+    parser.option("--patches", 100, "number of single writes")
+    parser.option("--requests", 100, "pods created in the burst")
+    parser.option("--connections", 16, "number of connections for the burst")
     add_pod_options(parser)
 
 

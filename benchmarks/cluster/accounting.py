@@ -1,8 +1,9 @@
 # ruff: noqa: SLF001  # memory is counted by looking into private attributes
-"""An account of the memory of a cluster's process. Every object counts once, for the first part that refers to it.
+"""Breaks down the memory of a cluster's process. Each object counts once, for the first part that refers to it.
 
-``python -m benchmarks.cluster.accounting FILE up --nodes 3 ...`` is ``kube up --nodes 3 ...`` that appends a line of JSON to the file at
-each SIGUSR1: megabytes by part. A forked copy of the process counts, so that the process itself stays as it is.
+``python -m benchmarks.cluster.accounting FILE up --nodes 3 ...`` runs ``kube up --nodes 3 ...`` and, on each SIGUSR1,
+appends a JSON line with the megabytes of each part to the file. The counting is done in a fork, so that it does not
+change the process.
 """
 
 import ctypes
@@ -46,7 +47,7 @@ PROGRAM: Final = (
     MemberDescriptorType,
     WrapperDescriptorType,
 )
-"""Objects of the program itself. They are followed last, when the objects of all parts have been counted."""
+"""Objects of the program itself. They are traversed last, after the objects of all parts have been counted."""
 DATA: Final = (
     "kube.api.",
     "kube.apimachinery.",
@@ -82,11 +83,11 @@ OWNERS: Final = {
     "store, the rest": ("kube.store.",),
     "actors, tasks, clients": ("kube.",),
 }
-"""The other parts, by the modules of their objects' types. The first match counts."""
+"""The other parts, identified by the modules of their objects' types. The first match wins."""
 
 
 class Ledger:
-    """``bytes`` by part."""
+    """Sums the ``bytes`` of each part."""
 
     def __init__(self) -> None:
         self.bytes: dict[str, int] = defaultdict(int)
@@ -98,7 +99,7 @@ class Ledger:
         self._seen.update(map(id, objects))
 
     def owner(self, kind: type) -> str:
-        """The part that objects of a type belong to by themselves; empty for data."""
+        """Returns the part that owns all objects of a type, or an empty string for data types."""
         found = self._owners.get(kind)
         if found is None:
             module = str(kind.__module__)
@@ -125,7 +126,7 @@ class Ledger:
 
 
 def size(obj: object) -> int:
-    """The allocated size of an object: a multiple of 16 bytes, and 8 more from malloc for a large one."""
+    """Returns the allocated size of an object: a multiple of 16 bytes, plus 8 from malloc for a large object."""
     if type(obj) is msgspec.Raw:  # sys.getsizeof counts the whole buffer that it points into
         return 48
     own = sys.getsizeof(obj, 0)
@@ -133,7 +134,7 @@ def size(obj: object) -> int:
 
 
 def referents(obj: Any) -> Iterable[object]:
-    """The objects that ``obj`` refers to. The collector doesn't know those of code and of Structs with gc=False."""
+    """Returns the objects that ``obj`` refers to. The GC does not report them for code and for gc=False Structs."""
     if isinstance(obj, CodeType):
         return [
             obj.co_consts,
@@ -178,7 +179,7 @@ def account() -> Ledger:
 
 
 class Mallinfo2(ctypes.Structure):
-    """glibc's struct mallinfo2, bytes."""
+    """glibc's struct mallinfo2. Sizes are in bytes."""
 
     _fields_ = tuple(
         (name, ctypes.c_size_t)
@@ -190,11 +191,11 @@ class Mallinfo2(ctypes.Structure):
 
 
 def allocated() -> tuple[int, int]:
-    """Bytes in use, and bytes free but held, of Python's small objects and of the C library's heap."""
+    """Returns the used bytes and the free but retained bytes of Python's small object allocator and the C heap."""
     with tempfile.TemporaryFile() as file:
         stderr = os.dup(2)
         os.dup2(file.fileno(), 2)
-        sys._debugmallocstats()  # type: ignore[attr-defined]  # CPython's
+        sys._debugmallocstats()  # type: ignore[attr-defined]  # CPython only
         os.dup2(stderr, 2)
         file.seek(0)
         text = file.read().decode()
@@ -213,7 +214,7 @@ def allocated() -> tuple[int, int]:
 
 
 def statement(pid: int) -> dict[str, float]:
-    """Megabytes (2**20 bytes) by part, which add up to the resident set of ``pid``, whose copy this process is."""
+    """Returns the megabytes (2**20 bytes) of each part. They add up to the RSS of ``pid``, which forked this process."""
     resident, anonymous = megabytes(pid) * 2**20, megabytes(pid, "RssAnon") * 2**20
     in_use, free = allocated()
     gc.collect()
@@ -227,7 +228,7 @@ def statement(pid: int) -> dict[str, float]:
 
 
 def write_statement(path: Path, *_: object) -> None:
-    """The handler of the signal."""
+    """Handles SIGUSR1."""
     pid = os.getpid()
     if os.fork():
         return

@@ -1,4 +1,4 @@
-"""An idle hour of three nodes with `Cluster.advance`, beside the same hour on virtual time."""
+"""An idle hour of three nodes with `Cluster.advance`, compared with the same hour on virtual time."""
 
 import asyncio
 import time
@@ -13,8 +13,8 @@ from kube.base.clock import LoopClock
 from kube.simulation.loop import run as run_virtually
 
 DESCRIPTION = (
-    "Processor time, with the loops alternating. On asyncio and uvloop the cluster listens for HTTPS. The first minute is not "
-    "measured. Checked: no node was ever NotReady."
+    "Measures CPU time, alternating between the event loops. On asyncio and uvloop the cluster listens for HTTPS. The "
+    "first minute is not measured. Checked: no node was ever NotReady."
 )
 
 POSITIONAL = ("--runs",)

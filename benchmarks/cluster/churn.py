@@ -1,4 +1,4 @@
-"""Memory while pods come and go fast, on virtual time."""
+"""Memory under high pod churn, on virtual time."""
 
 import asyncio
 import gc
@@ -16,9 +16,9 @@ from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
 DESCRIPTION = (
-    "20 nodes, 3 replicas: 100 pods are created, run and are deleted, again every 2/7 s: 350 pods a second. What is kept for minutes "
-    "or an hour (history, Events) is kept that long of the virtual time. The process collects garbage and gives memory back as "
-    "`kube up` does; its resident set at the end of each minute."
+    "20 nodes and 3 replicas. Every 2/7 s, 100 pods are created, run and deleted: 350 pods per second. Retention "
+    "periods (history, Events) are in virtual time. The process collects garbage and returns memory to the OS as "
+    "`kube up` does. Its RSS is measured at the end of each minute."
 )
 
 POSITIONAL = ("--minutes",)
@@ -27,7 +27,7 @@ ROUNDS_PER_MINUTE = 210
 
 
 async def churn(report: Report, minutes: int) -> list[float]:
-    """Megabytes at the end of each minute."""
+    """Returns the megabytes at the end of each minute."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
     loop.max_turns = 10**12
@@ -59,7 +59,7 @@ async def _come_and_go(client: Client, name: str) -> None:
 
 
 def add_options(parser: Parser) -> None:
-    parser.option("--minutes", 60, "the virtual minutes")
+    parser.option("--minutes", 60, "duration in virtual minutes")
 
 
 def run(report: Report, options: Namespace) -> None:

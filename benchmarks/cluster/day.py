@@ -18,18 +18,19 @@ from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
 DESCRIPTION = (
-    "3 nodes, 3 replicas, a Deployment of 20; every minute a Job that is deleted when it is done, every ten minutes a new template, "
-    "every hour the Deployment is scaled to 50 and back. The resident set at the end of each hour, after collecting and trimming; "
-    "growth counts from the second hour on, when the first hour's Events have expired."
+    "3 nodes, 3 replicas and a Deployment of 20 pods. Every minute a Job runs and is deleted, every ten minutes the "
+    "pod template changes, and every hour the Deployment is scaled to 50 and back. The RSS is measured at the end of "
+    "each hour, after collecting garbage and trimming the heap. Growth is counted from the second hour, when the "
+    "first hour's Events have expired."
 )
 
 POSITIONAL = ("--hours",)
 WARM = 2
-"""Hours after which everything that is kept for a limited time has reached its limit."""
+"""Hours until all data with a limited retention time has reached its steady size."""
 
 
 async def work(client: Client, minute: int) -> None:
-    """What happens in one minute of the day."""
+    """Runs the workload of one minute of the day."""
     if minute % 10 == 0:
         template = {"metadata": {"annotations": {"minute": str(minute)}}}
         await client.patch(Deployment, "web", {"spec": {"template": template}}, type="merge")
@@ -47,7 +48,7 @@ async def work(client: Client, minute: int) -> None:
 
 
 async def day(report: Report, hours: int) -> list[float]:
-    """Megabytes at the end of each hour."""
+    """Returns the megabytes at the end of each hour."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
     loop.max_turns = 10**12
@@ -70,7 +71,7 @@ async def day(report: Report, hours: int) -> list[float]:
 
 
 def add_options(parser: Parser) -> None:
-    parser.option("--hours", 24, "the virtual hours")
+    parser.option("--hours", 24, "duration in virtual hours")
 
 
 def run(report: Report, options: Namespace) -> None:

@@ -1,4 +1,4 @@
-"""How many times as fast as real time an idle cluster runs on virtual time."""
+"""How much faster than real time an idle cluster runs on virtual time."""
 
 import asyncio
 import time
@@ -11,8 +11,8 @@ from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_virtually
 
 DESCRIPTION = (
-    "Three store members, every component; heartbeats are written as ever. The first minute, in which the start settles, is "
-    "not measured. Checked: each node has renewed its lease to the end."
+    "Three store members and all components, with heartbeats written as usual. The first minute is warm-up and is not "
+    "measured. Checked: each node renewed its Lease until the end."
 )
 
 BARS = {3: 600.0, 100: 300.0}
@@ -20,7 +20,7 @@ POSITIONAL = ("--runs",)
 
 
 async def idle(nodes: int, seconds: int) -> float:
-    """How many seconds pass in one of processor time."""
+    """Returns virtual seconds per CPU second."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
     loop.max_turns = 100_000_000
@@ -47,8 +47,8 @@ async def _check(cluster: Cluster, clock: LoopClock, nodes: int) -> None:
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--nodes", [3, 100], "the nodes")
-    parser.option("--seconds", 600, "the virtual seconds that are measured")
+    parser.option("--nodes", [3, 100], "number of nodes")
+    parser.option("--seconds", 600, "virtual seconds to measure")
 
 
 def run(report: Report, options: Namespace) -> None:

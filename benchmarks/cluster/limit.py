@@ -1,4 +1,4 @@
-"""Kubernetes' own limit in one `kube up`: 5,000 nodes and 150,000 pods."""
+"""Kubernetes' scalability limit in one `kube up`: 5,000 nodes and 150,000 pods."""
 
 import re
 import time
@@ -15,10 +15,10 @@ from benchmarks.processes import megabytes, processor_seconds, require_linux
 from benchmarks.results import Row, percentile, with_unit
 
 DESCRIPTION = (
-    "The nodes are Ready before the clock starts. Pods are created over HTTPS at a fixed rate, whether or not the server keeps "
-    "up, with 3,000 in a namespace. For every tenth pod, an earlier one is read. Times count from when a request was due. A pod "
-    "has started when a watch shows it Running. The targets are Kubernetes' objectives. The cost of a pod includes that of the "
-    "idle nodes meanwhile. Checked: every answer, and that every pod runs."
+    "The nodes are Ready before timing starts. Pods are created over HTTPS at a fixed rate, whether or not the server "
+    "keeps up, with 3,000 per namespace. For every tenth pod, an earlier one is read. Latencies count from when a "
+    "request was due. A pod has started when a watch shows it Running. The targets are Kubernetes' SLOs. The cost per "
+    "pod includes that of the idle nodes during the run. Checked: every response, and that every pod runs."
 )
 PODS_IN_NAMESPACE = 3000
 """Kubernetes' limit."""
@@ -29,11 +29,11 @@ NUMBER = re.compile(rb'"name":"pod-(\d+)"')
 
 
 def add_options(parser: Parser) -> None:
-    parser.option("--nodes", 5000, "the nodes")
-    parser.option("--pods", 150_000, "the pods")
-    parser.option("--rate", 500, "the pods that are created in a second")
+    parser.option("--nodes", 5000, "number of nodes")
+    parser.option("--pods", 150_000, "number of pods")
+    parser.option("--rate", 500, "pods created per second")
     parser.option(
-        "--fractions", [0.1, 1.0], "the parts of these nodes and pods to measure", type=amount, metavar="X"
+        "--fractions", [0.1, 1.0], "fractions of --nodes and --pods to measure", type=amount, metavar="X"
     )
     parser.add_argument(
         "--profile", metavar="FILE", help="write cProfile's statistics of `kube up` to this file"
@@ -41,7 +41,7 @@ def add_options(parser: Parser) -> None:
 
 
 class Running(Connection):
-    """A watch that notes when each pod was first seen Running, by its number."""
+    """A watch that records when each pod was first seen Running, by pod number."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         super().__init__(endpoint)
@@ -61,7 +61,7 @@ class Running(Connection):
 
 
 class Load:
-    """Creates pods at a fixed rate, and follows them until they run."""
+    """Creates pods at a fixed rate, and watches them until they are Running."""
 
     def __init__(self, generator: Generator, first: Target, pods: int, rate: int) -> None:
         self._generator, self._pods, self._rate = generator, pods, rate
@@ -101,12 +101,12 @@ class Load:
             self._loop.send(request("GET", path), self.due(number), self.gets)
 
     def starts(self, skipped: int = 0) -> list[float]:
-        """The seconds that pods took to start, in the order in which they did."""
+        """Returns the pods' startup latencies in seconds, in the order in which they started."""
         return [seen - self.due(number) for number, seen in list(self.running.times.items())[skipped:]]
 
 
 def follow(report: Report, name: str, load: Load, pid: int) -> None:
-    """Run the load to its end, with progress and charts."""
+    """Run the load to completion, with progress and charts."""
     series: dict[str, list[float]] = defaultdict(list)
     started = answered = 0
     used, last_start = processor_seconds([pid]), time.perf_counter()
@@ -136,7 +136,7 @@ def follow(report: Report, name: str, load: Load, pid: int) -> None:
 
 
 def readiness(endpoint: Endpoint) -> dict[str, str]:
-    """When the condition Ready of each node has last changed."""
+    """Returns when each node's Ready condition last changed."""
     return {
         node["metadata"]["name"]: condition["lastTransitionTime"]
         for node in endpoint.call("GET", "/api/v1/nodes")["items"]

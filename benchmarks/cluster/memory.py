@@ -28,10 +28,11 @@ from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.loop import run as run_in_virtual_time
 
 DESCRIPTION = (
-    "A fresh process of 'kube up --nodes 100 --replicas 3'; its resident set after the start, and when 1,000 pods of a Deployment "
-    "are Ready and have been for 3 s, the history of all their changes and their Events included. Below it, indented, what that is "
-    "made of; up to a tenth, most of it C libraries' own, is not accounted for. Then a cluster of 5,000 nodes on virtual time, whose "
-    "Deployment gets 500 pods a second; the process collects garbage and gives memory back as `kube up` does."
+    "Measures the RSS of a fresh 'kube up --nodes 100 --replicas 3' after startup, and when 1,000 pods of a "
+    "Deployment have been Ready for 3 s, including the history of all their changes and their Events. The indented "
+    "rows break that figure down. Up to a tenth, mostly in C libraries, is not accounted for. Then a cluster of 5,000 "
+    "nodes runs on virtual time, and its Deployment grows by 500 pods per second. That process collects garbage and "
+    "returns memory to the OS as `kube up` does."
 )
 
 POSITIONAL = ("--runs",)
@@ -43,16 +44,16 @@ LARGE_NODES = 5_000
 LARGE_PODS = 100_000
 LARGE_BAR = 1.2 * 1024
 STEPS = (0.25, 0.5, 1.0)
-"""The parts of the large cluster's pods after which its memory is read."""
+"""The fractions of the large cluster's pods at which its memory is measured."""
 PODS_PER_SECOND = 500
 LARGE_QUIET_SECONDS = 35.0
-"""Free memory is given back every 30 s."""
+"""Free memory is returned to the OS every 30 s."""
 
 COUNTED_SECONDS = 120.0
 
 
 class Process:
-    """``kube up`` that can account for its memory."""
+    """A ``kube up`` process that can report a breakdown of its memory."""
 
     def __init__(self, pid: int, kubeconfig: Path, statements: Path) -> None:
         self.pid = pid
@@ -61,7 +62,7 @@ class Process:
         self._read = 0
 
     def statement(self) -> dict[str, float]:
-        """Megabytes by part, and ``all`` of them."""
+        """Returns the megabytes of each part, and the total as ``all``."""
         os.kill(self.pid, signal.SIGUSR1)
         deadline = time.monotonic() + COUNTED_SECONDS
         while time.monotonic() < deadline:
@@ -102,11 +103,11 @@ def kube_up(*arguments: str) -> Iterator[Process]:
 
 
 def add_options(parser: Parser) -> None:
-    parser.option("--runs", 3, "the runs of the small cluster; 0 leaves it out", type=count)
+    parser.option("--runs", 3, "runs of the small cluster; 0 skips it", type=count)
     parser.option(
         "--fraction",
         1.0,
-        "the part of the large cluster's nodes and pods; 0 leaves it out",
+        "fraction of the large cluster's nodes and pods; 0 skips it",
         type=float,
         metavar="X",
     )
@@ -153,7 +154,7 @@ def _measure_large(report: Report, fraction: float) -> None:
 
 
 async def _grow(report: Report, nodes: int, steps: list[int]) -> tuple[dict[int, float], dict[str, float]]:
-    """Megabytes by the number of pods, and in the end by part."""
+    """Returns the megabytes at each pod count, and the final megabytes of each part."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, VirtualTimeLoop)
     loop.max_turns = 10**12

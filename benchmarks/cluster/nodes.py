@@ -1,4 +1,4 @@
-"""Thousands of simulated nodes: their start, and what they cost when idle."""
+"""Thousands of simulated nodes: startup time and idle cost."""
 
 import asyncio
 import time
@@ -13,18 +13,18 @@ from kube.api.types.core_v1 import Node
 from kube.simulation.loop import run as run_virtually
 
 DESCRIPTION = (
-    "Three store members, every component, uvloop and garbage collector as in `kube up`. The start counts from nothing until every node "
-    "is Ready and takes pods. Idle nodes are measured in real time from 15 s after the start, and for an hour "
-    "of virtual time. Checked: all nodes are Ready, and each has renewed its lease to the end."
+    "Three store members and all components, with uvloop and the GC settings of `kube up`. Startup lasts until every "
+    "node is Ready and accepts pods. Idle nodes are measured in real time from 15 s after startup, and for an hour of "
+    "virtual time. Checked: all nodes are Ready, and each renewed its Lease until the end."
 )
 
 SETTLED = 15
-"""Seconds after the start, when each node has its lease and the events of the start are written."""
+"""Seconds after startup by which each node has its Lease and the startup events are written."""
 POSITIONAL = ("--runs",)
 
 
 async def start_and_idle(count: int, seconds: int) -> tuple[float, float]:
-    """Seconds until all nodes are Ready, and then the processor time of idle nodes in percent of a core."""
+    """Returns the seconds until all nodes are Ready, and the CPU usage of the idle nodes in percent of a core."""
     start = time.perf_counter()
     async with Cluster(nodes=count, replicas=3) as cluster:
         taken = time.perf_counter() - start
@@ -40,9 +40,9 @@ async def start_and_idle(count: int, seconds: int) -> tuple[float, float]:
 
 def add_options(parser: Parser) -> None:
     parser.runs(3)
-    parser.option("--nodes", 5000, "the nodes on real time")
-    parser.option("--seconds", 60, "the real seconds for which they are measured")
-    parser.option("--hour-nodes", 1000, "the nodes on virtual time")
+    parser.option("--nodes", 5000, "number of nodes in real time")
+    parser.option("--seconds", 60, "real seconds to measure the idle nodes")
+    parser.option("--hour-nodes", 1000, "number of nodes on virtual time")
 
 
 def run(report: Report, options: Namespace) -> None:

@@ -13,14 +13,14 @@ from kube.api.types.core_v1 import Container, Event, Pod, PodSpec, PodTemplateSp
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 
 DESCRIPTION = (
-    "The cluster, its nodes and their caches are there before the clock starts; pods, their statuses and their Events are "
-    "created in it, and the Events that are still being written when the last pod runs are waited for outside of it. "
-    "Checked: as many pods Running as asked for, spread over all nodes, with as many Scheduled events."
+    "The cluster, its nodes and their caches exist before timing starts. The time includes writing the pods, their "
+    "statuses and their Events, except for Events that are still being written when the last pod runs. Checked: the "
+    "requested number of pods is Running, spread over all nodes, with one Scheduled event each."
 )
 
 POSITIONAL = ("--runs", "--replicas")
 BARS = {1000: 0.9, 5000: 5.0}
-"""Seconds, by the number of replicas."""
+"""Target times in seconds, by the number of replicas."""
 
 
 def deployment(replicas: int) -> Deployment:
@@ -43,7 +43,7 @@ def deployment(replicas: int) -> Deployment:
 
 
 async def rollout(nodes: int, replicas: int) -> tuple[float, float]:
-    """Elapsed seconds, and processor time."""
+    """Returns the elapsed seconds and the CPU seconds."""
     async with Cluster(nodes=nodes, replicas=3) as cluster:
         client = cluster.client
         running: set[str] = set()
@@ -78,7 +78,7 @@ def add_options(parser: Parser) -> None:
     parser.option(
         "--replicas",
         [100, 1000, 5000],
-        "the pods; up to 100 get 10 nodes, and more get 100 or one for 50 pods",
+        "number of pods; up to 100 get 10 nodes, and more get 100 nodes or one per 50 pods",
     )
     parser.option("--loops", list(LOOPS), "the event loops", choices=LOOPS)
 

@@ -11,9 +11,9 @@ from benchmarks.loops import GC_THRESHOLDS
 from kube import simulate
 
 DESCRIPTION = (
-    "A Deployment with two pods for each node, and one more pod for every three nodes each minute, which runs for 3 to 20 minutes; "
-    "one of three zones fails for a quarter of an hour. Processor time, the start of the cluster included. Checked: all pods "
-    "have got a node, apart from those of the last seconds."
+    "A Deployment has two pods per node. Each minute, one more pod per three nodes arrives and runs for 3 to 20 "
+    "minutes. One of three zones fails for 15 minutes. Measures CPU time, including the cluster's startup. Checked: "
+    "all pods were scheduled, except those of the last seconds."
 )
 
 POSITIONAL = ("--runs", "--nodes")
@@ -46,7 +46,7 @@ failures:
 
 def add_options(parser: Parser) -> None:
     parser.runs(3)
-    parser.option("--nodes", [30, 300], "the nodes")
+    parser.option("--nodes", [30, 300], "number of nodes")
 
 
 def run(report: Report, options: Namespace) -> None:

@@ -1,4 +1,4 @@
-"""The start of a prepared cluster's copy, beside that of an empty cluster."""
+"""Startup from the snapshot of a prepared cluster, compared with an empty cluster."""
 
 import asyncio
 import time
@@ -9,9 +9,9 @@ from benchmarks.harness import Parser, Report
 from kube import Cluster
 
 DESCRIPTION = (
-    "Processor time, by turns in one process, after one round that is not counted. Both clusters have 3 nodes. The copy has "
-    "50 definitions of 25 KB with one object each, and what a chart installs: 5 Deployments of 2 pods, each with a Service, "
-    "a ServiceAccount, a ConfigMap and a Secret."
+    "Measures CPU time in alternating runs in one process, after one warm-up round. Both clusters have 3 nodes. The "
+    "snapshot has 50 CRDs of 25 KB with one object each, and what a chart installs: 5 Deployments of 2 pods, each "
+    "with a Service, a ServiceAccount, a ConfigMap and a Secret."
 )
 POSITIONAL = ("--runs",)
 

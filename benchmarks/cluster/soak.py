@@ -1,4 +1,4 @@
-"""Memory and descriptors under a repeated mixed load."""
+"""Memory and file descriptors under a repeated mixed load."""
 
 import asyncio
 import gc
@@ -22,10 +22,11 @@ from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
 
 DESCRIPTION = (
-    "In a round, each of five clients makes a namespace and a definition with new names, over HTTPS: custom resources, a "
-    "ConfigMap of 1 MB with patches, a watch that reads and one that does not, pods, logs that are followed and dropped, exec, and the proxy to a pod "
-    "and a node. Then it deletes them. Measured after each round, with the store's history compacted as it would be ten minutes "
-    "later; the clients share the process. Growth counts in the second half. Checked: every answer."
+    "In each round, five clients each create a namespace and a CRD with new names, over HTTPS. They use custom "
+    "resources, a ConfigMap of 1 MB with patches, an active and a stalled watch, pods, logs that are followed and "
+    "dropped, exec, and the proxy to a pod and a node. Then they delete everything. Measured after each round, with "
+    "the store's history compacted as it would be ten minutes later. The clients run in the same process. Growth is "
+    "counted in the second half. Checked: every response."
 )
 
 POSITIONAL = ("--rounds",)
@@ -51,7 +52,7 @@ def new_cluster() -> Cluster:
 
 
 class Load:
-    """The work of one client in a round. Everything that it makes has ``name`` in its names."""
+    """The work of one client in a round. The names of all objects that it creates contain ``name``."""
 
     def __init__(self, session: aiohttp.ClientSession, name: str, patches: int) -> None:
         self._session = session
@@ -180,7 +181,7 @@ class Use(NamedTuple):
 
 async def at_rest(cluster: Cluster) -> Use:
     await cluster.store.compact(await cluster.store.current_revision())
-    await asyncio.sleep(1)  # the store frees its history gradually, and connections end
+    await asyncio.sleep(1)  # the store frees its history gradually, and connections close
     gc.collect()
     if (trim := find_malloc_trim()) is not None:
         trim(0)
@@ -202,7 +203,7 @@ async def soak(report: Report, rounds: int) -> list[Use]:
     async with new_cluster() as cluster:
         for number in range(1, rounds + 1):
             async with session_of(cluster) as session:
-                # Twenty patches fill the buffers of the watch that does not read. One such watch in a round is enough.
+                # Twenty patches fill the buffers of the stalled watch. One such watch per round is enough.
                 loads = [
                     Load(session, f"soak{number}x{client}", patches=1 if client else 20)
                     for client in range(CLIENTS)
@@ -214,7 +215,7 @@ async def soak(report: Report, rounds: int) -> list[Use]:
 
 
 def add_options(parser: Parser) -> None:
-    parser.option("--rounds", 100, "the rounds, at least two")
+    parser.option("--rounds", 100, "number of rounds, at least two")
 
 
 def run(report: Report, options: Namespace) -> None:

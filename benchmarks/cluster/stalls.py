@@ -1,4 +1,4 @@
-"""The longest turn of the event loop while one request makes work for thousands of objects."""
+"""The longest event loop iteration while one request causes work on thousands of objects."""
 
 import argparse
 import asyncio
@@ -20,9 +20,9 @@ from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 DESCRIPTION = (
-    "The objects that a case deletes exist before the clock starts. A turn is the processor time between two steps of a task "
-    "that never waits, which is how long a request would stand still. Python's garbage collector is off, because its "
-    "pauses depend on the program's settings. Checked: each case reaches its end."
+    "The objects that a case deletes exist before timing starts. An iteration is measured as the CPU time between two "
+    "steps of a task that is always runnable, which is how long a request would be delayed. Python's garbage "
+    "collector is off, because its pauses depend on the program's settings. Checked: each case completes."
 )
 
 POSITIONAL = ("--runs", "--cases")
@@ -34,7 +34,7 @@ Measured = Callable[[], AbstractAsyncContextManager[None]]
 
 async def until(is_done: Callable[[], Awaitable[bool]]) -> None:
     async with asyncio.timeout(300):
-        while not await is_done():  # noqa: ASYNC110  # a watch of thousands of objects would add to the turns
+        while not await is_done():  # noqa: ASYNC110  # a watch of thousands of objects would lengthen the iterations
             await asyncio.sleep(0.05)
 
 
@@ -102,7 +102,7 @@ async def job(measured: Measured) -> None:
 
 
 async def workload(kind: type[Any], nodes: int, pods: int, measured: Measured, **spec: Any) -> None:
-    """Start the pods of a workload, and delete them with it."""
+    """Start the pods of a workload, then delete the workload with its pods."""
     async with Cluster(nodes=nodes) as cluster, measured():
         await create(cluster, kind, **spec)
         await reached(cluster, kind, "number_ready" if kind is DaemonSet else "ready_replicas", pods)
@@ -190,7 +190,7 @@ CASES: dict[str, Callable[[Measured], Awaitable[None]]] = {
 
 @asynccontextmanager
 async def longest_turn(samples: list[float]) -> AsyncIterator[None]:
-    """Add the milliseconds of the block's longest turn to `samples`."""
+    """Append the duration of the block's longest loop iteration to `samples`, in milliseconds."""
     longest = 0.0
 
     async def measure() -> None:
@@ -200,7 +200,7 @@ async def longest_turn(samples: list[float]) -> AsyncIterator[None]:
             await asyncio.sleep(0)
             longest = max(longest, time.thread_time() - began)
 
-    await asyncio.sleep(1)  # so that the controllers have caught up with the preparation
+    await asyncio.sleep(1)  # let the controllers catch up with the setup
     gc.disable()
     try:
         async with asyncio.TaskGroup() as tasks:

@@ -1,4 +1,4 @@
-"""The start of `kube up` and of an embedded cluster, and the imports before it."""
+"""Startup time of `kube up` and of an embedded cluster, and import time."""
 
 import subprocess
 import sys
@@ -10,10 +10,11 @@ from benchmarks.harness import Parser, Report
 from benchmarks.processes import processor_seconds, require_linux
 
 DESCRIPTION = (
-    "Fresh processes, bytecode cached. 'kube up' is timed from the start of the process until /readyz answers 200 and "
-    "includes 3 simulated nodes that are Ready and three replicas of the store; 'entered' starts after the imports, and ends "
-    "when the bootstrap objects are written and the first pod can be created and bound; 'left' is the exit of the same cluster. "
-    "'cpu' is the time that the process had a processor until it was ready: it does not depend on what else the machine does."
+    "Fresh processes, with cached bytecode. 'kube up' is timed from the start of the process until /readyz returns "
+    "200, and includes 3 Ready simulated nodes and three store replicas. 'entered' starts after the imports, and ends "
+    "when the bootstrap objects are written and the first pod can be created and bound. 'left' is the shutdown of the "
+    "same cluster. 'cpu' is the process's CPU time until it was ready, which does not depend on other load on the "
+    "machine."
 )
 
 POSITIONAL = ("--runs",)
@@ -88,7 +89,7 @@ def _milliseconds(program: str, *arguments: str) -> list[float]:
 
 
 def until_ready() -> tuple[float, float]:
-    """Seconds from the start of `kube up` until its nodes are Ready and /readyz is ok: elapsed and processor time."""
+    """Returns the elapsed and CPU seconds from the start of `kube up` until its nodes are Ready and /readyz is ok."""
     with programs() as cluster:
         start = time.perf_counter()
         kube_up_with_nodes(cluster, 3)

@@ -25,9 +25,10 @@ from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 DESCRIPTION = (
-    "Fresh processes of 'kube up --nodes 0' and of 'kube join --runtime oci', which runs the pods. Measured is the second "
-    "process, a minute after its node, and then its last pod, has started. 'unshared' leaves out what other processes of the same "
-    "programs use as well. It needs Linux, root, busybox, crun and conmon."
+    "Starts fresh processes of 'kube up --nodes 0' and of 'kube join --runtime oci', which runs the pods. The second "
+    "process is measured a minute after its node has started, and again a minute after its last pod has started. "
+    "'unshared' excludes memory that is shared with other processes of the same programs. It needs Linux, root, "
+    "busybox, crun and conmon."
 )
 
 POSITIONAL = ("--runs", "--pods")
@@ -38,7 +39,7 @@ KUBE = str(Path(sys.executable).with_name("kube"))
 
 def add_options(parser: Parser) -> None:
     parser.runs(1)
-    parser.option("--pods", 100, "the pods")
+    parser.option("--pods", 100, "number of pods")
 
 
 def run(report: Report, options: Namespace) -> None:
@@ -63,7 +64,7 @@ def run(report: Report, options: Namespace) -> None:
 
 
 def memory(process: int) -> tuple[float, float]:
-    """The megabytes that are resident, and those of them that no other process shares."""
+    """Returns the resident megabytes, and the part of them that is not shared with other processes."""
     text = Path(f"/proc/{process}/smaps_rollup").read_text()
     parts = {name: int(kilobytes) / 1024 for name, kilobytes in re.findall(r"(\w+): +(\d+) kB", text)}
     return parts["Rss"], parts["Private_Clean"] + parts["Private_Dirty"]
@@ -71,7 +72,7 @@ def memory(process: int) -> tuple[float, float]:
 
 @contextmanager
 def joined_node() -> Iterator[tuple[int, Path]]:
-    """The process of the node, and the administrator's kubeconfig."""
+    """Yields the node's process ID and the administrator's kubeconfig."""
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder)
         environment = {**os.environ, "HOME": folder, "KUBE_IMAGE_DIR": str(home / "images")}
@@ -90,7 +91,7 @@ def joined_node() -> Iterator[tuple[int, Path]]:
 
 @contextmanager
 def _running(*arguments: str | Path, environment: dict[str, str]) -> Iterator[int]:
-    """A command that says in its first line that it is ready."""
+    """Runs a command whose first line of output reports that it is ready."""
     process = subprocess.Popen([KUBE, *arguments], env=environment, stdout=subprocess.PIPE)
     assert process.stdout is not None
     try:
@@ -104,7 +105,7 @@ def _running(*arguments: str | Path, environment: dict[str, str]) -> Iterator[in
 
 
 def write_image(path: Path) -> None:
-    """As ``docker save`` writes it: busybox, which sleeps."""
+    """Writes a busybox image that sleeps, in the format of ``docker save``."""
     layer = _archive({"bin/busybox": Path(str(shutil.which("busybox"))).read_bytes()})
     config = {
         "os": "linux",

@@ -1,4 +1,4 @@
-"""The start of `kube up` beside that of envtest and of Kubernetes' own programs."""
+"""Startup of `kube up`, compared with envtest and the upstream Kubernetes binaries."""
 
 import os
 import shutil
@@ -20,10 +20,11 @@ from benchmarks.harness import BenchmarkError, Parser, Report
 from benchmarks.processes import megabytes, processor_seconds, require_linux
 
 DESCRIPTION = (
-    "Fresh processes, by turns, after one round that is not counted. Kubernetes' programs get their keys before the clock "
-    "starts, and etcd's data is on a tmpfs. Each program starts when the one that it needs is ready. The controllers count as ready "
-    "when the default service account exists. envtest counts as ready when Environment.Start returns, and its figures "
-    "are those of the programs that it has started. Memory is the sum of the resident sets five seconds later."
+    "Fresh processes in alternating runs, after one warm-up round. The keys for Kubernetes' programs are generated "
+    "before timing starts, and etcd's data is on a tmpfs. Each program starts when its dependency is ready. The "
+    "controllers count as ready when the default service account exists. envtest counts as ready when "
+    "Environment.Start returns, and its figures are those of the programs that it started. Memory is the total RSS "
+    "five seconds later."
 )
 POSITIONAL = ("--kubernetes", "--etcd", "--runs", "--envtest")
 IDLE_SECONDS = 5
@@ -35,12 +36,12 @@ def add_options(parser: Parser) -> None:
     parser.add_argument(
         "--envtest",
         metavar="FILE",
-        help="envtest.go of this folder, compiled; without it, envtest's two programs are started directly",
+        help="a build of benchmarks/peers/envtest.go; without it, envtest's two programs are started directly",
     )
 
 
 def envtest(program: str, kubernetes: Kubernetes, cluster: Programs) -> list[int]:
-    """Returns the ids of the processes that it has started. Raises BenchmarkError; envtest prints the reason."""
+    """Returns the IDs of the processes that envtest started. Raises BenchmarkError; envtest prints the reason."""
     assets = {
         "KUBEBUILDER_ASSETS": str(kubernetes.folder),
         "TEST_ASSET_ETCD": str(kubernetes.etcd),
@@ -56,12 +57,12 @@ def envtest(program: str, kubernetes: Kubernetes, cluster: Programs) -> list[int
 
 
 def api_server(kubernetes: Kubernetes, cluster: Programs) -> None:
-    """The two programs of controller-runtime's envtest, with its choice of admission."""
+    """Starts the two programs of controller-runtime's envtest, with its admission settings."""
     kubernetes.api_server(cluster, "--disable-admission-plugins=ServiceAccount")
 
 
 def control_plane(kubernetes: Kubernetes, cluster: Programs) -> None:
-    """The programs that kind and kwokctl start before any node."""
+    """Starts the programs that kind and kwokctl start before any node."""
     api_server(kubernetes, cluster)
     kubernetes.components(cluster)
 

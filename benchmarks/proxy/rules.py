@@ -1,4 +1,4 @@
-"""What it costs kube-proxy to put Services into nftables."""
+"""The cost of programming Services into nftables in kube-proxy."""
 
 import asyncio
 import os
@@ -21,9 +21,9 @@ from kube.proxy.nftables.proxier import NftablesProxier
 from kube.proxy.settings import ProxierSettings
 
 DESCRIPTION = (
-    "Services with 10 endpoints each, in the network of a node of its own. A change removes an endpoint of one "
-    "Service while the others are there. Times are those of the processor, in this process and in the one that "
-    "talks to the kernel. It needs Linux."
+    "Services with 10 endpoints each, in a dedicated node's network. A change removes an endpoint of one Service "
+    "while all other Services exist. Times are the CPU time of this process and of the one that talks to the kernel. "
+    "It needs Linux."
 )
 
 POSITIONAL = ("--runs", "--services")
@@ -33,7 +33,7 @@ SETTINGS = ProxierSettings("IPv4", "10.244.0.0/24", ("10.96.0.0/12",))
 
 def add_options(parser: Parser) -> None:
     parser.runs(7)
-    parser.option("--services", 1000, "the Services")
+    parser.option("--services", 1000, "number of Services")
 
 
 def run(report: Report, options: Namespace) -> None:
@@ -75,7 +75,7 @@ def _used(row: Row, *, scale: float = 1.0) -> Iterator[None]:
 
 
 def _processor_time(process: int) -> float:
-    """The seconds that a process and those that it has started have used so far."""
+    """Returns the CPU seconds that a process and its children have used so far."""
     scheduled = Path(f"/proc/{process}/schedstat").read_text().split()[0]
     children = Path(f"/proc/{process}/task/{process}/children").read_text().split()
     return int(scheduled) / 1e9 + sum(_processor_time(int(child)) for child in children)

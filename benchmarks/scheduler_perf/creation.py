@@ -1,4 +1,4 @@
-"""Creates the objects of the workloads, with as many clients at a time as it is fast with."""
+"""Creates the objects of the workloads, with enough concurrency to be fast."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
@@ -16,13 +16,13 @@ from kube.client.typed import TypedClient
 
 WRITERS: Final = 64
 _WITH_STATUS: Final = (PersistentVolume, PersistentVolumeClaim, ResourceClaim)
-"""A status that is created with these is lost."""
+"""The server drops the status of these kinds on create."""
 
 
 async def in_parallel(
     write: Callable[[Any], Awaitable[Any]], objects: Iterable[Any], writers: int = WRITERS
 ) -> None:
-    """So many clients, each with one object at a time."""
+    """Writes the objects with ``writers`` concurrent clients, each handling one object at a time."""
     waiting = iter(objects)
 
     async def work() -> None:
@@ -54,6 +54,6 @@ class Creator:
                 await self._client.update_status(each)
 
     async def node(self, node: Node) -> Node:
-        """Admission taints new nodes as not ready, and no kubelet says that they are."""
+        """Creates a node and removes the not-ready taint that admission adds, since there is no kubelet."""
         made = await self._client.create(node)
         return await self._client.update(replace(made, spec=node.spec))

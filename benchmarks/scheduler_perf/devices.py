@@ -1,6 +1,6 @@
-"""The workloads of scheduler_perf in which the pods use devices by ResourceClaims.
+"""The scheduler_perf workloads whose pods use devices through ResourceClaims.
 
-A row of ``WITH_DEVICES`` says how many devices each node has, and what each pod asks for.
+Each entry of ``WITH_DEVICES`` specifies how many devices each node has, and what each pod requests.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -28,7 +28,7 @@ _ANYWHERE: Final = {
 }
 _COUNTERS: Final = [f"counter{i}" for i in range(1, 5)]
 _PARTS: Final = (_COUNTERS[:2], _COUNTERS[2:], *([name] for name in _COUNTERS))
-"""The counters that each partition of a device uses up."""
+"""The counters that each partition of a device consumes."""
 
 
 def device_class(
@@ -58,7 +58,7 @@ def _slice(name: str, pool: str = "", slices: int = 1, **spec: Any) -> ResourceS
 
 
 def claim(name: str, device: tuple[str, str] | None = None) -> ResourceClaim:
-    """``device``: its pool and name, if the claim has it already."""
+    """``device`` is the pool and name of the device, if the ResourceClaim is already allocated."""
     claim: dict[str, Any] = {
         "metadata": {"name": name, "namespace": "default"},
         "spec": {"devices": {"requests": [{"name": "req-0", **_exactly()}]}},
@@ -72,7 +72,7 @@ def claim(name: str, device: tuple[str, str] | None = None) -> ResourceClaim:
 def on_nodes(
     devices: int, *objects: Any, taken: Callable[[int], int] = lambda _: 0
 ) -> Callable[[int], Iterator[Any]]:
-    """``taken``: how many of so many devices belong to claims already."""
+    """``taken`` maps a number of devices to how many of them are already allocated."""
 
     def made(nodes: int) -> Iterator[Any]:
         yield from objects
@@ -105,12 +105,12 @@ _MEASURED: Final = 5_000
 
 
 def _for_everyone(nodes: int) -> range:
-    """The numbers of the devices that all nodes can use: twenty for each node, but no more than pods that are measured."""
+    """Returns the indexes of the devices that all nodes can use: twenty per node, but at most one per measured pod."""
     return range(min(20 * nodes, _MEASURED))
 
 
 def _partitioned(nodes: int) -> Iterator[Any]:
-    """One half of each device is taken."""
+    """Half of each device is already allocated."""
     yield from (device_class(), _template(_exactly(count=2), constraints=[_SAME_SLICE]))
     for i in _for_everyone(nodes):
         sets = [{"name": "set", "counters": _counters(_COUNTERS)}]
@@ -132,7 +132,7 @@ _SAME_SLICE: Final = {"requests": ["req-0"], "matchAttribute": "dra.example.com/
 
 
 def _only_without_the_first(nodes: int) -> Iterator[Any]:
-    """The pod of each node needs seven of eight devices, whose memory suffices only if the first isn't among them."""
+    """Each node's pod needs seven of eight devices, and their memory suffices only if the first device is excluded."""
     yield from (device_class(), _template(_exactly(count=7)))
     for i in range(nodes):
         sets = [
@@ -154,7 +154,7 @@ def _only_without_the_first(nodes: int) -> Iterator[Any]:
 
 
 def _shareable(nodes: int) -> Iterator[Any]:
-    """Two requests can use each device."""
+    """Each device can be shared by two requests."""
     condition = f'device.driver == "{DRIVER}" && device.allowMultipleAllocations == true'
     half = _exactly(capacity={"requests": {"memory": "40Gi"}})
     yield from (device_class(condition=condition), _template(half, half))
@@ -181,7 +181,7 @@ def _own_claim(pod: Pod, number: int) -> tuple[Any, ...]:  # noqa: ARG001  # all
 
 
 def _shared_claim(pod: Pod, number: int) -> tuple[Any, ...]:
-    """Five pods have one claim."""
+    """Five pods share one ResourceClaim."""
     name = f"{pod.metadata.name.partition('-')[0]}-{number // 5}"
     user = using(pod, resource_claim_name=name)
     return (user,) if number % 5 else (claim(name), user)
@@ -197,7 +197,7 @@ def alike(
     at_once: int = 0,
     **more: Any,
 ) -> Workload:
-    """``before`` and ``room``: pods for each node."""
+    """``before`` and ``room`` are numbers of pods per node."""
     return Workload(
         before=(Pods("light-pod", before * 5_000, kit=kit),) if before else (),
         measured=Pods("light-pod", measured, kit=kit, at_once=at_once),

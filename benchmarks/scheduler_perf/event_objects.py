@@ -24,9 +24,9 @@ from kube.apimachinery.quantity import Quantity
 
 MOST_NODES: Final = 100
 BLUE: Final = {"topology": "blue"}
-"""A pod can have this label beside ``GREEN``, which is a color."""
+"""A pod can have both this label and ``GREEN``, which uses the key "color"."""
 PODS_EACH: Final = 10
-"""The pods of each group for each node."""
+"""The number of pods per group and node."""
 STRICT: Final = "DoNotSchedule"
 
 
@@ -78,7 +78,7 @@ def tolerations(key: str) -> tuple[Toleration, ...]:
 def group(
     namespace: str, number: int, make: Callable[[int], Pod], *, name: str = "waiting", kit: Kit | None = None
 ) -> Iterator[tuple[Any, ...]]:
-    """``make`` gets the number of each pod."""
+    """``make`` is called with the index of each pod."""
     for i in range(number):
         pod = make(i)
         pod = replace(pod, metadata=replace(pod.metadata, name=f"{name}-{i}", namespace=namespace))

@@ -1,4 +1,4 @@
-"""The workloads of scheduler_perf in which the pods request extended resources, most of them in place of devices."""
+"""The scheduler_perf workloads whose pods request extended resources, mostly backed by devices."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
@@ -17,7 +17,7 @@ _CLASSES: Final = 500
 
 
 def _requesting(resource: str, kinds: int = 0) -> Kit:
-    """``resource`` ends with a number, below ``kinds`` by turns if that is given."""
+    """Appends the pod's index to ``resource``, modulo ``kinds`` if that is given."""
 
     def kit(pod: Pod, number: int) -> tuple[Any, ...]:
         amounts = {f"{resource}-{number % kinds if kinds else number}": Quantity("1")}
@@ -35,13 +35,13 @@ def _classes(number: int, *, named: bool = True) -> Iterator[DeviceClass]:
 
 
 def _rivals(number: int) -> Iterator[DeviceClass]:
-    """All of them offer the same resource."""
+    """Yields DeviceClasses that all offer the same resource."""
     for i in range(number):
         yield device_class(f"scoring-{CLASS}-{i}", extendedResourceName=f"{RESOURCE}-0")
 
 
 def _with_own_resource(node: Node, number: int) -> Node:
-    """Only this node has the resource, once."""
+    """Gives the node one unit of a resource that no other node has."""
     sizes = {**node.status.allocatable, f"{OF_NODES}-{number}": Quantity("1")}
     return replace(node, status=replace(node.status, allocatable=sizes, capacity=sizes))
 

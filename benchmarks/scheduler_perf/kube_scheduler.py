@@ -1,4 +1,4 @@
-"""Kubernetes' own scheduler, for comparison."""
+"""The upstream kube-scheduler, for comparison."""
 
 import asyncio
 import tempfile
@@ -16,7 +16,7 @@ from kube import Cluster
 async def kube_scheduler(
     program: str, cluster: Cluster, profiles: Mapping[str, Any] | None
 ) -> AsyncIterator[None]:
-    """Runs as a process, with the client limits of Kubernetes' scheduler_perf."""
+    """Runs kube-scheduler as a process, with the client rate limits of Kubernetes' scheduler_perf."""
     with tempfile.TemporaryDirectory() as folder:
         kubeconfig, config, log = (Path(folder) / name for name in ("kubeconfig", "config", "log"))
         kubeconfig.write_text(yaml.safe_dump(cluster.kubeconfig().to_tree()))

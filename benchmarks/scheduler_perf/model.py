@@ -1,4 +1,4 @@
-"""What a workload consists of."""
+"""The types that describe a workload."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -8,7 +8,7 @@ from msgspec import Struct
 from kube.api.types.core_v1 import Node, Pod
 
 Kit = Callable[[Pod, int], tuple[Any, ...]]
-"""Gives the pod with this number what it uses: the objects to create, the pod as the last one."""
+"""Takes a pod and its index, and returns the objects to create: the pod's dependencies, then the pod."""
 
 
 class Pods(Struct, frozen=True):
@@ -18,18 +18,19 @@ class Pods(Struct, frozen=True):
     count: int
     namespace: str = "default"
     namespaces: int = 0
-    """The pods are divided among so many namespaces, from ``namespace``-0 on."""
+    """The pods are divided among this many namespaces, starting with ``namespace``-0."""
     stay_pending: bool = False
     deleted_per_second: int = 0
-    """So many of the pods are deleted each second while the clock runs."""
+    """The number of pods deleted per second during the measurement."""
     kit: Kit | None = None
     at_once: int = 0
-    """Only so many exist at a time: each is deleted as soon as it has a node, and the next one created."""
+    """The maximum number of pods at a time: each is deleted as soon as it is bound, and the next is created."""
 
 
 class Churn(Struct, frozen=True):
-    """Every ``seconds`` while the clock runs, an object of each template is created. It is deleted before the next one
-    if ``recreates``.
+    """Creates an object from each template every ``seconds`` during the measurement.
+
+    With ``recreates``, each object is deleted before the next is created.
     """
 
     templates: tuple[str, ...]
@@ -38,27 +39,27 @@ class Churn(Struct, frozen=True):
 
 
 class Workload(Struct, frozen=True, kw_only=True):
-    """The clock runs while ``measured`` are created and scheduled. ``before`` are there already."""
+    """The measurement covers creating and scheduling the ``measured`` pods. The ``before`` pods already exist."""
 
     measured: Pods
     before: tuple[Pods, ...] = ()
     churn: Churn | None = None
     zones: tuple[str, ...] = ()
-    """The nodes are in these zones, by turns."""
+    """The nodes are assigned to these zones round-robin."""
     tainted: int = 0
     """If it is 5, every fifth node has a taint that no pod tolerates."""
     named_node: bool = False
-    """There is one more node, which has a known name and takes 90,000 pods."""
+    """Adds a node with a known name and room for 90,000 pods."""
     has_service: bool = False
     """A Service selects the measured pods."""
     equip: Callable[[Node, int], Node] | None = None
-    """Gives each node, by its number, what this workload needs there."""
+    """Takes a node and its index, and returns the node with what this workload needs."""
     room: float = 20
-    """Each node has room for at least so many of the measured pods."""
+    """Each node has room for at least this many measured pods."""
     surroundings: Callable[[int], Iterable[Any]] | None = None
-    """Objects that exist before the pods, for so many nodes, named node-0, node-1, …"""
+    """Returns the objects to create before the pods, given the number of nodes (named node-0, node-1, …)."""
     controllers: tuple[str, ...] = ()
-    """The workload needs these, too."""
+    """Additional controllers that the workload needs."""
     scheduler_config: Mapping[str, Any] | None = None
     """The profiles of a KubeSchedulerConfiguration, if not the default ones."""
     target: int | None = None
@@ -66,7 +67,7 @@ class Workload(Struct, frozen=True, kw_only=True):
 
 
 class Size(Struct, frozen=True):
-    """``pods``: the most pods that are measured. ``replicas``: the members of the store."""
+    """``pods`` is the maximum number of measured pods, and ``replicas`` the number of store members."""
 
     nodes: int
     pods: int
@@ -80,7 +81,7 @@ class Size(Struct, frozen=True):
 
 
 class Result(Struct, frozen=True):
-    """Pods per second, and the microseconds of processor time that this process uses for each."""
+    """Pods per second, and this process's CPU microseconds per pod."""
 
     rate: float
     used: float

@@ -1,6 +1,7 @@
-"""The EventHandling workloads whose pods are rejected at first, each group by another plugin, and fit after a change of nodes.
+"""The EventHandling workloads whose pods become schedulable after a change to nodes.
 
-They use up to 100 nodes for each change, as in Kubernetes' benchmark. The other nodes of the cluster have a taint.
+Each group of pods is first rejected by a different plugin. The workloads use up to 100 nodes per change, as in
+Kubernetes' benchmark. The cluster's other nodes are tainted.
 """
 
 from collections.abc import Mapping
@@ -38,7 +39,7 @@ _NEEDS_LABEL: Final = on_nodes(
 
 
 async def _create_for_labels(ops: Operations, each: int, skew: int, **more: Any) -> None:
-    """Three groups of pods that need nodes with the labels ``ALLOWED``."""
+    """Creates three groups of pods that need nodes with the labels ``ALLOWED``."""
     together, even = near(GREEN, ZONE_LABEL, {}), spread(BLUE, "topology", skew, STRICT, **more)
     await ops.create_pods(
         group("affinity", each, lambda _: event_pod(GREEN, tolerates="allow", affinity=together))

@@ -44,7 +44,7 @@ NAMED_NODE: Final = "scheduler-perf-node"
 BLUE, GREEN, RED, YELLOW = ({"color": color} for color in ("blue", "green", "red", "yellow"))
 APP: Final = {"app": "scheduler-perf"}
 TEAM: Final = {"team": "devops"}
-"""A label of all namespaces that the workloads make."""
+"""A label on all namespaces that the workloads create."""
 BY_NAME: Final[Mapping[str, Any]] = {"namespaces": ("sched-1", "sched-0")}
 BY_LABEL: Final[Mapping[str, Any]] = {"namespace_selector": LabelSelector(match_labels=TEAM)}
 
@@ -62,7 +62,7 @@ def node(name: str, *, zone: str = "", pods: int = 110, taints: tuple[Taint, ...
 def _pod(
     labels: Mapping[str, str] | None = None, *, cpu: str = "100m", finalizer: str = "", **spec: Any
 ) -> Pod:
-    """``cpu``: "" for a pod without requests."""
+    """An empty ``cpu`` gives a pod without requests."""
     requests = {"cpu": Quantity(cpu), "memory": Quantity("500Mi")} if cpu else {}
     container = Container(
         name="pause",
@@ -77,7 +77,7 @@ def _pod(
 
 
 def _terms(labels: Mapping[str, str], key: str, scope: Mapping[str, Any], *, likes: bool) -> dict[str, Any]:
-    """One term, required or preferred with the weight 1."""
+    """Returns one affinity term: preferred with weight 1 if ``likes``, and otherwise required."""
     term = PodAffinityTerm(topology_key=key, label_selector=LabelSelector(match_labels=labels), **scope)
     if likes:
         preferred = (WeightedPodAffinityTerm(weight=1, pod_affinity_term=term),)
@@ -117,7 +117,7 @@ RESTART_ALL: Final = "RestartAllContainersOnContainerExits"
 
 
 def _needing_a_feature() -> Pod:
-    """The pod as a whole requests resources. All its containers start again when one ends with the code 1."""
+    """Returns a pod with pod-level resources, whose containers all restart when one exits with code 1."""
     codes = ContainerRestartRuleOnExitCodes(operator="In", values=(1,))
     rule = ContainerRestartRule(action="RestartAllContainers", exit_codes=codes)
     sizes = {"cpu": Quantity("100m"), "memory": Quantity("200Mi")}
@@ -170,4 +170,4 @@ CHURNED: Final[Mapping[str, Callable[[str], Any]]] = {
     "churn/node-default": lambda name: node(name, pods=0),
     "churn/service-default": lambda name: service(name, {"app": "foo"}),
 }
-"""The templates of churn that are no pods."""
+"""The churn templates for objects other than pods."""

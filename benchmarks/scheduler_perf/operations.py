@@ -1,6 +1,6 @@
-"""The workloads whose pods wait until something happens, and the operations that they consist of.
+"""The workloads whose pods wait for an event, and the operations that they consist of.
 
-The operations do what those of Kubernetes' scheduler_perf do.
+The operations match those of Kubernetes' scheduler_perf.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ from kube.client.typed import TypedClient
 
 TIMEOUT: Final = 600.0
 PER_SECOND: Final = 100
-"""So many objects are changed or deleted each second."""
+"""The number of objects changed or deleted per second."""
 _RESERVED: Final = Taint(key="reserved", effect="NoSchedule")
 
 T = TypeVar("T", Node, Pod)
@@ -41,7 +41,7 @@ class Steps(Struct, frozen=True, kw_only=True):
 
 
 class WaitingPods:
-    """A watch that knows which pods the scheduler has not tried yet, and which have no node."""
+    """A watch that tracks which pods the scheduler has not tried yet, and which are unbound."""
 
     def __init__(self) -> None:
         self.untried: set[str] = set()
@@ -105,8 +105,8 @@ class Operations:
         took, used = time.perf_counter() - begin, time.process_time() - used
         return Result(number / took, used / number * 1e6)
 
-    async def check(self, *, events: bool) -> None:  # noqa: ARG002  # as for other workloads
-        """Raises AssertionError for pods without a node, or on one that they may not have."""
+    async def check(self, *, events: bool) -> None:  # noqa: ARG002  # same signature as in other workloads
+        """Raises AssertionError if a pod is unbound or on a node where it is not allowed."""
         pods = (await self.client.list(Pod)).items
         found = [f"{pod.metadata.name} has no node" for pod in pods if not pod.spec.node_name]
         found += faults((await self.client.list(Node)).items, pods)
@@ -116,13 +116,13 @@ class Operations:
     # Operations
 
     def start(self) -> None:
-        """The clock starts. It stops when the last operation is done."""
+        """Start timing. Timing stops when the last operation finishes."""
         if self._profile:
             self._profile.enable()
         self._start = time.perf_counter(), time.process_time()
 
     async def fill(self, used: int) -> None:
-        """The workload uses so many nodes. Add others, which no pod tolerates, up to the size of the cluster."""
+        """Add tainted nodes to the ``used`` nodes of the workload, up to the size of the cluster."""
         spec = NodeSpec(taints=(_RESERVED,))
         names = (f"other-{i}" for i in range(self.size.nodes - used))
         await self.create_nodes(Node(metadata=ObjectMeta(name=name), spec=spec) for name in names)
@@ -134,7 +134,7 @@ class Operations:
         return await self._each(self._creator.node, nodes)
 
     async def create_pods(self, kits: Iterable[tuple[Any, ...]]) -> list[Pod]:
-        """Each pod is the last of its objects."""
+        """Creates the objects of each tuple, whose last item is the pod."""
         return await self._each(self._create_pod, kits)
 
     async def _create_pod(self, objects: tuple[Any, ...]) -> Pod:
@@ -146,7 +146,7 @@ class Operations:
 
     @staticmethod
     async def _each(create: Callable[[Any], Awaitable[T]], wanted: Iterable[Any]) -> list[T]:
-        """The created objects, in the order of the wanted ones."""
+        """Returns the created objects, in the order of ``wanted``."""
         made: dict[int, T] = {}
 
         async def keep(numbered: tuple[int, Any]) -> None:
@@ -158,16 +158,16 @@ class Operations:
     async def update(
         self, objects: Iterable[T], change: Callable[[T, int], T], subresource: str = ""
     ) -> None:
-        """``change`` gets each object as it is now, and its number."""
+        """``change`` is called with the current state of each object and its index."""
         for i, each in enumerate(objects):
             now = await self.client.get(type(each), each.metadata.name, namespace=each.metadata.namespace)
             wanted = change(now, i)
-            metadata = replace(wanted.metadata, resource_version="")  # the scheduler may write meanwhile
+            metadata = replace(wanted.metadata, resource_version="")  # the scheduler may write concurrently
             await self.client.update(replace(wanted, metadata=metadata), subresource=subresource)
             await asyncio.sleep(1 / PER_SECOND)
 
     def delete(self, pods: Iterable[Pod]) -> None:
-        """Returns at once. ``scheduled`` waits for the end of the deletions."""
+        """Returns immediately. ``scheduled`` waits for the deletions to finish."""
         self._deletions.append(asyncio.ensure_future(self._delete(pods)))
 
     async def _delete(self, pods: Iterable[Pod]) -> None:

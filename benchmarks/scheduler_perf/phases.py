@@ -1,6 +1,4 @@
-"""Runs one workload in a cluster: makes what is there before, starts the clock, and stops it when the last measured pod is
-bound.
-"""
+"""Runs one workload in a cluster: creates the initial objects, then measures until the last measured pod is bound."""
 
 import asyncio
 import gc
@@ -38,7 +36,7 @@ _TAINT: Final = Taint(key="foo", effect="NoSchedule")
 
 
 class BoundPods:
-    """A watch that counts the pods with a node by the first part of their names."""
+    """A watch that counts bound pods by name prefix."""
 
     def __init__(self) -> None:
         self._seen: set[str] = set()
@@ -46,7 +44,7 @@ class BoundPods:
         self._awaited: tuple[str, int] = "", 0
         self._done: asyncio.Future[float] = asyncio.get_running_loop().create_future()
         self.followed: dict[str, asyncio.Future[None]] = {}
-        """By name: done when the pod has a node."""
+        """Maps pod names to futures that complete when the pod is bound."""
 
     def deliver(self, events: Any) -> bool:
         for event in events:
@@ -69,7 +67,7 @@ class BoundPods:
             self._done.set_exception(error or ConnectionError("the watch ended"))
 
     async def wait(self, group: str, number: int) -> float:
-        """The time when so many pods of the group had a node."""
+        """Returns the time at which ``number`` pods of the group were bound."""
         self._done = asyncio.get_running_loop().create_future()
         self._awaited = group, number
         self._look()
@@ -86,7 +84,7 @@ def made(pods: Pods, group: str, number: int) -> Iterator[Pod]:
 
 
 def with_kits(pods: Pods, group: str, number: int) -> Iterator[tuple[Any, ...]]:
-    """Each pod is the last of its objects."""
+    """Yields a tuple of objects for each pod, with the pod as its last item."""
     for i, pod in enumerate(made(pods, group, number)):
         yield (pod,) if pods.kit is None else pods.kit(pod, i)
 
@@ -144,8 +142,10 @@ class Phases:
         await self._client.delete(Pod, metadata.name, namespace=metadata.namespace)
 
     async def _create_before(self) -> None:
-        """A gated pod makes the scheduler read what the measured ones need, such as devices. When the pod after it has a
-        node, this is done.
+        """Creates the initial pods, after warming up the scheduler.
+
+        A gated pod makes the scheduler load what the measured pods need, such as devices. The warm-up is complete
+        when the next pod is bound.
         """
         *_, gated = next(with_kits(self._workload.measured, "gated", 1))
         gates = (PodSchedulingGate(name="test.k8s.io/hold"),)
@@ -161,7 +161,7 @@ class Phases:
                 await self._bound.wait(group, size)
 
     async def run(self, profile: Profile | None) -> Result:
-        """``profile`` gets the time between the first creation and the last binding."""
+        """``profile`` covers the time from the first creation to the last binding."""
         workload, number = self._workload, self._size.measured(self._workload)
         others = [
             asyncio.ensure_future(self._delete(f"before{i}", pods))
@@ -212,7 +212,7 @@ class Phases:
                 await self._client.delete(type(each), each.metadata.name, namespace=each.metadata.namespace)
 
     async def check(self, *, events: bool) -> None:
-        """Raises AssertionError unless every measured pod has a node that it may have, and an event if ``events``."""
+        """Raises AssertionError unless every measured pod is on an allowed node and, with ``events``, has an Event."""
         number = self._size.measured(self._workload)
         pods = [pod for pod in (await self._client.list(Pod)).items if pod.spec.node_name]
         measured = sum(pod.metadata.name.startswith(MEASURED) for pod in pods)
@@ -236,7 +236,7 @@ class Phases:
 async def measure(
     workload: Workload | Steps, size: Size, program: str | None = None, profile: Profile | None = None
 ) -> Result:
-    """With this project's scheduler, or with the kube-scheduler ``program``."""
+    """Measures this project's scheduler, or the kube-scheduler binary ``program``."""
     config = workload.scheduler_config
     own: dict[str, Any] = {"scheduler_config": config}
     settings = {"listen": ("127.0.0.1", 0), "scheduler": False} if program else own

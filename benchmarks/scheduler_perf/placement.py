@@ -1,4 +1,4 @@
-"""Checks where the pods of a workload are: no scheduler may overfill a node or spread pods less evenly than they ask."""
+"""Checks pod placement: a scheduler must not overcommit a node or violate a spread constraint."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -10,7 +10,7 @@ from kube.api.types.resource_v1 import ResourceClaim
 
 
 def faults(nodes: Sequence[Node], pods: Sequence[Pod]) -> Iterator[str]:
-    """Say which node has more than it can take, and which zones or nodes differ by more than ``maxSkew``."""
+    """Yields a message for each overcommitted node, and for zones or nodes that differ by more than ``maxSkew``."""
     used: defaultdict[str, dict[str, int]] = defaultdict(dict)
     constraints: list[tuple[str, TopologySpreadConstraint]] = []
     for pod in pods:
@@ -31,7 +31,7 @@ def faults(nodes: Sequence[Node], pods: Sequence[Pod]) -> Iterator[str]:
 
 
 def faults_of_devices(claims: Iterable[ResourceClaim]) -> Iterator[str]:
-    """Name the devices that several claims have, though they can't be shared."""
+    """Yields a message for each device that is allocated to several ResourceClaims but can't be shared."""
     found = Counter(
         f"{device.driver}/{device.pool}/{device.device}"
         for claim in claims
@@ -45,7 +45,7 @@ def faults_of_devices(claims: Iterable[ResourceClaim]) -> Iterator[str]:
 
 
 def _spread(constraint: TopologySpreadConstraint, nodes: Iterable[Node], pods: Iterable[Pod]) -> Counter[str]:
-    """How many pods that the constraint selects, by its labels, are in each domain."""
+    """Counts the pods that match the constraint's labels in each domain."""
     avoids_taints = constraint.node_taints_policy == "Honor"
     domain_of = {
         node.metadata.name: node.metadata.labels[constraint.topology_key]

@@ -1,7 +1,7 @@
-"""The EventHandling workloads whose pods are rejected at first, each group by another plugin, and fit after other pods have
-changed.
+"""The EventHandling workloads whose pods become schedulable after a change to other pods.
 
-They use up to 100 nodes, as in Kubernetes' benchmark. The other nodes of the cluster have a taint.
+Each group of pods is first rejected by a different plugin. The workloads use up to 100 nodes, as in Kubernetes'
+benchmark. The cluster's other nodes are tainted.
 """
 
 from collections.abc import Mapping
@@ -85,7 +85,7 @@ async def _pod_delete(ops: Operations) -> int:
 
 
 async def _pod_update(ops: Operations) -> int:
-    """The waiting pods, or those in their way, are changed."""
+    """Updates the waiting pods, or the pods that block them."""
     each = max(1, ops.size.pods // 6)
     memory = f"{30_000 // each}Mi"
     await ops.fill(3)
@@ -141,7 +141,7 @@ def _shrunk(pod: Pod, _: int) -> Pod:
 
 
 async def _pod_add(ops: Operations) -> int:
-    """Each new pod makes room for a waiting one: as its counterpart on the other node, or as its companion."""
+    """Each new pod makes a waiting pod schedulable, by balancing it on the other node or by satisfying its affinity."""
     each = max(1, min(ops.size.pods // 2, 1_000))
     here = {"namespaces": ("topology",)}
     await ops.fill(2)

@@ -1,4 +1,4 @@
-"""PublishResourceSlices: how quickly the scheduler takes in the devices that the drivers of all nodes publish."""
+"""PublishResourceSlices: how quickly the scheduler processes the devices that the drivers of all nodes publish."""
 
 from typing import Final
 
@@ -12,13 +12,13 @@ from kube.api.types.core_v1 import Pod, PodSchedulingGate
 
 
 async def _publish(ops: Operations) -> int:
-    """The clock stops when a pod has got a device of the last slice."""
+    """Timing stops when a pod has been allocated a device of the last slice."""
     last = f"node-{ops.size.nodes - 1}"
     user = using(event_pod(node_selector={HOSTNAME_LABEL: last}), resource_claim_name="claim")
     await ops.create([device_class(), claim("claim")])
     await ops.create_nodes(event_node(f"node-{i}") for i in range(ops.size.nodes))
-    # With the first pod that has a claim, the scheduler begins to watch ResourceSlices. It decides about no other pod before
-    # it has a list of them.
+    # The scheduler starts watching ResourceSlices when it sees the first pod with a ResourceClaim. It schedules no
+    # other pod until it has listed them.
     gates = (PodSchedulingGate(name="test.k8s.io/hold"),)
     gated = replace(user, spec=replace(user.spec, scheduling_gates=gates))
     await ops.create(*group("default", 1, lambda _: gated, name="gated"))

@@ -1,4 +1,4 @@
-"""The workloads of Kubernetes' scheduler_perf, by their names."""
+"""The workloads of Kubernetes' scheduler_perf, selected by name."""
 
 import cProfile
 import pstats
@@ -13,21 +13,22 @@ from benchmarks.scheduler_perf.phases import Size, measure
 from benchmarks.scheduler_perf.workloads import WORKLOADS
 
 DESCRIPTION = (
-    "Nodes, and the pods that a workload has before, exist when the clock starts. The measured pods are created then, in "
-    "process, over a store of --replicas members; the clock stops when a watch has shown the last of them bound. Checked: "
-    "every pod bound, no node beyond its pods, one Scheduled event for each pod. A kube-scheduler, by --kube-scheduler or in "
-    "PATH, gets the same work from the same API server, over HTTPS from a process of its own. The processor time is that of "
-    "this process: API server, store and load, and this project's scheduler."
+    "The nodes and the workload's initial pods exist when timing starts. The measured pods are then created in "
+    "process, on a store of --replicas members. Timing stops when a watch shows the last of them bound. Checked: "
+    "every pod is bound, no node exceeds its pod capacity, and each pod has one Scheduled event. A kube-scheduler, "
+    "from --kube-scheduler or the PATH, runs in its own process and gets the same work from the same API server over "
+    "HTTPS. The CPU time is that of this process: the API server, the store, the load generator and this project's "
+    "scheduler."
 )
 POSITIONAL = ("--workloads",)
 
 
 def add_options(parser: Parser) -> None:
     parser.option("--workloads", list(WORKLOADS), "what to measure", choices=WORKLOADS, metavar="NAME")
-    parser.option("--nodes", [100, 1000, 5000], "the nodes")
-    parser.option("--pods", 2000, "the most pods that are measured")
+    parser.option("--nodes", [100, 1000, 5000], "number of nodes")
+    parser.option("--pods", 2000, "maximum number of measured pods")
     parser.runs(3)
-    parser.option("--replicas", 3, "the members of the store", type=int, choices=(1, 3, 5))
+    parser.option("--replicas", 3, "number of store members", type=int, choices=(1, 3, 5))
     parser.option("--loops", list(LOOPS), "the event loops", choices=LOOPS)
     parser.add_argument(
         "--kube-scheduler",
@@ -49,7 +50,7 @@ def run(report: Report, options: Namespace) -> None:
 
 
 def _add_rows(report: Report, name: str, program: str | None, options: Namespace) -> None:
-    """Two rows for each number of nodes and each loop, and one for the growth of the processor time."""
+    """Adds two rows per node count and event loop, and one for the growth of the CPU time."""
     workload = WORKLOADS[name]
     who = f"{name}, kube-scheduler" if program else name
     middles = []

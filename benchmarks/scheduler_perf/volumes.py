@@ -1,4 +1,4 @@
-"""The workloads of scheduler_perf in which each pod has a PersistentVolume, bound beforehand."""
+"""The scheduler_perf workloads in which each pod has a pre-bound PersistentVolume."""
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
@@ -34,7 +34,7 @@ _MIGRATED: Final = {"storage.alpha.kubernetes.io/migrated-plugins": "kubernetes.
 def _with_volume(source: Callable[[str], Mapping[str, Any]], mode: str = "ReadOnlyMany") -> Kit:
     shared = {"access_modes": (mode,)}
 
-    def kit(pod: Pod, number: int) -> tuple[Any, ...]:  # noqa: ARG001  # the pod's name has it
+    def kit(pod: Pod, number: int) -> tuple[Any, ...]:  # noqa: ARG001  # the pod's name contains the number
         namespace, name = pod.metadata.namespace, pod.metadata.name
         disk = f"{namespace}-{name}"
         claim = PersistentVolumeClaim(
@@ -65,7 +65,7 @@ def _with_volume(source: Callable[[str], Mapping[str, Any]], mode: str = "ReadOn
 
 
 def csi_node(name: str, volumes: int, annotations: Mapping[str, str] | None = None) -> CSINode:
-    """The node takes so many volumes of the driver."""
+    """Returns a CSINode that allows ``volumes`` volumes of the driver."""
     room = VolumeNodeResources(count=volumes)
     driver = CSINodeDriver(name=DRIVER, node_id=name, allocatable=room)
     metadata = ObjectMeta(name=name, annotations=annotations or {})

@@ -26,13 +26,13 @@ def _in_two_namespaces(template: str, before: int, measured: int, **more: Any) -
 
 
 def _in_many_namespaces(template: str, before: int, measured: int, **more: Any) -> Workload:
-    """The terms of these pods select the namespaces by a label."""
+    """The affinity terms of these pods select namespaces by label."""
     first, second = Pods(template, before, "init-ns", 100), Pods(template, measured, "measure-ns-0")
     return Workload(before=(first,), measured=second, **more)
 
 
 def _with_features(number: int) -> Workload:
-    """All nodes declare so many features, and the pods need one of them."""
+    """All nodes declare ``number`` features, and the pods need one of them."""
     names = tuple(sorted([RESTART_ALL, *(f"Feature{i}" for i in range(1, number))]))
 
     def equip(node: Node, _: int) -> Node:

@@ -1,7 +1,7 @@
-"""A server that answers every call with the same frames, to measure the load generator alone.
+"""A server that responds to every call with the same frames, to measure the load generator alone.
 
-`kube bench store/grpc --targets load --ops put` uses it in place of a store. It stores nothing, so the checks that follow a
-run are left out.
+`kube bench store/grpc --targets load --ops put` uses it instead of a store. It stores nothing, so the checks after a
+run are skipped.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""The packages of etcd's gRPC API. They are imported when they are used, so that `--help` works without them."""
+"""The packages for etcd's gRPC API. They are imported lazily, so that `--help` works without them."""
 
 from importlib import import_module
 

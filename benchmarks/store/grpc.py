@@ -1,4 +1,4 @@
-"""etcd's gRPC API of this store and of real etcds, under the same load, by turns."""
+"""The etcd gRPC API of this store and of real etcd, in alternating runs under the same load."""
 
 import asyncio
 import statistics
@@ -21,12 +21,15 @@ from benchmarks.store.extras import messages, require_extras
 from benchmarks.store.http2 import Caller, Duplex, Workload, connect, during
 from benchmarks.store.servers import Server, etcd, etcd_binaries, kube_members, kube_store
 
-DESCRIPTION = "Closed loop; the server is empty and has a leader before the clock starts, and is asked afterwards what it holds. The load generator is one process, and its processor time has rows of its own."
+DESCRIPTION = (
+    "Closed loop. The server is empty and has a leader before timing starts, and its content is verified afterwards. "
+    "The load generator is one process, and its CPU time has separate rows."
+)
 PLACES = {"memory": None, "tmpfs": "/dev/shm", "disk": "/var/tmp"}
 
 
 class Measured(Workload, Protocol):
-    """A workload that can be prepared and checked. ``over``: say no more; ``done``: what was answered."""
+    """A workload that can be prepared and verified. Setting ``over`` stops it, and ``done`` counts the responses."""
 
     method: str
     over: bool
@@ -50,7 +53,7 @@ _Case = tuple[Any, ...]
 
 
 class Rows:
-    """Rate, latencies, and what an operation costs either side."""
+    """The rate, the latencies, and the cost of an operation for the server and the client."""
 
     def __init__(self, report: Report, name: str) -> None:
         self._report = report
@@ -64,7 +67,7 @@ class Rows:
         )
 
     def acknowledged(self, latencies: list[float]) -> None:
-        """Add the latencies of writes, where those of ``add`` are of the last watch to receive an event."""
+        """Add the latencies of the writes, for runs in which ``add`` gets those of the last watch to receive an event."""
         if self._acknowledged is None:
             self._acknowledged = self._report.row(f"{self._rows[0].name}: acknowledged, p50", "ms")
         self._acknowledged.samples.append(statistics.median(latencies) * 1e3)
@@ -84,7 +87,7 @@ class Rows:
 
 
 async def closed_loop(server: Server, op: Measured, clients: int, seconds: float, rows: Rows) -> None:
-    """``clients`` on at most 64 connections, as many on each."""
+    """Runs ``clients`` clients, spread evenly over at most 64 connections."""
     if server.holds:
         await op.prepare(server.port)
     latencies: list[float] = []
@@ -112,7 +115,7 @@ async def closed_loop(server: Server, op: Measured, clients: int, seconds: float
 
 
 class Watchers:
-    """Watches on one prefix, spread over streams; who has had how many events."""
+    """Watches on one prefix, spread over streams, with counts of the events received."""
 
     def __init__(self, count: int) -> None:
         self.count = count
@@ -131,7 +134,7 @@ class Watchers:
             self.reached.set_result(None)
 
     async def wait(self, events: int) -> None:
-        """Until all have been created and so many events have come."""
+        """Wait until all watches are created and ``events`` events have arrived."""
         self.waits_for = events
         if self.created < self.count or self.events < events:
             self.reached = asyncio.get_running_loop().create_future()
@@ -139,7 +142,7 @@ class Watchers:
 
 
 async def watch_loop(server: Server, clients: int, size: int, seconds: float, rows: Rows) -> None:
-    """One writer whose next put waits until each of ``clients`` watches has had the event of the last one."""
+    """Runs one writer, whose next put waits until all ``clients`` watches have received the previous event."""
     await workloads.clear(server.port)
     authority = f"127.0.0.1:{server.port}"
     watchers = Watchers(clients)
@@ -192,7 +195,7 @@ async def watch_loop(server: Server, clients: int, size: int, seconds: float, ro
 
 @contextmanager
 def started(target: str, members: int, medium: str, sync: str) -> Iterator[Server | None]:
-    """None where a target has no such form."""
+    """Yields None if the target does not support this configuration."""
     name = f"{target}, {members} on {medium}" + (
         ", no fsync" if sync == "nosync" and medium != "memory" else ""
     )
@@ -228,9 +231,9 @@ def add_options(parser: Parser) -> None:
         metavar="NAME",
     )
     parser.option("--ops", ["put", "cas", "range", "watch"], "the operations", choices=[*OPS, "watch"])
-    parser.option("--clients", [1, 64, 1000], "the concurrent clients")
-    parser.option("--sizes", [256, 2048], "the bytes of a value")
-    parser.option("--members", [1], "the members of the store", type=int, choices=(1, 3))
+    parser.option("--clients", [1, 64, 1000], "number of concurrent clients")
+    parser.option("--sizes", [256, 2048], "value size in bytes")
+    parser.option("--members", [1], "number of store members", type=int, choices=(1, 3))
     parser.option("--media", ["tmpfs"], "where the data is kept", choices=PLACES)
     parser.option("--sync", ["fsync"], "whether writes wait for the disk", choices=("fsync", "nosync"))
     parser.option("--seconds", 1.5, "the length of each sample", type=amount, metavar="X")
@@ -268,7 +271,7 @@ def run(report: Report, options: Namespace) -> None:
 
 
 def _compare(report: Report, rows: dict[_Case, Rows]) -> None:
-    """The rate of this store as a share of each etcd's, run by run, where both did the same."""
+    """Adds this store's rate as a fraction of each etcd's, run by run, for the cases that both ran."""
     for (target, *form), ours in rows.items():
         members, medium, sync, op, size, clients = form
         for other, theirs in rows.items():

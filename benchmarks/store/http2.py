@@ -1,7 +1,7 @@
-"""A cheap gRPC client: it makes each frame once, and decodes only the part of an answer that it checks.
+"""A low-overhead gRPC client: it builds each frame once, and decodes only the part of a response that it checks.
 
-It knows just enough HTTP/2 (RFC 9113) and gRPC to keep streams busy: no padding, no continuation frames, no priorities. The run
-fails on any other frame, and on any status but OK.
+It implements just enough HTTP/2 (RFC 9113) and gRPC to keep streams busy: no padding, continuation frames or
+priorities. The run fails on any other frame, and on any status but OK.
 """
 
 import asyncio
@@ -25,23 +25,23 @@ _HEAD = struct.Struct(">HBBBI")
 _GRPC_HEAD = struct.Struct(">BI")
 MAX_WINDOW = 2**31 - 1
 REPLENISH = 64 << 20
-"""Received bytes after which the connection's window is opened again."""
+"""The connection's flow control window is replenished after this many received bytes."""
 
 
 class Workload(Protocol):
-    """Makes the next request of a client of the closed loop, and checks the answer."""
+    """Builds the next request of a closed-loop client, and checks the response."""
 
     def request(self, client: int) -> bytes | None:
-        """The next message; None when the client is done."""
+        """Returns the next message, or None when the client is done."""
         ...
 
     def answer(self, client: int, message: bytes) -> None:
-        """Raises ValueError for a wrong answer."""
+        """Raises ValueError for a wrong response."""
         ...
 
 
 class RpcError(Exception):
-    """The server refused a call, or sent a frame that this client does not know."""
+    """The server rejected a call, or sent a frame that this client does not support."""
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
@@ -50,19 +50,19 @@ def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def message_frame(message: bytes) -> bytes:
-    """A gRPC message, not compressed, as the payload of a DATA frame."""
+    """Returns an uncompressed gRPC message as the payload of a DATA frame."""
     return _GRPC_HEAD.pack(0, len(message)) + message
 
 
 class Connection(asyncio.Protocol):
-    """One HTTP/2 connection, whose requests are all of one method."""
+    """One HTTP/2 connection, whose requests all call the same method."""
 
     def __init__(self, authority: str, method: str) -> None:
-        """``method`` as its path, ``/package.Service/Method``."""
+        """``method`` is a path: ``/package.Service/Method``."""
         self.ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Done when the server has sent its settings."""
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Raises what ended the connection."""
+        """Fails with the error that closed the connection."""
         self._headers = [
             (":method", "POST"),
             (":scheme", "http"),
@@ -74,35 +74,35 @@ class Connection(asyncio.Protocol):
         self._encoder = hpack.Encoder()
         self._decoder = hpack.Decoder()
         self._good: set[bytes] = set()
-        """Headers known to say OK, as long as the decoder's table is what it is."""
+        """Header blocks known to mean OK. Valid until the decoder's dynamic table changes."""
         self._first = self._encoder.encode(self._headers)
         self._block = self._encoder.encode(self._headers)
-        """Nothing but references to what the first request left in the table."""
+        """Contains only references to the table entries that the first request added."""
         self._buffer = b""
         self._next_stream = 1
         self._window = 65_535
         self._stream_window = 65_535
         self._held: deque[bytes] = deque()
-        """Messages that the server has no window for."""
+        """Messages that are waiting for the server's flow control window."""
         self._received = 0
         self._out: list[bytes] = []
 
     # ---- callbacks, for subclasses
 
     def on_message(self, stream: int, message: bytes) -> None:
-        """A message of a stream."""
+        """Called for each message of a stream."""
 
     def on_end(self, stream: int) -> None:
-        """The stream ended with OK."""
+        """Called when a stream ends with OK."""
 
     def ended(self, stream: int) -> bool:  # noqa: ARG002  # subclasses need it
-        """Whether the stream's whole answer has come."""
+        """Whether the stream's response is complete."""
         return False
 
     # ---- sending
 
     def open(self, message: bytes, *, end: bool = True) -> int:
-        """Begin a stream with a message. What is sent goes out with ``flush``."""
+        """Open a stream with a message. The data is buffered until ``flush``."""
         stream = self._next_stream
         self._next_stream += 2
         block = self._block if stream > 1 else self._first
@@ -149,7 +149,7 @@ class Connection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         try:
             self._parse(self._buffer + data if self._buffer else data)
-        except Exception as error:  # noqa: BLE001  # it fails the run, where the run waits
+        except Exception as error:  # noqa: BLE001  # raised again where the run waits
             self._fail(error)
             self._transport.abort()
         else:
@@ -189,7 +189,7 @@ class Connection(asyncio.Protocol):
         self.on_data(stream, payload)
 
     def on_data(self, stream: int, payload: bytes) -> None:
-        """A piece of a stream: of messages, each with five bytes before it."""
+        """Called with a chunk of a stream, which consists of messages with a five-byte prefix each."""
 
     def _on_headers(self, stream: int, block: bytes, flags: int) -> None:
         if block not in self._good:
@@ -221,7 +221,7 @@ class Connection(asyncio.Protocol):
                 self._window -= len(data) - 9
                 self._out.append(data)
         elif kind == RST_STREAM and payload == NO_ERROR and self.ended(stream):
-            pass  # grpc-go may answer before it has read the end of the request (RFC 9113 §8.1)
+            pass  # grpc-go may respond before it has read the end of the request (RFC 9113 §8.1)
         elif kind in {RST_STREAM, GOAWAY}:
             raise RpcError(f"frame {kind} on stream {stream}: {payload!r}")
 
@@ -234,7 +234,7 @@ class Connection(asyncio.Protocol):
 
 
 class Caller(Connection):
-    """Unary calls in a closed loop: each client sends its next request when the last one is answered."""
+    """Unary calls in a closed loop: each client sends its next request after the previous response."""
 
     def __init__(
         self, authority: str, method: str, workload: Workload, clients: range, latencies: list[float]
@@ -245,7 +245,7 @@ class Caller(Connection):
         self._clients = clients
         self._latencies = latencies
         self._calls: dict[int, tuple[int, float]] = {}
-        """Client, and when it asked, by stream."""
+        """Maps each stream to its client and the time of the request."""
         self._answers: dict[int, bytes] = {}
 
     def start(self) -> None:
@@ -254,7 +254,7 @@ class Caller(Connection):
         self.flush()
 
     def ask(self, client: int) -> None:
-        """Send the client's next request. Sets ``done`` when no client has a request left or waits for an answer."""
+        """Send the client's next request. Sets ``done`` when no client has a request left or in flight."""
         message = self._workload.request(client)
         if message is not None:
             self._calls[self.open(message)] = (client, time.perf_counter())
@@ -314,14 +314,14 @@ C = TypeVar("C", bound=Connection)
 
 
 async def connect(port: int, make: Callable[[], C]) -> C:
-    """Raises what the connection fails with."""
+    """Raises the connection's error if it fails."""
     _, connection = await asyncio.get_running_loop().create_connection(make, "127.0.0.1", port)
     await connection.ready
     return connection
 
 
 async def during(work: Awaitable[R], connections: Sequence[Connection]) -> R:
-    """Return the result of ``work``; raise the error of a connection that fails before."""
+    """Return the result of ``work``, or raise the error of a connection that fails first."""
     done: asyncio.Future[R] = asyncio.ensure_future(work)
     failures = [connection.failed for connection in connections]
     either: list[asyncio.Future[Any]] = [done, *failures]
@@ -338,15 +338,15 @@ class _Once:
         self._left = [message]
         self.answers: list[bytes] = []
 
-    def request(self, client: int) -> bytes | None:  # noqa: ARG002  # there is one
+    def request(self, client: int) -> bytes | None:  # noqa: ARG002  # there is only one client
         return self._left.pop() if self._left else None
 
-    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # there is one
+    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # there is only one client
         self.answers.append(message)
 
 
 async def call(port: int, method: str, message: bytes) -> bytes:
-    """One unary call on a connection of its own."""
+    """Makes one unary call on a new connection."""
     once = _Once(message)
     caller = await connect(port, lambda: Caller(f"127.0.0.1:{port}", method, once, range(1), []))
     caller.start()

@@ -13,13 +13,13 @@ from kube.store.local import LocalStore
 
 try:
     from kube.base.clock import StallGuard
-except ImportError:  # its place in release 0.2.0, for --against
+except ImportError:  # the module's location in release 0.2.0, for --against
     from kube.base.stall import StallGuard
 
 
 @asynccontextmanager
 async def local_store(replicas: int, directory: Any = None) -> AsyncIterator[LocalStore]:
-    """It has a leader. ``directory`` is what ``open_store`` returns; without it, the store is in memory."""
+    """Yields a store that has a leader. ``directory`` comes from ``open_store``; without it, the store is in memory."""
     guard = StallGuard(SystemClock())
     guard.start()
     async with ActorSystem(clock=guard) as system:

@@ -1,4 +1,4 @@
-"""The memory that a key needs beside its value, with one replica and for each further one."""
+"""Memory overhead per key, with one replica and for each additional replica."""
 
 import asyncio
 import gc
@@ -12,17 +12,20 @@ from benchmarks.processes import megabytes, require_linux
 from benchmarks.store.members import local_store
 from benchmarks.store.puts import settled
 
-DESCRIPTION = "Each key is put once, by 64 clients; what the log keeps for followers counts too. Each run is a process of its own. Checked: every value, and the hashes of the replicas."
+DESCRIPTION = (
+    "64 clients put each key once. The log entries retained for followers count too. Each run has its own process. "
+    "Checked: every value, and the hashes of the replicas."
+)
 CLIENTS = 64
 
 
 def value(number: int, size: int) -> bytes:
-    """A different value for each key, since users' values share no memory either."""
+    """Returns a different value for each key, since real values share no memory either."""
     return (b"%015d|" % number) * (size // 16)
 
 
 async def fill(replicas: int, keys: int, size: int) -> float:
-    """Bytes for each key beside its value."""
+    """Returns the bytes per key, excluding the value."""
     async with local_store(replicas) as store:
         numbers = iter(range(keys))
         gc.collect()
@@ -49,9 +52,9 @@ async def fill(replicas: int, keys: int, size: int) -> float:
 
 def add_options(parser: Parser) -> None:
     parser.runs(3)
-    parser.option("--keys", 150_000, "the keys")
-    parser.option("--size", 2048, "the bytes of a value")
-    parser.option("--replicas", [1, 3], "the members of the store", type=int, choices=(1, 3, 5))
+    parser.option("--keys", 150_000, "number of keys")
+    parser.option("--size", 2048, "value size in bytes")
+    parser.option("--replicas", [1, 3], "number of store members", type=int, choices=(1, 3, 5))
 
 
 def run(report: Report, options: Namespace) -> None:

@@ -1,4 +1,4 @@
-"""From the start of `kube store serve` on a large data directory until it answers a read."""
+"""Time from starting `kube store serve` on a large data directory until it serves a read."""
 
 import asyncio
 import os
@@ -18,7 +18,7 @@ from benchmarks.store.servers import serving
 from benchmarks.store.workloads import count
 from kube.store.wal.directory import open_store
 
-DESCRIPTION = "The directory is filled and closed before the clock starts. Checked: the number of keys."
+DESCRIPTION = "The directory is filled and closed before timing starts. Checked: the number of keys."
 CLIENTS = 512
 
 
@@ -36,7 +36,7 @@ async def fill(path: Path, replicas: int, keys: int, size: int) -> None:
 
 
 def forget(path: Path) -> None:
-    """Drop what is below ``path`` from the page cache."""
+    """Drop the files under ``path`` from the page cache."""
     for each in path.rglob("*"):
         if each.is_file():
             descriptor = os.open(each, os.O_RDONLY)
@@ -47,12 +47,10 @@ def forget(path: Path) -> None:
 
 def add_options(parser: Parser) -> None:
     parser.runs(3)
-    parser.option("--keys", 300_000, "the keys")
-    parser.option("--size", 2048, "the bytes of a value")
-    parser.option("--replicas", 1, "the members of the store", type=int, choices=(1, 3, 5))
-    parser.option(
-        "--directory", "/var/tmp", "the folder below which the data is kept", type=str, metavar="DIR"
-    )
+    parser.option("--keys", 300_000, "number of keys")
+    parser.option("--size", 2048, "value size in bytes")
+    parser.option("--replicas", 1, "number of store members", type=int, choices=(1, 3, 5))
+    parser.option("--directory", "/var/tmp", "the parent directory for the data", type=str, metavar="DIR")
     parser.add_argument(
         "--cold", action="store_true", help="drop the files from the page cache before each run"
     )

@@ -20,13 +20,16 @@ from kube.store.local import LocalStore
 from kube.store.member import Member
 from kube.store.wal.directory import open_store
 
-DESCRIPTION = "A leader is elected before the clock starts; keys of 20 B; closed loop; each run begins with an empty store. Checked: every key, and that the replicas are equal."
+DESCRIPTION = (
+    "Closed loop, with keys of 20 B. Each run begins with an empty store, and a leader is elected before timing "
+    "starts. Checked: every key, and that the replicas are equal."
+)
 
 Loop = Callable[[Coroutine[Any, Any, None]], None]
 
 
 class Client:
-    """One client of the closed loop, whose keys are its own."""
+    """One closed-loop client, with its own keys."""
 
     def __init__(self, store: LocalStore, number: int, value: bytes) -> None:
         self.store = store
@@ -71,7 +74,7 @@ WRITES_KEYS = ("put", "create")
 
 
 async def measure(options: Namespace, op: str, size: int, clients: int) -> float:
-    """Seconds for the whole run: ``ops_each`` operations by a single client, or eight times as many by all clients together."""
+    """Returns the seconds for ``ops_each`` operations by one client, or eight times as many in total by several."""
     each: int = options.ops_each if clients == 1 else max(1, options.ops_each * 8 // clients)
     with ExitStack() as stack:
         opened = None
@@ -102,7 +105,7 @@ async def work(clients: list[Client], act: Callable[[Client, int], Awaitable[Non
 
 
 async def verify(store: LocalStore, count: int, value: bytes) -> None:
-    """Every key is there, and every replica holds the same."""
+    """Checks that every key exists and that all replicas are equal."""
     found = await store.range(b"/", b"0")
     if found.count != count or any(kv.value != value for kv in found.kvs):
         raise ValueError(f"{found.count} keys instead of {count}")
@@ -113,7 +116,7 @@ async def verify(store: LocalStore, count: int, value: bytes) -> None:
 
 
 async def settled(store: LocalStore) -> list[Member]:
-    """All members, once each has applied the last entry. Followers learn of the last commit with the next tick."""
+    """Returns all members once each has applied the last entry. Followers learn of the last commit on the next tick."""
     members = [replica.member for replica in store.front.all_replicas() if replica.member is not None]
     async with asyncio.timeout(30):
         while len({member.applied_index for member in members}) > 1:  # noqa: ASYNC110  # a follower sends no message when it has applied an entry
@@ -133,13 +136,15 @@ def _bar(options: Namespace, op: str, size: int, clients: int, loop: str) -> flo
 def add_options(parser: Parser) -> None:
     parser.runs(7)
     parser.option("--ops", list(OPS), "the operations", choices=OPS, metavar="OP")
-    parser.option("--clients", [1, 64, 1000], "the concurrent clients")
-    parser.option("--sizes", [256, 2048], "the bytes of a value")
-    parser.option("--ops-each", 2000, "the operations of one client; several do eight times as many together")
-    parser.option("--replicas", 3, "the members of the store", type=int, choices=(1, 3, 5))
+    parser.option("--clients", [1, 64, 1000], "number of concurrent clients")
+    parser.option("--sizes", [256, 2048], "value size in bytes")
+    parser.option(
+        "--ops-each", 2000, "operations for a single client; several clients do eight times as many in total"
+    )
+    parser.option("--replicas", 3, "number of store members", type=int, choices=(1, 3, 5))
     parser.option("--loops", list(LOOPS), "the event loops", choices=LOOPS)
     parser.add_argument(
-        "--directory", metavar="DIR", help="keep the data below this folder, and wait for its disk"
+        "--directory", metavar="DIR", help="keep the data under this directory, and sync writes to disk"
     )
 
 

@@ -38,7 +38,7 @@ def run(report: Report, options: Namespace) -> None:
 
 
 class Stopwatch:
-    """The least that each step took."""
+    """Records the shortest duration of each step."""
 
     def __init__(self) -> None:
         self.least: dict[str, float] = {}

@@ -1,4 +1,4 @@
-"""Watches on one prefix: what they add to a write, and when the last has its event."""
+"""Watches on one prefix: their cost per write, and the latency until the last one has the event."""
 
 import asyncio
 import gc
@@ -11,12 +11,15 @@ from benchmarks.store.members import local_store
 from kube.store.kv import WatchStream, prefix_end
 from kube.store.local import LocalStore
 
-DESCRIPTION = "Three replicas; every watch is open and read by a task of its own before the clock starts. Checked: every watch had every event once."
+DESCRIPTION = (
+    "Three replicas. Every watch is open and has its own reader task before timing starts. Checked: every watch "
+    "received every event once."
+)
 PREFIX = b"/watched/"
 
 
 class Reader:
-    """Reads one stream until it has had ``expected`` events."""
+    """Reads one stream until it has received ``expected`` events."""
 
     def __init__(self, stream: WatchStream) -> None:
         self.stream = stream
@@ -31,7 +34,7 @@ class Reader:
 
 
 async def write(store: LocalStore, readers: list[Reader], writes: int) -> tuple[list[float], list[float]]:
-    """Seconds to the acknowledgement and to the last reader, of each write."""
+    """Returns, for each write, the seconds until the acknowledgement and until the last reader has the event."""
     acknowledged, delivered = [], []
     for number in range(writes):
         reading = [asyncio.create_task(reader.read(number + 1)) for reader in readers]
@@ -45,7 +48,7 @@ async def write(store: LocalStore, readers: list[Reader], writes: int) -> tuple[
 
 
 async def measure(watches: int, writes: int) -> tuple[float, float]:
-    """Medians of ``write``."""
+    """Returns the medians of the results of ``write``."""
     async with local_store(3) as store:
         readers = [Reader(await store.watch(PREFIX, prefix_end(PREFIX))) for _ in range(watches)]
         gc.collect()
@@ -57,8 +60,8 @@ async def measure(watches: int, writes: int) -> tuple[float, float]:
 
 def add_options(parser: Parser) -> None:
     parser.runs(5)
-    parser.option("--watches", 10_000, "the watches")
-    parser.option("--writes", 10, "the writes of each run")
+    parser.option("--watches", 10_000, "number of watches")
+    parser.option("--writes", 10, "writes per run")
 
 
 def run(report: Report, options: Namespace) -> None:

@@ -1,4 +1,4 @@
-"""The requests of the closed loop's clients, and the checks of their answers."""
+"""The requests of the closed-loop clients, and the checks of the responses."""
 
 import asyncio
 import random
@@ -34,7 +34,7 @@ class Puts:
         self._next[client] = number + 1
         return messages.PutRequest(key=self.key(client, number), value=self._value).SerializeToString()
 
-    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # the status said that it is done
+    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # the status already reported success
         self.done += 1
 
     async def prepare(self, port: int) -> None:
@@ -64,12 +64,12 @@ class OnePut:
         key = b"/bench/%05d/%07d" % (client, self._sent)
         return messages.PutRequest(key=key, value=self._value).SerializeToString()
 
-    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # the status said that it is done
+    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # the status already reported success
         self._waiting.pop().set_result(None)
 
 
 class CompareAndSwaps:
-    """Each client writes its key if nobody else has changed it, and reads it otherwise, as Kubernetes does."""
+    """Each client writes its key if it is unchanged, and otherwise reads it, as Kubernetes does."""
 
     method = TXN
 
@@ -115,11 +115,11 @@ class CompareAndSwaps:
 
 
 class Ranges:
-    """Linearizable reads of ``length`` keys each, at random places among a thousand."""
+    """Linearizable reads of ``length`` keys each, at random offsets among a thousand keys."""
 
     method = RANGE
 
-    def __init__(self, clients: int, size: int, length: int = 1) -> None:  # noqa: ARG002  # as the others
+    def __init__(self, clients: int, size: int, length: int = 1) -> None:  # noqa: ARG002  # shared signature
         self.over = False
         self.done = 0
         self._size = size
@@ -140,7 +140,7 @@ class Ranges:
     def request(self, client: int) -> bytes | None:
         return None if self.over else self._requests[(self.done + client) % len(self._requests)]
 
-    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # as the others
+    def answer(self, client: int, message: bytes) -> None:  # noqa: ARG002  # shared signature
         if len(message) < self._size * self._length:
             raise ValueError("an answer without its keys")
         self.done += 1

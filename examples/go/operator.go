@@ -1,4 +1,4 @@
-// An operator that runs a Job for each Backup, and reports how it ended.
+// An operator that runs a Job for each Backup, and reports its outcome.
 package main
 
 import (
@@ -29,7 +29,7 @@ func main() {
 	}
 }
 
-// run serves the webhook and reconciles Backups until ctx ends.
+// run serves the webhook and reconciles Backups until ctx is cancelled.
 func run(ctx context.Context, manager ctrl.Manager) error {
 	if err := ctrl.NewWebhookManagedBy(manager, &Backup{}).WithValidator(validator{}).Complete(); err != nil {
 		return err

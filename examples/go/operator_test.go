@@ -86,7 +86,7 @@ func startClusterAndOperator(t *testing.T) *rest.Config {
 	g := NewWithT(t)
 	ctrl.SetLogger(zap.New(zap.WriteTo(os.Stderr)))
 
-	// Apart from this command, it is the usual setup of envtest.
+	// Apart from this command, this is the usual envtest setup.
 	command := exec.Command("kube", "envtest", "--controllers", "garbagecollector,job")
 	command.Stderr = os.Stderr
 	assets, err := command.Output()

@@ -1,7 +1,7 @@
 #!/bin/sh
 # A test for kube shake: it changes a site, and waits for the operator after each change.
 set -e
-export GOGC=off  # Starts of kubectl take most of a trial, and a quarter less without garbage collection.
+export GOGC=off  # kubectl's startup takes most of a trial, and is faster without garbage collection.
 
 pages() {
     kubectl apply --server-side --validate=false -f - <<END

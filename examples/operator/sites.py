@@ -73,7 +73,7 @@ class Operator:
                 await self.create(site, name=name, namespace=meta.namespace, ownerReferences=[owner])
         for name, uid in pages.items():
             if name not in wanted and await self.is_current(site):
-                # If the cache is old, a newer page may have this name.
+                # If the cache is stale, a newer page may have this name.
                 await self.delete(name, namespace=meta.namespace, preconditions=Preconditions(uid=uid))
 
     async def is_current(self, site: Any) -> bool:
@@ -82,7 +82,7 @@ class Operator:
         return bool(live.metadata.generation == site.metadata.generation)
 
     async def report(self, site: Any) -> None:
-        """The status is written last, so it never claims more than there is."""
+        """The status is written last, so it never reports pages that don't exist yet."""
         status = {"pages": site.spec["pages"]}
         if site.status != status:
             await self.patch(site, {"status": status}, subresource="status")
@@ -96,13 +96,13 @@ class Operator:
         await self.patch(site, {"metadata": {"finalizers": finalizers}})
 
     async def patch(self, site: Any, change: dict[str, Any], subresource: str = "") -> None:
-        """With the resourceVersion, the server refuses a change that follows from an old state."""
+        """The resourceVersion makes the server reject a change that is based on stale state."""
         meta = site.metadata
         change["metadata"] = {**change.get("metadata", {}), "resourceVersion": meta.resource_version}
         await self.client.patch("site", meta.name, change, namespace=meta.namespace, subresource=subresource)
 
     async def create(self, site: Any, **metadata: Any) -> None:
-        # The cache may be old, and nothing would remove the entry of a site that is gone.
+        # The cache may be stale, and nothing would remove the entry of a deleted site.
         live = await self.client.get("site", site.metadata.name, namespace=site.metadata.namespace)
         if live.metadata.uid != site.metadata.uid or live.metadata.deletion_timestamp:
             return

@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 import { test, type TestContext } from "node:test";
 import { BatchV1Api, KubeConfig } from "@kubernetes/client-node";
 
-/** Starts a cluster that ends with the test, and returns the path of its kubeconfig. */
+/** Starts a cluster that stops after the test, and returns the path of its kubeconfig. */
 async function startCluster(t: TestContext): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "cluster-"));
   const kubeconfig = join(folder, "kubeconfig");

@@ -1,10 +1,10 @@
-// The API of the cluster, as far as this page may read it.
+// Read-only access to the cluster's API.
 
 export const TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io";
 const STORED = "token";
 
 /**
- * Keeps the token of the link for this tab, and removes it from the address. Returns whether there is one.
+ * Moves the token from the URL to this tab's session storage. Returns whether the tab has a token.
  */
 export function takeToken() {
   const found = /^#token=([\w=-]+)$/.exec(location.hash);
@@ -22,7 +22,7 @@ export class Refused extends Error {
   }
 }
 
-/** The answer to a GET. Throws Refused with the server's message. */
+/** Returns the response to a GET. Throws Refused with the server's message. */
 export async function read(path, { accept = "application/json", signal } = {}) {
   const headers = { Accept: accept, Authorization: `Bearer ${sessionStorage.getItem(STORED)}` };
   const answer = await fetch(path, { headers, signal });
@@ -32,12 +32,12 @@ export async function read(path, { accept = "application/json", signal } = {}) {
   try {
     message = JSON.parse(text).message;
   } catch {
-    // it is plain text
+    // the body is plain text
   }
   throw new Refused(answer.status, message);
 }
 
-/** The lines of a stream, in the portions in which they arrive. */
+/** Yields the lines of a stream, in batches as they arrive. */
 export async function* lines(answer) {
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -55,13 +55,13 @@ const SHORTEST_PAUSE = 1500;
 const LONGEST_PAUSE = 10_000;
 
 /**
- * Calls `step` again and again while the page is visible, until the signal ends. A browser opens only six
- * connections to a server, so there can't be a watch for everything. After a slow step the pause is longer.
+ * Calls `step` repeatedly while the page is visible, until the signal aborts. A browser opens only six
+ * connections per server, so the page can't watch everything. A slow step lengthens the pause.
  */
 export async function poll(signal, step) {
   while (!signal.aborted) {
     const began = performance.now();
-    // The header says when the cluster does not answer, and the next step tries again.
+    // The page header shows when the cluster is unreachable, and the next step retries.
     if (!document.hidden) await step().catch(() => {});
     const pause = Math.max(SHORTEST_PAUSE, Math.min(LONGEST_PAUSE, 5 * (performance.now() - began)));
     await new Promise((resolve) => setTimeout(resolve, pause));

@@ -1,4 +1,4 @@
-// What the page knows of the cluster. It is changed by the watches, and drawn at most once a frame.
+// The page's copy of the cluster state. Watches update it, and it is drawn at most once per frame.
 
 import { sortable } from "./dom.js";
 import { follow } from "./follow.js";
@@ -31,8 +31,8 @@ export function eventsOf({ kind, namespace, name }, most) {
 }
 
 /**
- * Starts to follow everything. `onChange` is called after changes, `onConnection` with whether the cluster
- * answers.
+ * Starts watching nodes, pods and events. `onChange` is called after changes, and `onConnection` with
+ * whether the cluster is reachable.
  */
 export function start(onChange, onConnection) {
   changed = onChange;
@@ -89,7 +89,7 @@ function drop(items, uid) {
 
 const SECONDS = { d: 86_400, h: 3600, m: 60, s: 1 };
 
-/** The moment that is a duration such as 5m30s ago. */
+/** Converts an age such as 5m30s to a timestamp. */
 function before(duration) {
   const parts = [...duration.matchAll(/(\d+)([dhms])/g)];
   return Date.now() - 1000 * parts.reduce((sum, [, number, unit]) => sum + number * SECONDS[unit], 0);

@@ -1,4 +1,4 @@
-// The panel about one object.
+// The details panel for one object.
 
 import { read } from "./api.js";
 import { events, eventsOf, nodes, pods, podsOf } from "./cluster.js";
@@ -53,7 +53,7 @@ export function closeDetails() {
   panel.replaceChildren();
 }
 
-/** Follows the changes of the object that is shown. */
+/** Updates the panel with the current state of its object. */
 export function refreshDetails() {
   if (!shown) return;
   const type = typeOf(shown);
@@ -99,7 +99,7 @@ function otherParts(item) {
   return [conditions, family, eventSection(), yaml];
 }
 
-/** For an event about another kind of object, or about one that is gone. */
+/** For an event about another kind of object, or about a deleted object. */
 function eventParts({ message }) {
   return [make("section", { ariaLabel: "Message" }, make("p", { className: "text" }, message))];
 }
@@ -131,7 +131,7 @@ function showEvents() {
   section.replaceChildren(make("h3", {}, "Events"), make("div", { className: "happened" }, rows.flat()));
 }
 
-/** Why the pod that is shown is on its node, which never changes. */
+/** The scheduling decision for the displayed pod. It is cached, because it never changes. */
 let decision = null;
 let questions = 0;
 

@@ -1,4 +1,4 @@
-// Elements without HTML texts: whatever users have written stays text.
+// DOM helpers that never parse HTML, so user-provided strings are always rendered as text.
 
 export function make(tag, properties = {}, ...children) {
   const element = document.createElement(tag);
@@ -21,7 +21,7 @@ const UNITS = [
   [1, "s"],
 ];
 
-/** The time since a moment in its largest unit, such as 5m. */
+/** The time since a timestamp, in its largest unit, such as 5m. */
 export function age(moment) {
   const seconds = Math.max(0, Math.floor((Date.now() - moment) / 1000));
   const [size, unit] = UNITS.find(([each]) => seconds >= 2 * each) ?? [1, "s"];
@@ -32,14 +32,14 @@ export function count(number, thing) {
   return `${number.toLocaleString("en")} ${thing}${number === 1 ? "" : "s"}`;
 }
 
-/** A text that sorts as people count: node-2 before node-10. */
+/** Returns a key for natural sort order: node-2 before node-10. */
 export function sortable(text) {
   return text.replace(/\d+/g, (digits) => digits.padStart(8, "0"));
 }
 
 export const byName = (one, other) => (one.key < other.key ? -1 : 1);
 
-/** Whether the section shows these already. It is only replaced if not, so that users can select its text. */
+/** Whether the section already shows these keys. Skipping the redraw preserves the user's text selection. */
 export function isKnown(section, keys) {
   const before = section.keys;
   section.keys = keys.join();

@@ -1,8 +1,8 @@
-// Shows the answer of `/why`: what is wrong with a pod, and why it is on its node.
+// Renders the response of `/why`: what is wrong with a pod, and why it is on its node.
 
 import { make } from "./dom.js";
 
-/** The findings and the decision, which have different places in the panel. */
+/** Returns the findings and the scheduling decision, which go in different parts of the panel. */
 export function explanation({ pod, deleted, decision }) {
   const findings = [...deleted, ...(pod?.findings ?? [])];
   return [[...findings.map(finding), ...(pod?.notes ?? []).map(note)], decision ? about(decision) : []];

@@ -1,5 +1,4 @@
-// Follows a kind of objects by a list and a watch. The server sends them as rows of a table, in kubectl's
-// words.
+// Lists and watches one resource. The server sends the objects as table rows, with kubectl's columns.
 
 import { lines, read, Refused, TABLE } from "./api.js";
 
@@ -9,7 +8,7 @@ const SHORTEST_PAUSE = 250;
 const LONGEST_PAUSE = 10_000;
 
 /**
- * Runs until the server refuses the token. `take` gets rows that are new or have changed, `remove` the uid of
+ * Runs until the server rejects the token. `take` gets rows that are new or have changed, `remove` the uid of
  * an object, and `keepOnly` the uids of all objects after a list. A list ends after `most` objects. With
  * `includeObject`, a row has the whole object and not only its metadata.
  */
@@ -54,7 +53,7 @@ export async function follow(plural, options) {
         for (const each of rows(object)) {
           version = each.metadata.resourceVersion;
           if (type === "DELETED") {
-            take(changed.splice(0)); // they came before it
+            take(changed.splice(0)); // these changes preceded the deletion
             remove(each.metadata.uid);
           } else if (type !== "BOOKMARK") changed.push(each);
         }

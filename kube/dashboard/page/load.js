@@ -1,4 +1,4 @@
-// How full a node is: what its pods request, as the scheduler adds it up.
+// A node's load: the sum of its pods' requests, computed as in the scheduler.
 
 const FACTORS = { n: 1e-9, u: 1e-6, m: 1e-3, k: 1e3, M: 1e6, G: 1e9, T: 1e12, P: 1e15, E: 1e18 };
 
@@ -7,7 +7,7 @@ function amount(quantity) {
   return number * (binary ? 1024 ** ("KMGTPE".indexOf(unit) + 1) : (FACTORS[unit] ?? 1));
 }
 
-/** Quantities such as 500m and 2Gi as numbers, by resource. */
+/** Converts each resource's quantity, such as 500m or 2Gi, to a number. */
 export function amounts(quantities = {}) {
   return Object.fromEntries(Object.entries(quantities).map(([name, each]) => [name, amount(each)]));
 }
@@ -17,7 +17,7 @@ function add(total, more, combine = (one, other) => one + other) {
   return total;
 }
 
-/** An init container runs beside the sidecars before it, and the containers beside all sidecars. */
+/** An init container runs concurrently with earlier sidecars, and regular containers with all sidecars. */
 export function requests({ containers, initContainers = [], resources, overhead }) {
   const [running, peak] = [{ pods: 1 }, {}];
   for (const each of initContainers) {

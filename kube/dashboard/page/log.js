@@ -8,7 +8,7 @@ const MOST = 2000;
 
 const hasFailed = ({ state, restartCount, ready }) => !ready && (state.terminated?.exitCode ?? restartCount) > 0;
 
-/** Returns a function to call when the pod has changed: a container that starts again has a new log. */
+/** Returns a function to call when the pod has changed: a restarted container has a new log. */
 export function log(section, { namespace, name }, signal) {
   const path = `api/v1/namespaces/${namespace}/pods/${name}`;
   const choice = make("select", { ariaLabel: "Container" });
@@ -25,7 +25,7 @@ export function log(section, { namespace, name }, signal) {
     try {
       ({ spec, status } = await (await read(path, { signal: both })).json());
     } catch {
-      return; // the pod is gone, and its last lines stay
+      return; // the pod was deleted, so keep its last lines
     }
     section.hidden = !spec.nodeName;
     if (section.hidden) return;

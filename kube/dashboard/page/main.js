@@ -1,4 +1,4 @@
-// The page: which view is shown, what is searched for, and what is open.
+// The page's entry point and state: the current view, the search, and the open panel.
 
 import { poll, read, TABLE, takeToken } from "./api.js";
 import { HEALTH, start } from "./cluster.js";
@@ -21,7 +21,7 @@ let tab;
 let view;
 let order;
 let only = "";
-/** The kind that the tab Resources shows. */
+/** The kind that the Resources tab shows. */
 let kind;
 let polls = new AbortController();
 
@@ -45,7 +45,7 @@ function showKind(chosen) {
   showTab("resources");
 }
 
-/** A newer table with the same columns keeps the order, the selection and the place in the list. */
+/** A newer table with the same columns keeps the sort order, the selection and the scroll position. */
 function showTable(table) {
   element("overview").style.setProperty("--widths", table.widths);
   if (table.id !== view.id) return showView(table);
@@ -95,7 +95,7 @@ function draw() {
   (tab === "map" ? map : list).items = shown.sort(order);
   const where = picker.value && !picker.disabled ? ` in the namespace ${picker.value}` : "";
   element("empty").hidden = shown.length > 0;
-  setText(element("empty"), view.problem ?? (all.length ? "Nothing matches." : `There are none${where}.`));
+  setText(element("empty"), view.problem ?? (all.length ? "Nothing matches." : `No objects${where}.`));
   element("note").hidden = !view.note;
   setText(element("note"), view.note ?? "");
   for (const name of ["pods", "nodes", "events"])
@@ -117,8 +117,8 @@ let isPlanned = false;
 let notBefore = 0;
 
 /**
- * Draws with the next frame. If sorting many objects takes long, the pause before the next time is longer,
- * too.
+ * Schedules a redraw for the next frame. A slow redraw, such as one that sorts many objects, lengthens the
+ * pause before the next.
  */
 function plan() {
   if (isPlanned) return;

@@ -4,7 +4,7 @@ import { podsOf } from "./cluster.js";
 import { count, make, setText } from "./dom.js";
 import { load } from "./load.js";
 
-// Sizes in pixels. The first three are those of a card in style.css.
+// Sizes in pixels. The first three must match the card in style.css.
 const GAP = 12;
 const PADDING = 13;
 const HEADING = 58;
@@ -94,7 +94,7 @@ function card(zone) {
   return make("section", { className: "zone" }, heading, make("p"), make("div"));
 }
 
-/** The number of cards in a row with which the squares are largest, if each card holds `most` nodes. */
+/** Finds the number of cards per row that gives the largest squares, if each card holds `most` nodes. */
 function layout(zones, most, width, height) {
   let best = { columns: 1, size: 0 };
   for (let columns = Math.min(zones, Math.max(1, Math.floor(width / NARROWEST))); columns > 0; columns--) {

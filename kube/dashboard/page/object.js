@@ -1,10 +1,10 @@
-// What the panel shows of every object: its conditions, its owners and dependents, and its YAML.
+// The panel's sections for any object: its conditions, its owners and dependents, and its YAML.
 
 import { poll, read } from "./api.js";
 import { pods } from "./cluster.js";
 import { isKnown, make } from "./dom.js";
 
-/** Three sections that follow the object until the signal ends. `open` is called with a chosen relative. */
+/** Returns three sections that update until the signal aborts. `open` gets a clicked owner or dependent. */
 export function objectSections(item, open, signal) {
   const { kind, group = "", namespace = "", name } = item;
   const section = (className, ariaLabel) => make("section", { className, ariaLabel, hidden: true });

@@ -7,7 +7,7 @@ import { byName, make, setText, sortable } from "./dom.js";
 const MOST = 5000;
 const FIRST = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Service", "ConfigMap", "Secret"];
 
-/** Fills `element` with a button for each kind until the signal ends. `choose` is called with a kind. */
+/** Fills `element` with a button for each kind until the signal aborts. `choose` is called with a kind. */
 export function followKinds(element, namespace, choose, signal) {
   poll(signal, async () => {
     const kinds = await (await read(`kinds?${new URLSearchParams({ namespace })}`, { signal })).json();
@@ -45,7 +45,7 @@ function groups(kinds, element, choose) {
   }).flatMap(([title, found]) => (found.length ? [make("h2", {}, title), ...found.map(button)] : []));
 }
 
-/** Calls `show` with a view of the kind's table, again and again until the signal ends. */
+/** Calls `show` repeatedly with a view of the kind's table, until the signal aborts. */
 export function followTable(kind, namespace, show, signal) {
   const query = new URLSearchParams({ limit: MOST });
   if (kind.namespaced && namespace) query.set("fieldSelector", `metadata.namespace=${namespace}`);
@@ -58,7 +58,7 @@ export function followTable(kind, namespace, show, signal) {
   });
 }
 
-/** Green or orange by a column Ready such as 2/3 or True. Other rows have no colour. */
+/** Maps a Ready column such as 2/3 or True to green or orange. Other rows have no colour. */
 function healthOf(ready) {
   const [have, want] = String(ready).toLowerCase().split("/");
   if (have === "true" || +have >= +want) return "running";
@@ -73,7 +73,7 @@ function view({ kind, group, namespaced, path }, { columnDefinitions, rows, meta
   if (namespaced && titles.length) titles.splice(1, 0, "Namespace");
   const items = (rows ?? []).map(({ cells, object: { metadata: meta } }) => {
     const { uid, name, namespace } = meta;
-    // Of a pod the page knows more than the table, which shows it as ready on a lost node.
+    // Prefer the watched state, because the table shows a pod on a lost node as ready.
     const known = pods.get(uid) ?? nodes.get(uid);
     const better = { Ready: known?.ready, Status: known?.status };
     const texts = shown.map((column) => String(better[column.name] ?? cells[column.index] ?? ""));
@@ -92,9 +92,9 @@ function view({ kind, group, namespaced, path }, { columnDefinitions, rows, meta
     Math.min(48, Math.max(title.length, ...items.map(({ texts }) => texts[index].length))) + (index ? 3 : 10);
   return {
     id: `${path} ${titles}`,
-    title: `Objects of the kind ${kind}`,
+    title: `${kind} objects`,
     items: new Map(items.map((item) => [item.uid, item])),
-    note: metadata.continue && `These are only the first ${MOST.toLocaleString("en")}.`,
+    note: metadata.continue && `Only the first ${MOST.toLocaleString("en")} are shown.`,
     height: 36,
     states: {},
     columns: titles.map((title, index) => [title, order(title, index)]),

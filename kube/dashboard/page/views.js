@@ -104,14 +104,14 @@ const EVENTS = {
 
 const MAP = { title: "Map", items: nodes, states: NODES.states, columns: [["Name", byName]] };
 
-/** Stands for the table of a kind until it has arrived. */
+/** A placeholder until the table of a kind has loaded. */
 const RESOURCES = { title: "Resources", items: new Map(), height: 36, states: {}, columns: [], problem: "…" };
 
 export const VIEWS = { pods: PODS, nodes: NODES, map: MAP, events: EVENTS, resources: RESOURCES };
 
 const SIZES = [13, 11, 9, 7, 5, 3];
 
-/** Draws a square for each pod in the colour of its state, as large as there is room for all. */
+/** Draws a square for each pod in the colour of its state, at the largest size at which all fit. */
 function drawPods(canvas, found, { width, height, colours }) {
   const perRow = (size) => Math.floor(width / size);
   const size = SIZES.find((each) => perRow(each) * Math.floor(height / each) >= found.length) ?? SIZES.at(-1);

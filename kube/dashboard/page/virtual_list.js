@@ -24,7 +24,7 @@ export class VirtualList {
 
   /**
    * Changes what is shown. A view has the `height` of an item in pixels and, if there are several in a row,
-   * their least `width`; `create` makes an empty element, `update` fills it with an item, and `open` is
+   * their minimum `width`; `create` builds an empty element, `update` fills it with an item, and `open` is
    * called for a chosen item. Without a view the list does nothing.
    */
   show(view) {
@@ -99,7 +99,7 @@ export class VirtualList {
     this.#chosen = this.#items[this.#active]?.uid;
   }
 
-  /** Carries out a key of the list, and ignores others, such as the browser's own with Alt or Ctrl. */
+  /** Handles the list's keys, and ignores others, such as browser shortcuts with Alt or Ctrl. */
   press(event) {
     if (!this.#view || event.altKey || event.ctrlKey || event.metaKey) return;
     const perRow = this.#perRow;

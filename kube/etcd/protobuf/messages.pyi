@@ -1,4 +1,4 @@
-"""Written by scripts.generate_etcd_messages: what the classes of messages.py have."""
+"""Written by scripts.generate_etcd_messages: type stubs for the classes of messages.py."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal
