@@ -75,6 +75,7 @@ def test_a_removed_gate_keeps_its_last_value() -> None:
 async def test_two_versions_run_in_one_process() -> None:
     async with Cluster(kubernetes_version="v1.33.4", **BARE) as old, Cluster(**BARE) as new:
         assert (old.kubernetes_version, new.kubernetes_version) == ("1.33", "1.37")
+        assert [(await each.client.version())["minor"] for each in (old, new)] == ["33", "37"]
         await new.client.create(CLASS)
         with pytest.raises(ApiError, match="could not find the requested resource"):
             await old.client.create(CLASS)
