@@ -139,7 +139,10 @@ class Client(ObjectClient):
         """Returns the server's /version response, which includes ``major``, ``minor`` and ``gitVersion``."""
         from kube.apiserver.endpoints.health import version_document  # noqa: PLC0415  # rarely needed
 
-        page = version_document() if self._http is None else await self._http.get_raw("/version")
+        try:
+            page = await self._read_path("/version")
+        except KeyError:  # a client that was built directly on an in-process transport
+            page = version_document()
         return cast("dict[str, str]", msgspec.json.decode(page))
 
     async def _read_path(self, path: str) -> bytes:

@@ -18,6 +18,7 @@ from kube.apiserver.coordination.stored_authority import (
     load_or_create_stored_ca,
     load_or_create_token_key,
 )
+from kube.apiserver.endpoints.health import version_document
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.interception import Routes
 from kube.apiserver.local import LocalTransport
@@ -156,7 +157,7 @@ class ClusterApi:
             resources=self.loopback.resources,
             streams=lambda: self._create_pod_streams(find_kubelet),
             clock=system.clock,
-            documents=documents,
+            documents={**documents, "/version": version_document(self.features)},
         )
 
     def _create_pod_streams(self, find_kubelet: FindKubelet) -> "LocalPodStreams":
