@@ -114,7 +114,7 @@ def _build_node_lifecycle_config(module: Any, settings: ControllerSettings) -> A
         monitor_period=settings.node_monitor_period,
         monitor_grace_period=settings.node_monitor_grace_period,
         startup_grace_period=max(60.0, settings.node_monitor_grace_period),
-        rates=module.Rates(normal=settings.node_eviction_rate),
+        rates=module.EvictionRates(normal=settings.node_eviction_rate),
         steady_nodes=settings.steady_nodes,
     )
 

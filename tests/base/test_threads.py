@@ -14,7 +14,7 @@ SOURCE = Path(kube.__file__).parent
 OFFLOADED = ("api", "apimachinery", "apiserver", "cel", "controllers", "dashboard", "scheduler", "why")
 """The packages whose code ``offload`` runs."""
 PREPARES_TYPES = {"decode", "convert", "Decoder"}
-STARTS_THREADS = {"to_thread", "in_thread", "run_in_executor", "Thread", "ThreadPoolExecutor"}
+STARTS_THREADS = {"to_thread", "run_in_thread", "run_in_executor", "Thread", "ThreadPoolExecutor"}
 OWN_THREADS = {
     "apiserver/aggregator/documents.py": "converts an extension server's OpenAPI document",
     "apiserver/endpoints/body.py": "parses long YAML",

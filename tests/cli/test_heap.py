@@ -12,7 +12,7 @@ from kube.cli import heap
 FRAGMENTED = """
 import re
 from pathlib import Path
-from kube.cli.heap import trimmer
+from kube.cli.heap import find_malloc_trim
 
 def resident():
     return int(re.search(r"VmRSS:\\s*(\\d+)", Path("/proc/self/status").read_text())[1])
@@ -20,7 +20,7 @@ def resident():
 kept = [bytes(4000) for _ in range(20_000)]
 del kept[::2], kept[::2], kept[::2]
 before = resident()
-trimmer()(0)
+find_malloc_trim()(0)
 print(before, resident())
 """
 

@@ -19,8 +19,8 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has 
 
 EXAMINE = """
 import asyncio, json, sys
-from kube.cri.runtimes import examine
-print(json.dumps(asyncio.run(examine(sys.argv[1]))))
+from kube.cri.runtimes import check_runtime
+print(json.dumps(asyncio.run(check_runtime(sys.argv[1]))))
 """
 ON_OVERLAY = """
 mkdir lower upper work merged

@@ -11,9 +11,9 @@ import asyncio, sys
 from pathlib import Path
 from kube.cri.machine import Machine
 from kube.cri.network.node_network import NodeNetwork
-from kube.cri.network.packets import ICMP, ICMP6, REPLY, REQUEST, echo
+from kube.cri.network.packets import ICMP, ICMP6, REPLY, REQUEST, build_echo_message
 from kube.cri.network.pod_network import PodNetwork
-from kube.cri.network.vxlan import Host, Tunnels
+from kube.cri.network.vxlan import TunnelEndpoint, VxlanTunnels
 
 SIZE = 100_000
 
@@ -31,8 +31,8 @@ async def main(folder, number, own, other):
     pod_network = PodNetwork(node, lambda cidrs: network.route(cidrs, ips))
     pod_network.set_pod_cidr(",".join(pods))
     await pod_network.attach("pod")
-    tunnels = Tunnels(network.router, Host(own, number))
-    await tunnels.lead(dict.fromkeys(ranges(3 - number), Host(other, 3 - number)))
+    tunnels = VxlanTunnels(network.router, TunnelEndpoint(own, number))
+    await tunnels.set_routes(dict.fromkeys(ranges(3 - number), TunnelEndpoint(other, 3 - number)))
 
     async def answer(_, writer):
         writer.write(b"x" * SIZE)
@@ -75,7 +75,7 @@ async def main(folder, number, own, other):
     ping = echo(REQUEST[ICMP6], 7, b"\\0\\1hello")
     print((await exchange(10, ("fd30::1", 0), ping, 3, ICMP6))[4:] == ping[4:], flush=True)
     await asyncio.to_thread(sys.stdin.readline)
-    await tunnels.lead({})
+    await tunnels.set_routes({})
     print((await network.router.run("ip", "route", "show", "dev", "hosts")).decode(), flush=True)
     await node.close()
     await network.close()
