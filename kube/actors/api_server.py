@@ -1,4 +1,5 @@
-"""The API server as an actor. It owns an instance, and fails if a background task of the instance fails.
+"""The API server as an actor. The actor owns one server instance, and fails if a background task of that
+instance fails.
 
 Requests bypass the actor's mailbox: each runs in the task of its HTTP connection or of its caller.
 """
@@ -19,7 +20,9 @@ from kube.store.kv import Store
 
 
 class ApiServer(Actor[None]):
-    """Runs an API server instance and connects `loopback` to it. After a restart it listens on the same port."""
+    """Runs an API server instance and connects the in-process `loopback` to it. After a restart, the server
+    listens on the same port.
+    """
 
     stop_timeout: ClassVar[float] = 2.0
 

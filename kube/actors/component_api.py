@@ -34,8 +34,8 @@ class ComponentApi:
     def __init__(
         self, client: TypedClient, metrics: Metrics, clock: Clock, authority: bytes, pair: KeyPair | None
     ) -> None:
-        """``authority`` is the client CA certificate (PEM). Without ``pair``, the server uses a self-signed
-        certificate.
+        """``authority`` is the client CA certificate (PEM). ``pair`` is the serving certificate and key; if
+        it is None, a self-signed certificate is used.
         """
         self._current: Callable[[], KeyPair] = (
             AutoRenewingKeyPair(

@@ -42,19 +42,22 @@ LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
 STALE_RETRIES: Final = 5
-"""After this many consecutive failures of a user-defined controller, Conflict and NotFound errors are not
-attributed to a stale cache.
+"""Conflict and NotFound errors are normally blamed on a stale cache. After this many consecutive failures of
+a user-defined controller, they count as real errors.
 """
 
 MAX_DELAY_SECONDS: Final = 600.0
-"""The maximum delay, in seconds, before a waiting key is reconciled, in case the wall clock was changed."""
+"""The maximum number of seconds that a delayed key waits. The limit matters if the wall clock is changed
+during the wait.
+"""
 
 Message = str | Synced | AddAfter | _DelayExpired
-"""A plain string is a key to reconcile now."""
+"""A message to a controller actor. A plain string is a key to reconcile immediately."""
 
 Subscribe = Callable[[Ref[Message]], Iterable[str]]
-"""Registers event handlers with the informers, and returns the sources whose `Synced` message the workers
-wait for. It is called on every start of the actor, so that all keys are queued again after a restart.
+"""A function that registers event handlers with the informers and returns their names. The workers wait for a
+`Synced` message with each name. The function is called on every start of the actor, so that all keys are
+queued again after a restart.
 """
 
 

@@ -54,8 +54,8 @@ class ActivateController(Struct, frozen=True):
 
 
 class CheckConsistency(Request[dict[str, list[str]]]):
-    """A request, for tests on an idle cluster, that returns how each controller's in-memory state differs
-    from what a restart would rebuild.
+    """A request for tests on an idle cluster. The reply lists how each controller's in-memory state differs
+    from the state that a restart would rebuild.
     """
 
 
@@ -68,11 +68,14 @@ RATE_LIMITERS: Final[Mapping[str, Callable[[], RateLimiter]]] = {
 
 
 CONCURRENT_CALLS: Final = 128
-"""The concurrency limit of one ``gather``, so that other keys never queue behind thousands of calls."""
+"""The maximum number of concurrent calls in one ``gather``, so that the requests of other reconciles never
+queue behind thousands of calls.
+"""
 
 
 async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
-    """``Environment.gather`` on the event loop. The calls begin in their order. Cancelling it cancels all calls.
+    """Implements ``Environment.gather`` on the event loop. The calls start in the given order. If the caller
+    is cancelled, so are all calls.
 
     API errors and connection errors are returned as results. Any other exception is a bug in the caller, and
     is raised after all calls have finished.
@@ -119,10 +122,11 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         activated: set[str] | None = None,
         watch_crds: bool = True,
     ) -> None:
-        """``resources`` are the resources that the API serves, by default the built-in ones. ``activated``
-        collects the controllers that were started on demand. A later manager given the same set starts them
-        immediately, because they may have to clean up after objects deleted in between. Without
-        ``watch_crds``, ``resources`` must include the custom resources.
+        """``resources`` are the resources that the API serves, by default the built-in ones. Without
+        ``watch_crds``, they must include the custom resources. The names of controllers that start on demand
+        are added to the set ``activated``. A later manager that is given the same set starts those
+        controllers immediately, because they may have to clean up after objects that were deleted while no
+        manager ran.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
@@ -142,7 +146,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
 
     def on_start(self) -> Awaitable[None] | None:
         context = self.context
-        tasks = context.tasks  # closed before the controllers stop one after the other
+        tasks = context.tasks  # `tasks.closed` is set as soon as shutdown begins
         self._writer = WriteRecordingTransport(self._transport, lambda: tasks.closed)
         self._client = TypedClient(self._writer, resources=self._resources)
         self.informers = InformerFactory(

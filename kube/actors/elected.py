@@ -25,7 +25,9 @@ from kube.client.typed import TypedClient
 log = get_logger(__name__)
 
 EVENT_SOURCES: Final = {"scheduler": "default-scheduler"}
-"""The source of a component's events, if it differs from the Lease's name."""
+"""Maps a component to the source name in its Events, where that name differs from the name of the component's
+Lease.
+"""
 FLUSH_SECONDS: Final = 0.25
 MAX_PART_NAME_LENGTH: Final = 40
 
@@ -41,9 +43,9 @@ class Candidacy(Struct, frozen=True, kw_only=True):
     namespace: str = "kube-system"
     predecessors: tuple[str, ...] = ()
     part: str = ""
-    """The name of the subset of controllers that this process runs, or empty if it runs all of them. A subset
-    has its own Lease. It runs only while no process runs the full component, and stops before the full
-    component starts.
+    """The name of the subset of controllers that this process runs, or empty if the process runs all
+    controllers. A subset has its own Lease. The subset runs only while no process runs the full component,
+    and stops before the full component starts.
     """
 
 
@@ -64,8 +66,8 @@ class Elected(Actor[None]):
     """Runs ``component`` as a sibling actor while this process is the leader. Startup completes when the
     component is running or another process is the leader.
 
-    If the Lease is lost, the component stops before another process can start one, and this process becomes a
-    candidate again.
+    If the Lease is lost, the component stops before another process can start its own instance, and this
+    process becomes a candidate again.
     """
 
     stop_timeout: ClassVar[float] = 2.0
@@ -77,8 +79,8 @@ class Elected(Actor[None]):
         transport: Transport,
         candidacy: Candidacy,
     ) -> None:
-        """``make`` creates the component. It receives a transport that rejects writes as soon as leadership
-        may have been lost.
+        """``make`` creates the component. ``make`` is passed a transport that rejects writes as soon as
+        leadership may have been lost.
         """
         self._component = component
         self._make = make
@@ -93,8 +95,8 @@ class Elected(Actor[None]):
             unwrap_stall_guard(context.clock)
         )  # the other candidates use the host's clock
         client = TypedClient(self._transport)
-        # The event loop's cached time does not advance within an iteration, even if the process was
-        # suspended.
+        # Measure elapsed time with the stopwatch. The event loop's cached time does not advance within an
+        # iteration, so it would miss a suspension of the process.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))

@@ -123,8 +123,8 @@ class Controller:
         reported = ErrorLoggingTransport(client.transport, get_logger(USER).bind(controller=name))
 
         def create_manager(transport: Transport) -> ControllerManager:
-            # The reconcile function handles its own request errors, so its client bypasses the reporting
-            # transport.
+            # The reconcile function handles its own request errors, so its client bypasses the transport that
+            # logs errors.
             inner = (
                 transport.wrap_transport(client.transport)
                 if isinstance(transport, LeaderTransport)

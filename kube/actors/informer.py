@@ -29,8 +29,8 @@ __all__ = ["Handler", "Informer", "InformerFactory", "Selection", "StreamMessage
 _LOG: Final = get_logger(__name__)
 
 Tell = tuple[Ref[Any], Any]
-"""A (receiver, message) pair. Receivers of keys need a coalescing mailbox; other receivers need a mailbox
-that blocks senders when full.
+"""A (receiving actor, message) pair. An actor that receives keys needs a coalescing mailbox. Other actors
+need a mailbox that blocks senders when it is full.
 """
 
 Handler = Callable[[T | None, T | None], Sequence[Tell]]
@@ -39,18 +39,23 @@ Handler = Callable[[T | None, T | None], Sequence[Tell]]
 """
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
-"""Maps a change to keys for one actor. An empty result should be falsy, which is faster than an empty iterator."""
+"""A function that maps a change (old, new) to the keys to send to one actor. If there are no keys, it should
+return a falsy value, which is faster than an empty iterator.
+"""
 
 Missed = Callable[[T | None, T | None], str]
-"""Returns the key to send for a change on which the ``Keys`` function raised an exception."""
+"""A function that returns the fallback key to send if the ``Keys`` function raised an exception for a
+change.
+"""
 
 
 class WatchStream(ListWatch[T]):
     """Lists and watches for one actor. Changes arrive as messages in the actor's mailbox, which needs
     Overflow.CLOSE.
 
-    The actor calls ``start`` in ``on_start`` and in ``on_overflow``, and ``stop`` in ``on_stop``. It passes
-    each ``StreamMessage`` to ``receive`` and iterates over the result. An idle stream has no task.
+    The actor must call ``start`` in ``on_start`` and in ``on_overflow``, and ``stop`` in ``on_stop``. The
+    actor passes each ``StreamMessage`` to this stream's ``receive`` and iterates over the result. An idle
+    stream has no task.
     """
 
     def __init__(
@@ -251,8 +256,8 @@ class InformerFactory:
                 self._context.tasks.start(informer.clear_cache(), name=f"empty {resource.group_resource}")
 
     def _on_informer_done(self, resource: Resource, informer: Informer[Any]) -> None:
-        """Removes an informer's metrics when the actor stops, for example after losing leadership, so that
-        its cache doesn't look stuck.
+        """Removes an informer's metrics when the owning actor stops, for example after losing leadership.
+        Otherwise the metrics would suggest a stuck cache.
         """
         if self._informers.get(resource.gvr) is informer:
             self._remove_metrics(resource)

@@ -30,7 +30,9 @@ for line in sys.stdin:
     print(json.dumps(compiled(program).input_text(given).first()), flush=True)
     end_after(0)
 """
-"""The subprocess's source code. The alarm terminates it if it is stuck in an expression after its parent was killed."""
+"""The subprocess's source code. An alarm signal terminates the subprocess if it is stuck in an expression
+after the parent process was killed.
+"""
 _OPTIONS: Final = ("-P", "-X", "utf8")
 """Interpreter options: don't import modules from the working directory, and use UTF-8 for I/O."""
 

@@ -25,7 +25,7 @@ class ObjectChanged(msgspec.Struct, frozen=True):
 
 
 def watch_kind(actor: Actor[Any], client: TypedClient, kind: type[Any], **selectors: str) -> None:
-    """Starts an informer that sends the actor a ``ObjectChanged`` message for each change. ``selectors`` are
+    """Starts an informer that sends the actor an ``ObjectChanged`` message for each change. ``selectors`` are
     passed to ``Selection``.
     """
     context = actor.context

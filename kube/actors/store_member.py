@@ -25,10 +25,11 @@ _PRUNE_PAUSE = 0.01
 
 
 class StoreMember(Actor[Input]):
-    """The member is rebuilt from its storage at each start, so a crash or a stop loses nothing that was acknowledged.
+    """Runs one member of the store. The member is rebuilt from its storage at each start, so a crash or a
+    stop loses no acknowledged write.
 
-    The senders bound the mailbox's size in bytes: ``front.MAX_BYTES_IN_FLIGHT`` limits proposals, and Raft's
-    ``max_inflight_bytes`` limits the leader's entries.
+    The senders limit how many bytes the mailbox holds: ``front.MAX_BYTES_IN_FLIGHT`` limits proposals, and
+    Raft's ``max_inflight_bytes`` limits the leader's entries.
     """
 
     mailbox: ClassVar[MailboxSpec] = MailboxSpec(capacity=16_384)
@@ -84,14 +85,16 @@ class StoreMember(Actor[Input]):
             self._store.front.member_stopped(self._member)
 
     def receive_batch(self, messages: list[Input]) -> Awaitable[None] | None:
-        """Messages that arrive while the member waits for its disk form the next batch, and share one sync."""
+        """Handles a batch of messages. Messages that arrive while the member waits for its disk form the next
+        batch, and share one disk sync.
+        """
         member = self._member
         assert member is not None
         self._ticked = self._asked_to_prune = False
         try:
             settling = member.handle(messages)
         except Exception:
-            self._store.front.member_stopped(member)  # before a client can read partially applied state
+            self._store.front.member_stopped(member)  # so that no client reads partially applied state
             raise
         return self._finish_batch(member) if settling else None
 
@@ -99,11 +102,13 @@ class StoreMember(Actor[Input]):
         try:
             await self._run_disk_operation(partial(sync_and_resume, member, self._syncer))
         except Exception:
-            self._store.front.member_stopped(member)  # before a client can read partially applied state
+            self._store.front.member_stopped(member)  # so that no client reads partially applied state
             raise
 
     async def _run_disk_operation(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Runs ``work``. Raises HopelessError if data files are missing, because a restart can't restore them."""
+        """Runs ``work``. Raises UnrecoverableError if data files are missing, because a restart can't restore
+        them.
+        """
         try:
             await work()
         except FileNotFoundError as error:
@@ -115,8 +120,8 @@ class StoreMember(Actor[Input]):
             ) from error
 
     async def _run_ticker(self, submit: Callable[[Input], bool]) -> None:
-        """Sends periodic Raft ticks. Ticks missed during a loop stall or disk wait are dropped: the leader
-        was stalled too, so they would cause a needless election.
+        """Sends periodic Raft ticks. Ticks that were missed during a loop stall or disk wait are dropped. The
+        leader was stalled too, so delivering them late would cause a needless election.
         """
         front = self._store.front
         clock, seconds = self.context.clock, front.config.tick
@@ -137,7 +142,7 @@ class StoreMember(Actor[Input]):
 
 
 class ActorStarter(Protocol):
-    """An actor's context, or the actor system."""
+    """Anything that can start an actor: an actor's context or the actor system."""
 
     async def start(self, factory: Callable[[], Actor[Input]], *, name: str) -> Ref[Input]: ...
 

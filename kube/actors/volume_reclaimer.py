@@ -1,7 +1,8 @@
 """Watches PersistentVolumes and removes the data of deleted volumes from this host.
 
-Data is removed only for an observed deletion. A directory without a volume is only logged, because it may
-have been retained or be newer than the backup that the cluster was restored from.
+Data is removed only if the volume's deletion was observed. A directory without a PersistentVolume is only
+logged: its data may have been retained on purpose, or the cluster may have been restored from an older
+backup.
 """
 
 from typing import Any, Final

@@ -1,7 +1,7 @@
 """A fast path for finding the changed fields between two structs.
 
-The most frequent writes, such as heartbeats and progress updates, only replace values. Other writes fall back
-to a slower comparison of JSON trees.
+The most frequent writes, such as heartbeats and progress updates, only replace the values of existing fields.
+Writes that add or remove fields fall back to a slower comparison of JSON trees.
 """
 
 from functools import cache
@@ -17,7 +17,7 @@ from kube.base.cost import spend
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCT_METACLASS = type(Struct)
-"""The metaclass of Structs. Comparing against it is faster than `isinstance`."""
+"""The metaclass of Structs. Comparing a class's type with it is faster than `isinstance`."""
 _FEW = 64
 
 

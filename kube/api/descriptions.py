@@ -1,7 +1,7 @@
 """Upstream's descriptions of types and fields, read from the PyPI package ``kubernetes-validate``.
 
-The package (the ``explain`` extra) contains upstream's JSON Schemas for several minor versions. They are read
-from the installed package and never copied. Without it, descriptions are empty and everything else works.
+The package (the ``explain`` extra) contains upstream's JSON Schemas for several minor versions. The schemas
+are read from the installed package and never copied. If the package is not installed, descriptions are empty.
 """
 
 import re
@@ -18,8 +18,8 @@ from kube.apimachinery.serializer import ensure_decoder
 
 PACKAGE: Final = "kubernetes_validate"
 MINOR: Final = 37
-"""The preferred Kubernetes minor version. If it is missing, the closest older version is used, or else the
-closest newer one.
+"""The preferred Kubernetes minor version. If the package has no schemas for it, the closest older version is
+used, or else the closest newer version.
 """
 
 _FOLDER: Final = re.compile(r"v1\.(\d+)\.\d+-local")

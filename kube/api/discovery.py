@@ -24,7 +24,7 @@ ANY_ADDRESS: Final = "0.0.0.0/0"
 
 
 class AggregatedDocument(Struct, frozen=True):
-    """The aggregated document with its JSON and the ETag of the JSON."""
+    """An aggregated discovery document, together with its JSON encoding and ETag."""
 
     document: apidiscovery_v2.APIGroupDiscoveryList
     body: bytes

@@ -1,7 +1,7 @@
 """Formats type mismatch errors as Go does, with Go's type names and embedded struct names.
 
-The Structs of this package have a plain string where Go has a type such as ``v1.RestartPolicy``, and they have the
-fields of embedded structs as their own. The field table knows the names of Go's types and of embedded structs.
+The Structs of this package use a plain string where Go has a type such as ``v1.RestartPolicy``, and they
+flatten Go's embedded structs. The original Go names are looked up in ``fields.tsv``.
 """
 
 import re
@@ -33,7 +33,9 @@ def _qualified_field_name(package: str, name: str, field: str) -> str:
 
 
 def _find_field(package: str, name: str, field: str) -> Field | None:
-    """Returns the field's table entry, or None for ``apiVersion`` and ``kind``, which the table omits."""
+    """Returns the field's entry in ``fields.tsv``, or None for ``apiVersion`` and ``kind``, which that file
+    omits.
+    """
     return next((each for each in fields_of(package, name) if each.json == field), None)
 
 

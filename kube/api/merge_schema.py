@@ -1,4 +1,4 @@
-"""The merge schema of built-in kinds, from the field table.
+"""Builds the server-side apply schemas of built-in kinds from ``fields.tsv``.
 
 Source of the semantics: k8s.io/kube-openapi/pkg/schemaconv, applied to upstream's OpenAPI definitions.
 """

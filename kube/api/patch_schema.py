@@ -1,4 +1,4 @@
-"""The schema of strategic merge patches for API types, from the field table.
+"""Builds the strategic merge patch schemas of API types from ``fields.tsv``.
 
 Source of the semantics: the ``patchStrategy`` and ``patchMergeKey`` tags, and
 ``LookupPatchMetadataForStruct`` of k8s.io/apimachinery/pkg/util/strategicpatch.
@@ -15,7 +15,9 @@ _TYPE_META = ("kind", "apiVersion")
 
 
 class StructSchema:
-    """The patch schema of a Go struct in the field table. Implements ``strategic.PatchSchema``."""
+    """The patch schema of a Go struct that is listed in ``fields.tsv``. Implements
+    ``strategic.PatchSchema``.
+    """
 
     def __init__(self, package: str, name: str) -> None:
         self._package = package
@@ -78,7 +80,9 @@ def _schema_for_go_type(go_type: GoType) -> PatchSchema:
 
 
 def type_key(cls: type) -> tuple[str, str]:
-    """Returns the field table key of a generated Struct, such as ``("apps/v1", "Deployment")``."""
+    """Returns the package and name under which ``fields.tsv`` lists a generated Struct, such as ``("apps/v1",
+    "Deployment")``.
+    """
     module = cls.__module__.rpartition(".")[2]
     if module == "v1":
         return "meta/v1", cls.__name__

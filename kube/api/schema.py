@@ -1,7 +1,8 @@
-"""The field table of the API types: wire names, Go types, presence, protobuf numbers and merge rules.
+"""Reads ``fields.tsv``, which describes each field of the API types: JSON name, Go type, presence, protobuf
+number and merge rules.
 
-The type generator reads the table. Strategic merge patch, OpenAPI and protobuf also read it at run time,
-because it has information that the Structs lack. A type's rows are parsed on first use.
+The type generator reads ``fields.tsv``. Strategic merge patch, OpenAPI and protobuf also read the file at run
+time, because it has information that the Structs lack. The lines for a type are parsed on first use.
 """
 
 import re
@@ -65,7 +66,7 @@ SPECIAL = {
     "runtime.RawExtension": "Raw",
     "apiextensions/v1.JSON": "Raw",
 }
-"""Maps Go types with a custom JSON encoding to the names used for them here."""
+"""Maps Go types with a custom JSON encoding to the names that this module uses for them."""
 
 ALIASES = {
     "authentication/v1.ExtraValue": "[]string",
@@ -74,7 +75,7 @@ ALIASES = {
     "certificates/v1.ExtraValue": "[]string",
     "core/v1.ClaimResourceStatus": "string",
 }
-"""Named Go types that the table refers to without declaring them."""
+"""Named Go types that ``fields.tsv`` refers to without declaring them."""
 
 _PREFIX = re.compile(r"(\*|\[\]|map\[[^\]]*\])")
 _QUALIFIER = {
@@ -92,7 +93,9 @@ _V1 = {
     "coordination/v1alpha2": "coordination/v1",
     "coordination/v1beta1": "coordination/v1",
 }
-"""Maps a package to what its Go import alias ``v1`` refers to. In all other packages, ``v1`` is core/v1."""
+"""Maps a Go package to the package that it imports under the alias ``v1``. In packages that are not listed,
+``v1`` is core/v1.
+"""
 _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protocol", "StatusReason",
                   "ReinvocationPolicyType", "CoordinatedLeaseStrategy", "PreemptionPolicy",
                   "PersistentVolumeReclaimPolicy", "PersistentVolumeMode", "PersistentVolumeAccessMode",
@@ -179,7 +182,7 @@ def _read_field_table() -> str:
 
 @cache
 def _all_type_keys() -> tuple[tuple[str, str], ...]:
-    """Returns the (package, name) of every type, in table order."""
+    """Returns the (package, name) of every type, in the order of ``fields.tsv``."""
     found: dict[tuple[str, str], None] = {}
     for line in _read_field_table().splitlines()[1:]:
         package, name, _ = line.split("\t", 2)
@@ -189,7 +192,7 @@ def _all_type_keys() -> tuple[tuple[str, str], ...]:
 
 @memoize(_CACHE_SIZE)
 def _package_lines(package: str) -> str:
-    """Returns the block of table lines for one package, each preceded by a newline."""
+    """Returns the lines of ``fields.tsv`` for one package, each preceded by a newline."""
     text, start = _read_field_table(), f"\n{package}\t"
     first, last = text.find(start), text.rfind(start)
     return text[first : text.find("\n", last + 1)] if first >= 0 else ""
@@ -197,7 +200,9 @@ def _package_lines(package: str) -> str:
 
 @memoize(_CACHE_SIZE)
 def _type_rows(package: str, name: str) -> tuple[list[str], ...]:
-    """Returns a type's table rows without the package and name columns, or an empty tuple for an unknown type."""
+    """Returns a type's lines in ``fields.tsv`` without the package and name columns, or an empty tuple for an
+    unknown type.
+    """
     lines, start = _package_lines(package), f"\n{package}\t{name}\t"
     rows = []
     at = lines.find(start)
@@ -209,7 +214,7 @@ def _type_rows(package: str, name: str) -> tuple[list[str], ...]:
 
 
 def type_names_in_package(package: str) -> tuple[str, ...]:
-    """The names of the types declared in ``package``, in the table's order."""
+    """Returns the names of the types declared in ``package``, in the order of ``fields.tsv``."""
     return tuple(name for where, name in _all_type_keys() if where == package)
 
 
@@ -222,7 +227,7 @@ def is_kind(package: str, name: str) -> bool:
 def fields_of(package: str, name: str) -> tuple[Field, ...]:
     """The fields of one type, with inlined structs flattened in place, without kind and apiVersion.
 
-    An empty tuple for a type that has no fields, or that the table does not declare.
+    Returns an empty tuple for a type that has no fields, or that ``fields.tsv`` does not declare.
     """
     fields: list[Field] = []
     for row in _type_rows(package, name):

@@ -58,7 +58,7 @@ def no_conversion(value: Any) -> Any:
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
     """Return the value to use for an argument, or raise TypeError.
 
-    If the parameter's default is falsy, then None, 0 and "" are replaced by that default.
+    If the parameter's default is falsy, an argument of None, 0 or "" is replaced by that default.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default

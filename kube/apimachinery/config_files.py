@@ -60,7 +60,9 @@ class ConfigurationError(PicklableError):
 
 
 class ConfigFileError(ConfigurationError, ValueError):
-    """The message names the file, the line and the field, as far as they are known."""
+    """An error in a configuration file. The message names the file, the line and the field, as far as they
+    are known.
+    """
 
     def __init__(self, source: str, line: int, field: str, why: str) -> None:
         super().__init__(format_with_location(source, line, field, why))
@@ -148,7 +150,9 @@ class ConfigFile:
             ) from None
 
     def _drop_null_fields(self, tree: Any, at: Path, form: Any) -> Any:
-        """Returns the tree without null fields, which occur when all entries of a section are commented out."""
+        """Returns the tree without null fields. A field is null, for example, if all entries of its YAML
+        section are commented out.
+        """
         form = _unwrap_type(form)
         if self._verbatim and form is str and isinstance(tree, int | float):
             return _locate_value(self._data or b"", at)[1] or tree
@@ -181,8 +185,8 @@ def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None =
 
 
 def decode_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
-    """Decodes a file's bytes, or raises ConfigFileError. Pass ``warnings`` for a table file, which may be in
-    Windows-1252.
+    """Decodes a file's bytes, or raises ConfigFileError. If ``warnings`` is given, as for CSV files,
+    Windows-1252 is accepted too.
     """
     try:
         if warnings is None:
@@ -223,7 +227,7 @@ def _explain_error(
     why, steps = parts[1], parse_path(place)
     for step in steps:
         form, tree = _child_type(form, step), tree[step]
-    if dots:  # msgspec omits mapping keys from paths, so find the key by trial.
+    if dots:  # msgspec omits mapping keys from error paths, so try each key to find the invalid one.
         for key, value in tree.items():
             try:
                 msgspec.convert(value, type=ensure_decoder(_child_type(form, key)), dec_hook=decode)

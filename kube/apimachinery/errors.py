@@ -215,7 +215,7 @@ def gone(message: str) -> ApiError:
 
 
 def expired(message: str) -> ApiError:
-    """Returns the error for data that has been compacted."""
+    """Returns the error for a request for data that the store has already compacted."""
     return ApiError(410, EXPIRED, message)
 
 

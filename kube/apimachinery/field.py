@@ -18,8 +18,8 @@ from kube.apimachinery.time import ZERO_TIME
 class Path(msgspec.Struct, frozen=True):
     """The path of a field: `Path("spec").child("containers").index(0).child("image")`.
 
-    Paths are created often and printed rarely, so each only links to its parent. ``Path("")`` is the root of
-    the object, and is printed as `[]`.
+    Paths are created often and printed rarely, so each path only stores its last step and a link to its
+    parent. ``Path("")`` is the root of the object, and is printed as `[]`.
     """
 
     name: str | int | tuple[str]
@@ -106,7 +106,9 @@ class NamedText(str):
 
 
 MAX_PRINTED: Final = 10_000
-"""Longer values are truncated in messages, which could otherwise be many times as large as the request."""
+"""The maximum length of a value in an error message. Longer values are truncated, or the messages could be
+many times as large as the request.
+"""
 
 _TRUNCATED_LENGTH: Final = 1_000
 
@@ -163,7 +165,7 @@ def invalid(path: Path, value: object, detail: str) -> FieldError:
 
 
 def not_supported(path: Path, value: object, supported: Iterable[str]) -> FieldError:
-    """`supported` is listed in the order given."""
+    """Returns the error for an unsupported value. The message lists `supported` in the given order."""
     values = ", ".join(map(quote, supported))
     return FieldError(
         FieldErrorType.NOT_SUPPORTED, str(path), value, f"supported values: {values}" if values else ""

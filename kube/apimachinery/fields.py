@@ -17,8 +17,8 @@ class FieldSelectorError(ValueError):
 
 
 MAX_LENGTH: Final = 10_000
-"""The maximum length of a selector. Upstream has no limit, but here parsing blocks other requests and results
-are cached.
+"""The maximum length of a selector. Upstream has no limit, but here a long selector would block other
+requests while it is parsed, and then take up memory in the cache.
 """
 
 FieldGetter = Callable[[str], str]

@@ -70,7 +70,9 @@ def _is_email(text: str) -> bool:
 
 
 def _is_hostname(text: str) -> bool:
-    """Any Unicode letter counts as a letter, and symbols such as `$` count as digits."""
+    """Returns whether the string is a hostname. Any Unicode letter is allowed, and symbols such as `$` are
+    treated like digits.
+    """
     plain = "".join(_HOSTNAME_CLASS.get(unicodedata.category(char)[0], char) for char in text)
     fits = len(text.encode()) <= 255 and all(len(label.encode()) <= 63 for label in text.split("."))
     return fits and _HOSTNAME.fullmatch(plain) is not None

@@ -1,8 +1,8 @@
 """Advances a cluster's clock from one timer to the next, waiting for the cluster to become idle before each
 jump.
 
-Between jumps the clock runs at normal speed, so work that delays the next jump while it waits for a timer is
-slow but cannot deadlock.
+Between jumps the clock runs at normal speed. So if pending work delays the next jump and itself waits for a
+timer, the timer still fires and there is no deadlock.
 """
 
 import asyncio
@@ -20,12 +20,12 @@ from kube.base.clock import Clock, JumpingClock, LoopClock, StallGuard
 from kube.base.offload import has_pending_thread_calls
 
 IDLE_ITERATIONS: Final = 12
-"""The cluster counts as idle after this many event loop iterations without a request from a component. If it
-is still busy, its work just finishes later in cluster time, as on a slow machine.
+"""The cluster counts as idle after this many event loop iterations without a request from a component. If the
+cluster is in fact still busy, its work just finishes later in cluster time, as on a slow machine.
 """
 FINAL_IDLE_ITERATIONS: Final = 200
-"""The idle threshold, in loop iterations, before the first clock jump and after the last one, when the test
-must see all results.
+"""The number of loop iterations without a request after which the cluster counts as idle, before the first
+clock jump and after the last jump. It is high because the test must then see all results.
 """
 _POLL_SECONDS: Final = 0.001
 _ROUNDING: Final = 1e-6
@@ -56,14 +56,14 @@ async def advance_clock(
     if not isinstance(clock, JumpingClock | LoopClock):
         raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # not a type error
     guard()
-    if isinstance(clock, LoopClock):  # on virtual time, the whole loop jumps
+    if isinstance(clock, LoopClock):  # on virtual time, sleeping advances the clock
         await clock.sleep(seconds)
     else:
         async with clock.suspend_timers():
             with _IdleDetector(clock, loopback) as activity:
                 # Start measuring the duration only after the test's last writes have set their timers.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                end = guard().monotonic() + seconds  # like most timers, this excludes host stalls
+                end = guard().monotonic() + seconds  # guard's clock excludes host stalls
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING
                     guard().record_jump(step)
@@ -83,8 +83,8 @@ class _IdleDetector:
         self._loopback = loopback
         self._loop = asyncio.get_running_loop()
         self._ready = getattr(self._loop, "_ready", True)
-        """The event loop's queue of ready callbacks; if it is empty, there is no need to wait. Only asyncio's
-        own loops expose it.
+        """The event loop's queue of ready callbacks. An empty queue means that the cluster is idle. Only
+        asyncio's own loops expose this queue.
         """
         self._quiet = 0
 
@@ -112,8 +112,8 @@ class _IdleDetector:
             await asyncio.sleep(_POLL_SECONDS)
 
     def _has_external_work(self) -> bool:
-        """Returns whether a thread or webhook call is pending. These take real time, which a clock jump would
-        turn into minutes.
+        """Returns whether a thread or webhook call is pending. Such work takes real time, so a clock jump
+        would make it seem to last minutes.
         """
         instance = self._loopback.instance
         return has_pending_thread_calls(self._loop) or (instance is not None and instance.outgoing.is_waiting)

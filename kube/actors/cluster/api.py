@@ -64,7 +64,9 @@ class ClusterApi:
     def __init__(self, config: ClusterConfig, controllers: Collection[str]) -> None:
         self.loopback = Loopback(intercepts_http=config.test_bench is not False)
         self.features = LATEST
-        """Only valid after ``start``, because the Kubernetes version may be read from the store."""
+        """The enabled features. The value is only valid after ``start``, because the Kubernetes version may
+        be read from the store.
+        """
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
@@ -83,8 +85,8 @@ class ClusterApi:
         documents: Mapping[str, bytes],
         routes: Routes | None,
     ) -> None:
-        """Starts the API server. ``clock`` must be the real clock, for certificates. See ``ServerOptions``
-        for ``documents``.
+        """Starts the API server. ``clock`` dates the certificates, so it must be the real clock. See
+        ``ServerOptions`` for ``documents``.
         """
         self.features = await self._choose_features(store)
         config, options = self._config, self._build_server_options(documents)
@@ -171,10 +173,10 @@ class ClusterApi:
         )
 
     def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:
-        config: Any = self._config  # fields that were paths now hold content, unlike their declared types
+        config: Any = self._config  # file arguments are already parsed, so their declared types don't apply
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(
-            listen=config.listen is not None or config.runtimes() != {RUNTIMES[0]},  # real pods use HTTP
+            listen=config.listen is not None or config.runtimes() != {RUNTIMES[0]},  # real pods need a socket
             host=host,
             port=port,
             tokens=dict(config.tokens),
@@ -193,7 +195,7 @@ class ClusterApi:
             aggregates_roles="clusterrole-aggregation" in self._controllers,
             enabled_plugins=frozenset(config.enable_admission_plugins),
             disabled_plugins=frozenset(config.disable_admission_plugins),
-            unscripted=None if config.listen is None else self._find_unscripted_images,  # Helm needs HTTPS
+            unscripted=None if config.listen is None else self._find_unscripted_images,
             watches_first=config.watches_first,
             max_events=config.max_events,
             documents=documents,

@@ -164,13 +164,14 @@ class Cluster:
         store = self._store = await self._cluster_store.open(system, chance)
         await self._on_store_opened(store)
         if config.is_kept and config.seed is not None:
-            # Mix in the revision, or this run would generate names and UIDs that are already in the store.
+            # Mix the store's revision into the seed, or this run would generate names and UIDs that are
+            # already in the store.
             chance = system.chance = chance.fork(f"revision {await store.current_revision()}")
         if config.is_shared:
             self._session = Session(store, guard)
             await self._session.start()
-        # With an external store, another process may become leader while this one is suspended, so writes are
-        # fenced.
+        # With an external store, another process may become leader while this process is suspended. Fencing
+        # then rejects this process's late writes.
         served = store if config.store is None else cast("Store", FencedStore(store))
         if config.is_kept and (await store.range(_DEFAULT_NAMESPACE)).kvs:
             self._steps = StartupSteps(has_data=True)
@@ -294,7 +295,8 @@ class Cluster:
             if machines is not None:
                 parts.push_async_callback(machines.shared.broadcaster.aclose)
             if self.loopback.instance is not None:
-                # Otherwise candidates in other processes would take the Leases through this API server.
+                # Stop serving HTTP early, or leader election candidates in other processes would acquire the
+                # Leases through this API server.
                 parts.push_async_callback(self.loopback.instance.stop_http)
             parts.push_async_callback(self._api.aclose)
             if system is not None:
@@ -401,7 +403,9 @@ class Cluster:
 
     @property
     def reader(self) -> TypedClient:
-        """Like ``client``, but it returns objects that the caches share, without copying them. For reading only."""
+        """Like ``client``, but it returns the cached objects without copying them. The objects must not be
+        modified.
+        """
         return self._api.reader
 
     @cached_property

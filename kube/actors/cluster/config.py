@@ -65,7 +65,9 @@ _FILE_ARGUMENTS: Final = (
 )
 
 _LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": no_conversion}
-"""Conversions for arguments that also accept other types, because existing programs may rely on that."""
+"""Lenient conversions for the arguments that existing programs may pass with a type other than the declared
+one.
+"""
 
 
 def _default_image_dir() -> str:
@@ -75,8 +77,8 @@ def _default_image_dir() -> str:
 class ClusterConfig(Struct, frozen=True, kw_only=True):
     """The arguments of ``Cluster``.
 
-    Arguments given as files or dicts are parsed immediately. The attribute then holds the first type in its
-    annotation.
+    Arguments given as files or dicts are parsed immediately. The attribute then holds the parsed value, whose
+    type is listed first in the annotation.
     """
 
     nodes: int | Mapping[str, int] | Sequence[KubeletConfig] = 1
@@ -175,8 +177,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     fresher. This costs one socket write per watch for every event.
     """
     max_events: int = 50_000
-    """The maximum number of Events. Beyond it, the oldest are deleted before their one-hour TTL. Each takes
-    about 1.3 KB.
+    """The maximum number of Events. If there are more, the oldest are deleted before their one-hour TTL
+    expires. Each Event takes about 1.3 KB.
     """
     encryption: bytes | Configuration = b""
     """An EncryptionConfiguration, YAML or JSON: which resources are encrypted in the store, and with which keys."""
@@ -311,7 +313,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def _check_api_server(self) -> None:
         if self.kubernetes_version is not None:
             force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
-        # Otherwise the version is read from the store.
+        # If the version comes from an existing store, the features can only be checked at startup.
         if self.kubernetes_version is not None or not self.is_kept:
             resolve_features(self.kubernetes_version, self.feature_gates, self.runtime_config)
         if self.runtime_config and (unknown := self.runtime_config.keys() - runtime_config_keys()):
@@ -453,8 +455,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return ElectionConfig() if is_on else None
 
     def node_configs(self, numbers: Iterable[int] | None = None) -> tuple[KubeletConfig, ...]:
-        """Return the configurations of the initial nodes. ``numbers`` is used to name nodes that ``nodes``
-        only counts; the default starts at 0.
+        """Return the configurations of the initial nodes. If ``nodes`` is only a count, ``numbers`` supplies
+        the N of each name ``node-N``, by default starting at 0.
         """
         given, original = self._explicit_node_configs(numbers), self.original
         for group in self.node_groups:

@@ -1,4 +1,4 @@
-"""Takes the snapshot of a running cluster, and sets the clock of a copy."""
+"""Takes a snapshot of a running cluster, and sets the clock of a cluster that is started from a snapshot."""
 
 from collections.abc import Iterable
 from typing import Final

@@ -59,7 +59,7 @@ class ClusterNodes:
         api: ClusterApi,
         transport: TransportFactory,
     ) -> None:
-        """``configs`` are the nodes to start with, and ``nodes`` is ``Cluster.nodes``."""
+        """``configs`` describes the initial nodes. ``nodes`` is the dict that ``Cluster.nodes`` exposes."""
         self.configs = configs
         self._config = config
         self._system = system
@@ -87,9 +87,11 @@ class ClusterNodes:
             self._create_node_client,
             simulation=self._config.script,
         )
-        """The parts that all nodes share."""
+        """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of the Nodes restored from a snapshot. Kubelet configurations created from a dump lack them."""
+        """The labels of the Nodes restored from a snapshot. They are kept here because kubelet configurations
+        created from a dump have no labels.
+        """
         self.cloud = self._make_cloud(chance) if config.autoscales else None
 
     def _make_cloud(self, chance: SeededRandom) -> "SimulatedCloud":
@@ -290,7 +292,9 @@ class ClusterNodes:
         )
 
     async def stop_failure_injection(self) -> None:
-        """Call this before the actors stop, because planned failures and the cloud stop and start them."""
+        """Call this before the actors stop, because scheduled failures and the simulated cloud would
+        otherwise keep stopping and starting node actors.
+        """
         if self.cloud is not None:
             await self.cloud.aclose()
         if self._failures is not None:

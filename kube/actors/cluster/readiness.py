@@ -43,14 +43,14 @@ async def wait_until_usable(
 
 async def _wait_for_caches(system: ActorSystem) -> None:
     manager = system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
-    if manager is not None:  # otherwise another process is the leader
+    if manager is not None:  # no manager runs here if another process is the leader
         with suppress(ActorStoppedError):  # another process has become the leader
             await manager.ask(WaitSynced(), timeout=START_SECONDS)
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
-    """Waits until the nodes in ``late`` are Ready and have lost the not-ready taint. Keeps ``late`` updated
-    with the reason for each pending node.
+    """Waits until the nodes in ``late`` are Ready and have lost the not-ready taint. Meanwhile, ``late`` maps
+    each pending node to the reason why it is pending.
     """
     tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
 

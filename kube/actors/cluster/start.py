@@ -1,8 +1,8 @@
 """Tracks the steps of cluster startup and reports why a step is delayed.
 
-Stored policies, webhooks, quotas and roles can block startup, but can only be removed through a running
-cluster. So if the store has existing data, a blocked step moves to the background and startup continues with
-a warning.
+Stored policies, webhooks, quotas and roles can block startup, but a user can only remove them while the
+cluster runs. So if the store has existing data, a blocked step moves to the background and startup continues
+with a warning.
 """
 
 from collections.abc import Callable, Coroutine, Iterator
@@ -39,21 +39,25 @@ class StartupSteps:
         self._obstacles: FailureTrackingBackend | None = None
         self._seen: set[str] = set()
         self._waited = 0.0
-        # Errors are reported by `wait`, or by the actors if startup has moved on from the step.
+        # Ignore task errors here. `wait` raises them, or the actors report them if startup has already
+        # continued without the step.
         self._tasks = TaskOwner("start", on_error=lambda *_: None)
         self.begin("the store was")
 
     def begin(
         self, subject: str, concerns: Concerns = _match_any_request, state: Callable[[], str] = str
     ) -> None:
-        """Begins a step. ``subject`` precedes "not ready" in messages, ``concerns`` selects the requests that
-        the step depends on, and ``state`` describes what is missing.
+        """Begins a startup step. ``subject`` is the text before "not ready" in messages, such as "the store
+        was". ``concerns`` selects the requests that the step depends on. ``state`` returns a description of
+        what is missing.
         """
         self._subject, self._concerns, self._state = subject, concerns, state
 
     @contextmanager
     def observe_requests(self, instance: Instance) -> Iterator[None]:
-        """Intercept the requests of this process's components during the block. Later requests have no overhead."""
+        """Tracks the failed requests of this process's components during the ``with`` block, to find out what
+        blocks a step.
+        """
         instance.local = self._obstacles = obstacles = FailureTrackingBackend(
             instance.local, instance.outgoing.overdue_requests
         )

@@ -42,8 +42,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     upstreams: tuple[Address, ...] = ()
     """The servers to which all other queries are forwarded."""
     service_ip: str = ""
-    """The cluster IP of the ``kube-dns`` Service, which is then pointed at this server. If empty, the Service
-    is not modified.
+    """The cluster IP of the ``kube-dns`` Service. If it is set, the Service is updated to point to this
+    server.
     """
     verify_pods: bool = False
     """Whether pod DNS names resolve only for existing pods. If False, the IP is taken from the name and pods
@@ -62,7 +62,7 @@ def upstream_addresses(servers: Sequence[str] | None) -> tuple[Address, ...]:
 
 
 class WaitReady(Request[tuple[str, int]]):
-    """Answered with the server's address when the initial lists are indexed."""
+    """A request that is answered with the DNS server's address once the initial lists have been indexed."""
 
 
 class ClusterDns(Actor[Any]):

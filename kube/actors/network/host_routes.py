@@ -1,7 +1,7 @@
 """Watches Nodes and installs routes to the nodes and pods on other hosts.
 
-An annotation of each real node names its host. Changes that arrive while routes are being installed are
-batched.
+Each real Node has an annotation that names the node's host. Changes that arrive while routes are being
+installed are batched.
 """
 
 from collections.abc import Mapping
@@ -81,7 +81,7 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
             self._backoff.reset()
             self._last_error = ""
         except RuntimeServiceError as error:
-            if str(error) != self._last_error:  # without root the same error repeats
+            if str(error) != self._last_error:  # log a repeated error only once
                 self._last_error = str(error)
                 self.context.log.warning("failed to install routes to other hosts", error=self._last_error)
             self.context.after(self._backoff.next(), _Retry())

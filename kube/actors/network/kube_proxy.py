@@ -31,13 +31,15 @@ RETRY: Final = Backoff(1.0, 30.0)
 ZONE: Final = "topology.kubernetes.io/zone"
 
 _API: Final = ("default", "kubernetes")
-"""The EndpointSlice of the API servers."""
+"""The namespace and name of the API servers' EndpointSlice."""
 _NO_OTHER_PROXY: Final = "!service.kubernetes.io/service-proxy-name"
 _NOT_HEADLESS: Final = "!service.kubernetes.io/headless"
 
 
 class WaitUntilSynced(Request[None]):
-    """Answered when all changes that the API server has reported so far have taken effect."""
+    """A request that is answered once all changes that the API server has reported so far have taken
+    effect.
+    """
 
 
 class _Retry(msgspec.Struct, frozen=True):
@@ -45,8 +47,8 @@ class _Retry(msgspec.Struct, frozen=True):
 
 
 class KubeProxy(Actor[Any]):
-    """The kube-proxy of one node. ``make_proxier`` takes the IP family. ``node_port_addresses`` is passed to
-    ``build_proxier_settings``.
+    """The kube-proxy of one node. ``make_proxier`` creates the proxier for an IP family.
+    ``node_port_addresses`` is passed to ``build_proxier_settings``.
 
     ``api`` overrides the API server endpoint of the ``kubernetes`` Service for this node's pods.
     """

@@ -1,7 +1,8 @@
 """Assigns an address to each Service of type LoadBalancer, like a cloud provider's service controller.
 
 With real nodes, the address is a loopback address on which this process serves the Service's ports. With
-simulated nodes, nothing listens on it. Event reasons match k8s.io/cloud-provider's service controller.
+simulated nodes, nothing listens on the address. Event reasons match k8s.io/cloud-provider's service
+controller.
 """
 
 import errno
@@ -124,7 +125,7 @@ class LoadBalancers(Controller):
 
     def _candidate_addresses(self, key: str, service: Service, network: IPv4Network) -> Iterator[str]:
         """Yields the Service's current address, then free addresses. The order depends only on the Service's
-        name, so it gets the same address in every run.
+        name, so a Service gets the same address in every run.
         """
         for own in (self._addresses.get(key, ""), *_ingress_ips(service)):
             if is_plain_ipv4(own) and ip_address(own) in network:

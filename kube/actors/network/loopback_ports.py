@@ -79,7 +79,9 @@ def parse_published(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodes:
-    """Gives access to the network of the nodes that ``running`` returns. Sockets are opened on the first node."""
+    """Gives access to the network of the real nodes, which the callback ``running`` lists. Sockets are opened
+    in the first node's network.
+    """
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:
         self._running = running
@@ -101,7 +103,9 @@ class RealNodes:
 
 
 class LoopbackPorts:
-    """The open ports at one address of 127.0.0.0/8. Linux has all of these addresses without any setup."""
+    """The listening ports on one address in 127.0.0.0/8. On Linux, every address in that range is usable
+    without setup.
+    """
 
     def __init__(self, address: str, nodes: RealNodes, clock: Clock) -> None:
         self.address = address

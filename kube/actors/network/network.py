@@ -31,12 +31,12 @@ class ClusterNetwork:
     """The network that real nodes share. Start it before the first node. The DNS server and the routes to
     other hosts need ``transport`` and are disabled without it.
 
-    ``enter`` makes the API server serve on an open socket. ``service_ip`` is the cluster IP of the
-    ``kube-dns`` Service; without it, pods query the DNS server directly. ``upstreams`` resolve external names
-    and default to the host's resolvers. ``host`` is the address at which other hosts reach this process, or
-    empty for a single host. ``node_ips`` and ``lasting`` are passed to NodeNetwork. ``number`` distinguishes
-    this process from others on its host, and is random by default. ``cluster_cidr`` is the pod CIDR, or
-    comma-separated IPv4 and IPv6 CIDRs.
+    ``enter`` is a callback that makes the API server accept connections on an open socket. ``service_ip`` is
+    the cluster IP of the ``kube-dns`` Service; without it, pods query the DNS server directly. ``upstreams``
+    resolve external names and default to the host's resolvers. ``host`` is the address at which other hosts
+    reach this process, or empty for a single host. ``node_ips`` and ``lasting`` are passed to NodeNetwork.
+    ``number`` distinguishes this process from others on its host, and is random by default. ``cluster_cidr``
+    is the pod CIDR, or comma-separated IPv4 and IPv6 CIDRs.
     """
 
     def __init__(

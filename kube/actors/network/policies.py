@@ -69,7 +69,7 @@ class NetworkPolicies(Actor[Any]):
         self._load = load
         self._rules = PolicyTable(node_name, families)
         self._loaded: Table | None = None
-        """The kernel's table, or None if it is unknown."""
+        """The nftables table that is currently loaded in the kernel, or None if it is unknown."""
         self._watched_kinds: set[type[Any]] = set()
         self._unsynced_kinds: set[type[Any]] = set()
         """The kinds whose initial list has not arrived yet."""
@@ -141,8 +141,7 @@ class NetworkPolicies(Actor[Any]):
 
     def _schedule_load(self) -> None:
         if not self._unsynced_kinds and not self._rules.has_policies:
-            # Without policies, pods need not wait for the rules to load, which may be impossible on this
-            # kernel.
+            # If no policy exists, pods need not wait for the rules, which this kernel may be unable to load.
             for _, reply in self._waiting:
                 reply.answer(None)
             self._waiting.clear()

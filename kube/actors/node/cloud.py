@@ -30,8 +30,8 @@ class SimulatedCloud:
         start: Callable[[KubeletConfig], Awaitable[None]],
         stop: Callable[[str], Awaitable[None]],
     ) -> None:
-        """``first`` are the cluster's initial nodes, and ``nodes`` the running ones. ``make`` returns the
-        default configuration for a node number.
+        """``first`` lists the cluster's initial nodes, and ``nodes`` holds the running nodes. ``make``
+        returns the default configuration for a node number.
         """
         self._groups = groups
         self._nodes = nodes

@@ -68,15 +68,15 @@ _FIRST_HASHED_NUMBER: Final = 2000
 """The first number assigned to nodes whose names are not of the form ``node-7``."""
 _HASHED_NUMBER_COUNT: Final = 2000
 _VOLUMES: Final = "persistent_volumes"
-"""The directory for PersistentVolume data, next to the node directories. It is not a valid node name, so it
-can't collide.
+"""The name of the directory for PersistentVolume data, next to the node directories. The name is not a valid
+node name, so it can't collide with a node's directory.
 """
 
 
 class ContainerNodes:
     """Creates a cluster's real nodes. ``folder`` stores their files across restarts; None means a temporary
-    directory. ``proxy`` is the transport for kube-proxy; if it is None, a node runs nothing that needs more
-    permissions than its kubelet. ``make_api`` creates a kubelet's server. With ``lasting``, containers keep
+    directory. ``proxy`` is the transport for kube-proxy; if it is None, neither kube-proxy nor the
+    NetworkPolicy enforcer runs. ``make_api`` creates a kubelet's server. With ``lasting``, containers keep
     running after the process exits.
     """
 
@@ -167,8 +167,8 @@ class ContainerNodes:
         return node
 
     def _assign_number(self, name: str) -> int:
-        """Assigns a unique number to a node. The number determines its address, so collisions are resolved by
-        incrementing.
+        """Assigns a node the number that determines its address. If that number is taken, the next free
+        number is used.
         """
         number = _number_from_name(name)
         while self._names.setdefault(number, name) != name:

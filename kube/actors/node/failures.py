@@ -21,7 +21,9 @@ class NodeFailures:
         self._nodes = nodes
         self._tasks = TaskOwner("node failures")
         self._active: Counter[tuple[KubeletNode, FailureKind]] = Counter()
-        """Failures of a kind can overlap; the node recovers when all of them have ended."""
+        """Counts the active failures per node and kind. Failures of one kind can overlap, and the node
+        recovers when all of them have ended.
+        """
         self._delays: dict[KubeletNode, float] = {}
 
     async def aclose(self) -> None:

@@ -41,9 +41,9 @@ class FakeNodes:
         *,
         killed: Callable[[str], KubeletConfig | None],
     ) -> None:
-        """``nodes`` holds the cluster's nodes by name, and ``played`` the servers of nodes without a kubelet.
-        ``make`` returns the default configuration for a node number. ``killed`` returns the configuration of
-        a powered-off node by name.
+        """``nodes`` holds the cluster's nodes by name. ``played`` holds the kubelet API servers of the nodes
+        that KWOK Stages simulate. ``make`` returns the default configuration for a node number. ``killed``
+        returns the configuration of a powered-off node by name.
         """
         self._system = system
         self._nodes = nodes
@@ -105,7 +105,7 @@ class FakeNodes:
         return self._numbers.keys()
 
     def has_kubelet(self, name: str) -> bool:
-        """Whether the node's kubelet was started here."""
+        """Returns whether this simulator started a kubelet for the node."""
         return name in self._running
 
     def set_usage_source(self, usage: UsageProvider) -> None:
@@ -141,14 +141,14 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # Keep only allocatable values that differ from the capacity. The rest track the capacity, whose extended
-    # resources users may change.
+    # Keep only the allocatable values that differ from the capacity. The omitted values follow the capacity,
+    # even if a user later changes its extended resources.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,
         node_name=name,
         node_ip=next(filter(_is_ip, addresses(node, "InternalIP")), usual.node_ip),
-        register_node=False,  # so that a late kubelet can't recreate a deleted Node
+        register_node=False,  # so that a kubelet that starts late can't recreate a deleted Node
         capacity={**CAPACITY, **given},
         pod_cidr=node.spec.pod_cidr,
         architecture=labels.get("kubernetes.io/arch") or status.node_info.architecture or usual.architecture,

@@ -75,7 +75,9 @@ class Kubelet(Actor[StreamMessage | Compare]):
         *,
         workers: PodTable | None = None,
     ) -> None:
-        """Kubelets may share ``client``, ``manager``, ``chance`` and ``reader``. The node's server reads ``workers``."""
+        """Several kubelets may share ``client``, ``manager``, ``chance`` and ``reader``. ``workers`` is the
+        table of pod workers, which the node's kubelet API server also reads.
+        """
         self._state = state
         self._client = client
         self._manager = manager
@@ -177,7 +179,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
         worker.request_sync()
 
     def _retry_add(self, pod: Pod, attempts: int) -> None:
-        """Try again with the newest version, if the pod still exists and has no worker."""
+        """Tries again to add the newest version of the pod, if the pod still exists and has no worker."""
         metadata = pod.metadata
         assert self._stream is not None
         current = self._stream.lister.get(metadata.namespace, metadata.name)
@@ -257,7 +259,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
             if not errors.is_not_found(error):
                 raise
 
-    # WorkerHost: what the workers, the heartbeat and the watches need from the actor
+    # The WorkerHost interface, which pod workers, the heartbeat and watches use
 
     @property
     def log(self) -> Logger:

@@ -39,7 +39,7 @@ from kube.kubelet.config import KubeletConfig
 from kube.kubelet.server.access import KubeletAuth
 
 _FLAGS: Final = ("input", "output", "error", "tty")
-"""The parameters of exec and attach for standard input, output and error, and for a terminal."""
+"""The query parameters of exec and attach that enable stdin, stdout, stderr and a terminal."""
 
 
 class KubeletApi:
@@ -57,7 +57,7 @@ class KubeletApi:
         self._tasks = TaskOwner("kubelet api")
         self._server: Server | None = None
         self.kubelet: Kubelet | None = None
-        """Set by `serve`."""
+        """The kubelet whose pods are served, or None until `serve` is called."""
         self._access: KubeletAuth | None = None
         self._users: RequestAuthenticator | None = None
         self.certified = asyncio.Event()
@@ -81,8 +81,8 @@ class KubeletApi:
             self._server.serve(listening)
 
     def serve(self, kubelet: Kubelet, config: KubeletConfig) -> None:
-        """Requests a serving certificate once the Node has addresses, and serves ``kubelet`` as soon as it is
-        issued.
+        """Requests a serving certificate once the Node has addresses, and serves ``kubelet`` as soon as the
+        certificate is issued.
         """
         self.kubelet = kubelet
         self._access = KubeletAuth(self._client, config.node_name, self._clock)

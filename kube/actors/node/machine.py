@@ -55,9 +55,9 @@ class SimulatedNodes:
         *,
         simulation: "ClusterScript | None" = None,
     ) -> None:
-        """``programs`` run on this host for pods with matching images. If ``client_of`` is given, it returns
-        each node's client by name, and ``client`` is only used to register nodes. ``simulation`` has rules
-        for pods and images.
+        """``programs`` run on this host for pods with matching images. ``client_of``, if given, returns a
+        node's own client by node name, and ``client`` is then only used to register nodes. ``simulation`` has
+        rules for pods and images.
         """
         self.client = client
         self.client_of = client_of

@@ -19,7 +19,7 @@ _NAMES: Final = {
     PodWorkerStage.TERMINATED: "syncTerminatedPod",
 }
 _UNTRACED_METHODS: Final = frozenset({"pod_status", "status", "list_pod_sandboxes", "image_status"})
-"""Read-only CRI calls that are not traced. Every sync makes them, so their spans would be noise."""
+"""The read-only CRI methods that are not traced. Every pod sync calls them, so their spans would be noise."""
 
 S = TypeVar("S")
 

@@ -21,7 +21,7 @@ class Actor(Behavior[M]):
     """
 
     context: Context[M]
-    """Set before `on_start`."""
+    """The actor's access to the runtime. It is set before `on_start` runs."""
 
     def _attach(self, cell: Cell) -> None:
         self.context = Context(cell)

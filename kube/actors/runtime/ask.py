@@ -36,11 +36,15 @@ class Reply(Generic[R]):
         self, mailbox: Address, future: "asyncio.Future[R] | None" = None, asker: "Reply[Any] | None" = None
     ) -> None:
         self.mailbox = mailbox
-        """The mailbox of the actor that answers. It identifies the actor, because it outlives restarts."""
+        """The mailbox of the answering actor. The mailbox identifies the actor, because it stays the same
+        across restarts.
+        """
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """The reply to the message that the asking actor was handling, or None if the caller is not an actor."""
+        """The `Reply` that the asking actor owes for the message it was handling, or None if the caller is
+        not an actor. These links are used to detect ask cycles.
+        """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None
 
@@ -69,8 +73,8 @@ and is None outside of actors.
 def create_reply(mailbox: Address, future: "asyncio.Future[Any]") -> Reply[Any]:
     """Creates the ``Reply`` for a new ask.
 
-    Raises AskCycleError if the receiver is waiting, directly or indirectly, for the asking actor. An answered
-    ask breaks the chain, because tasks that outlive it block no caller.
+    Raises AskCycleError if the receiver is waiting, directly or indirectly, for the asking actor. An ask that
+    was already answered does not count as waiting, even if tasks that it started are still running.
     """
     asker = link = HANDLING.get()
     paths = [mailbox.path]

@@ -17,7 +17,9 @@ class Behavior(Generic[M]):
     """How this actor's children are supervised."""
 
     stop_timeout: ClassVar[float] = 1.0
-    """Seconds that the running handler, and then `on_stop`, each get during a stop before they are cancelled."""
+    """The number of seconds that the running handler may take during a stop before it is cancelled. `on_stop`
+    then gets the same time.
+    """
 
     refusals: ClassVar[tuple[type[Exception], ...]] = ()
     """Expected exception types. If handling an ask raises one, it is passed to the caller and the actor keeps
@@ -25,7 +27,9 @@ class Behavior(Generic[M]):
     """
 
     def receive(self, message: M) -> Any:
-        """Handle one message. The result answers an ask, unless it is the `Reply` of `context.defer()`."""
+        """Handle one message. If it was sent with `ask`, the return value is the answer. To answer later,
+        return `context.defer()`.
+        """
         raise TypeError(f"{type(self).__name__} has no receive for {type(message).__name__}")
 
     receive_batch: Any = None
@@ -46,8 +50,8 @@ class Behavior(Generic[M]):
         return self.on_stop()
 
     def on_overflow(self, lost: int) -> Awaitable[None] | None:  # noqa: ARG002  # used by subclasses
-        """Runs at the point in the queue where `lost` messages were dropped because the mailbox was full
-        (Overflow.CLOSE). The mailbox then accepts messages again.
+        """Runs if `lost` messages were dropped because the mailbox was full (Overflow.CLOSE), after the
+        messages queued before them have been handled. The mailbox then accepts messages again.
         """
         return None
 

@@ -52,7 +52,9 @@ class System(Protocol):
 
 
 class Cell:
-    """Manages one actor's lifecycle. It outlives the actor instance, which is replaced on each restart."""
+    """Manages one actor's lifecycle. The cell outlives the actor instance, which is replaced on each
+    restart.
+    """
 
     def __init__(
         self,
@@ -74,8 +76,8 @@ class Cell:
         self._factory = factory
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._starter: asyncio.Future[None] | None = None
-        """The future that `start` is waiting on, if any. While it is set, failures go to it instead of the
-        supervisor.
+        """The future that `start` is waiting on, if any. While `start` waits, a failure is raised there
+        instead of being reported to the supervisor.
         """
         actor = factory()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
@@ -110,7 +112,9 @@ class Cell:
     # Starting
 
     def start_nowait(self, *, again: bool = False) -> None:
-        """Runs `on_start`, then starts handling messages. With `again`, it first creates a new actor instance."""
+        """Runs `on_start`, then starts handling messages. With `again`, a new actor instance is created
+        first.
+        """
         self.state, self.failure = State.STARTING, None
         try:
             if again:
@@ -126,7 +130,9 @@ class Cell:
             self._starting = self._variables.run(self.run_task, waiting, "on_start", self._on_start_done)
 
     async def start(self, *, again: bool = False) -> None:
-        """Like `begin`, but waits until the actor is running, and raises the error if startup fails."""
+        """Like `start_nowait`, but waits until the actor is running, and raises the error if startup
+        fails.
+        """
         starter = self._starter = asyncio.get_running_loop().create_future()
         try:
             self.start_nowait(again=again)
@@ -258,8 +264,8 @@ class Cell:
             self.system.on_actor_stopped(self)
 
     def _stop_timeout(self, deadline: float | None) -> float:
-        """Returns the timeout for one shutdown step. It is never 0, because the deadline may have passed
-        while the loop was blocked.
+        """Returns the timeout for one shutdown step. The timeout is positive even after the deadline, which
+        may have passed only because the event loop was blocked.
         """
         timeout = self.actor.stop_timeout
         if deadline is not None:
@@ -339,8 +345,8 @@ class Supervisor:
         return cell
 
     async def stop_all(self, kind: type, deadline: float) -> None:
-        """Stops all children of a class concurrently. If thousands were stopped sequentially, the last ones
-        would keep working and slow the shutdown.
+        """Stops all children that are instances of ``kind``, concurrently. If thousands were stopped
+        sequentially, the last ones would keep working and slow the shutdown.
         """
         cells = [cell for cell in reversed(self.cells.values()) if isinstance(cell.actor, kind)]
         await asyncio.gather(*[self.stop(cell, deadline) for cell in cells])
@@ -352,7 +358,8 @@ class Supervisor:
         if recovery is not None:
             recovery.cancel()
             await wait_for_task(recovery)
-            # Under REST_FOR_ONE, the cancelled recovery also stopped siblings.
+            # Under REST_FOR_ONE, the cancelled recovery task had also stopped siblings of this child, which
+            # must still be restarted.
             for other in self.cells.values():
                 if other.state is State.RESTARTING:
                     self.recover(other)

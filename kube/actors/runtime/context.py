@@ -62,7 +62,9 @@ class Context(Generic[M]):
         return get_logger(type(self._cell.actor).__module__).bind(actor=self.path)
 
     def new_cause(self, name: str) -> Cause:
-        """A child of the cause of the current message, to use in `with because(cause):`."""
+        """Return a new cause whose parent is the cause of the current message, for use in `with
+        because(cause):`.
+        """
         return self.system.causes.new(name)
 
     def spawn(
@@ -96,8 +98,8 @@ class Context(Generic[M]):
         self._cell.stop_soon()
 
     def defer(self) -> Reply[Any]:
-        """Defer the reply to the current ask. Return the result from `receive`, and answer it at any later
-        time.
+        """Defer the reply to the current ask. Return the `Reply` from `receive`, and call its `answer` method
+        at any later time.
 
         If the actor fails or stops first, the ask fails.
         """
@@ -127,7 +129,7 @@ class Context(Generic[M]):
 
     def after(self, seconds: float, message: M) -> Timer:
         """Send `message` to this actor after `seconds` on the system's clock."""
-        if len(self._timers) >= self._prune_at:  # amortized, to avoid quadratic time with many timers
+        if len(self._timers) >= self._prune_at:  # prune rarely, or many timers would take quadratic time
             self._timers[:] = [each for each in self._timers if each.active]
             self._prune_at = 2 * len(self._timers)
         timer = self.system.timers.call_later(seconds, self._cell.mailbox.force_put, message)

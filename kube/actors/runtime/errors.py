@@ -63,7 +63,7 @@ class RestartIntensityError(ActorError):
 class UnrecoverableError(ActorError):
     """Raised by an actor for an error that a restart can't fix. The message is meant for the user.
 
-    It immediately fails all ancestors up to the root, and no traceback is logged.
+    The error immediately fails all of the actor's ancestors, and no traceback is logged.
     """
 
 

@@ -22,7 +22,8 @@ _current_cause = CURRENT.get
 class Overflow(Enum):
     """The behaviour of a full mailbox.
 
-    Messages that must not be lost need WAIT or CLOSE, because COALESCE drops messages.
+    A mailbox for messages that must not be lost needs WAIT or CLOSE, because COALESCE silently replaces
+    messages.
     """
 
     WAIT = "wait"
@@ -40,7 +41,9 @@ class Overflow(Enum):
 
 
 class MailboxSpec(Struct, frozen=True):
-    """`capacity` counts waiting messages. With COALESCE, messages with the same `key` replace each other."""
+    """The settings of a mailbox. `capacity` is the maximum number of queued messages. With COALESCE, messages
+    with the same `key` replace each other.
+    """
 
     capacity: int = 1024
     overflow: Overflow = Overflow.WAIT
@@ -64,7 +67,9 @@ class Mailbox:
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         self.path = path
         self.capacity = self._limit = spec.capacity
-        """`_limit` is 0 while the mailbox rejects messages, so that `put` needs only one comparison."""
+        """`_limit` equals `capacity`, but is 0 while the mailbox is closed or has overflowed. That lets `put`
+        check all cases with one comparison.
+        """
         self.overflow = spec.overflow
         self.queue: deque[Entry] = deque()
         self.pop: Callable[[], Entry] = self.queue.popleft
@@ -103,7 +108,7 @@ class Mailbox:
     def force_put(self, message: Any, reply: Reply[Any] | None = None) -> None:
         """Queue a message even if the mailbox is full.
 
-        This is for asks, whose senders wait anyway, and for an actor's own timers.
+        This is used for asks, whose senders already wait for the reply, and for an actor's own timers.
         """
         self._enqueue((message, _current_cause(), reply))
 

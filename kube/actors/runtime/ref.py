@@ -16,7 +16,9 @@ STALL: Final = 1.0
 
 
 class Ref(Generic[M_contra]):
-    """Sends messages to one actor, across restarts. It belongs to one loop and must not be used by other threads."""
+    """A handle for sending messages to one actor, which stays valid across restarts. It belongs to one event
+    loop and is not thread-safe.
+    """
 
     __slots__ = ("_mailbox", "_stopped", "path", "tell")
 

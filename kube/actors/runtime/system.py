@@ -30,9 +30,10 @@ class ActorSystem:
 
     `spawn` and `start` create top-level actors, and work like the `Context` methods of the same names.
 
-    `stopwatch` times message handlers, in seconds. For a SystemClock, guarded or not, it defaults to the
-    processor's counter. Otherwise it uses the clock, so that runs on virtual time don't depend on the host's
-    speed. The most recently created system's stopwatch also measures the loop's time slices.
+    `stopwatch` measures the duration of message handlers, in seconds. With a SystemClock, it defaults to the
+    performance counter. With any other clock it defaults to that clock, so that runs on virtual time don't
+    depend on the host's speed. The stopwatch of the most recently created system also measures the event
+    loop's time slices.
     """
 
     def __init__(

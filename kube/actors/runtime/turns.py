@@ -93,7 +93,8 @@ class MessageDispatcher:
         """Runs one turn: handles messages until BATCH messages or TURN seconds are reached, or a handler
         returns an awaitable.
 
-        ``begin`` and the return value are stopwatch readings, so that consecutive turns can share a reading.
+        ``begin`` is the stopwatch time at the start of the turn, and the time at its end is returned. The
+        next turn can reuse that time instead of reading the stopwatch again.
         """
         info, mailbox, stopwatch = self._info, self._mailbox, self._stopwatch
         queue, pop, receive, batch = mailbox.queue, mailbox.pop, self._receive, self._receive_batch
@@ -186,7 +187,7 @@ class MessageDispatcher:
 
     def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
-        if self._waiting is not None:  # resume now that the event loop has run
+        if self._waiting is not None:  # the task ended only to yield to the event loop
             self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)

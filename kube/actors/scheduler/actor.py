@@ -51,14 +51,14 @@ if TYPE_CHECKING:
     from kube.scheduler.extenders import Extender, Extenders
 
 DECISION_COST: Final = 8
-"""The minimum cost of one scheduling decision, in microseconds."""
+"""The minimum cost, in microseconds, that is charged to the time slice for one scheduling decision."""
 ACTIONS: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
     "BindingConditionsPending": "Scheduling",
     "Preempted": "Preempting",
 }
-"""The ``action`` of an Event, by its reason."""
+"""Maps an Event's reason to its ``action``."""
 MAX_QUEUED_EVENTS: Final = 100_000
 """The capacity of the Event queue. It is large because pods are scheduled faster than their Events are written."""
 
@@ -77,7 +77,7 @@ class Explain(Request[Explanation]):
 
 
 class _ContinueScheduling(msgspec.Struct, frozen=True):
-    """There are more pods to schedule."""
+    """A message that the scheduler sends to itself when there are more pods to schedule."""
 
 
 class _BackoffExpired(msgspec.Struct, frozen=True):
@@ -127,7 +127,9 @@ class SchedulerActor(Actor[Message]):
         self._continue_queued = False
         self._timer: Timer | None = None
         self._pending_explains: list[tuple[Pod, Reply[Explanation]]] = []
-        """Pods to explain once the informers of their plugins have synced."""
+        """The pending ``Explain`` requests, which wait until the informers that the plugins need have
+        synced.
+        """
         self._causes: dict[str, Cause] = {}
         """The cause of the event that queued each pod."""
 

@@ -28,10 +28,10 @@ only pass on error messages.
 
 
 class BindingPool:
-    """Runs binding cycles concurrently. ``bound``, ``failed`` and ``permitted`` receive the result and
-    duration in seconds of a binding or Permit wait. ``wake`` is called when scheduling can resume.
-    ``nominate`` writes a waiting pod's nominated node. The last argument of ``failed`` is whether the pod or
-    its namespace is being deleted.
+    """Runs binding cycles concurrently. The callbacks ``bound`` and ``failed`` receive the result of a
+    binding and its duration in seconds. The last argument of ``failed`` says whether the pod or its namespace
+    is being deleted. ``permitted`` receives the result and duration of a Permit wait. ``wake`` is called when
+    scheduling can resume. ``nominate`` writes a waiting pod's nominated node.
     """
 
     def __init__(
@@ -48,7 +48,9 @@ class BindingPool:
     ) -> None:
         self._context = context
         self._loop = asyncio.get_running_loop()
-        """Cached because it is needed for every pod, and before Python 3.12 looking up the loop takes a system call."""
+        """The running event loop. It is cached because every binding needs it, and before Python 3.12 looking
+        it up takes a system call.
+        """
         self._client = client
         self._core = core
         self._nominate = nominate

@@ -54,7 +54,9 @@ class SchedulerWriter:
     # Statuses
 
     def write_status(self, failed: FailureInstruction) -> None:
-        """Queue the write of the condition. If the pod fails again before that, only the latest condition is written."""
+        """Queues a write of the pod's scheduling failure condition. If the pod fails again before the write,
+        only the latest condition is written.
+        """
         waiting = self._statuses.get(failed.pod.metadata.uid)
         if waiting is not None and failed.nominated is None:
             failed = replace(failed, nominated=waiting.nominated)

@@ -1,4 +1,6 @@
-"""The contents of a snapshot and its file format: a version line followed by gzipped JSON. This module does no I/O."""
+"""The contents of a snapshot, and its file format, which is a version line followed by gzipped JSON. This
+module does no I/O.
+"""
 
 import gzip
 import io
@@ -25,14 +27,16 @@ PROCESS_LEASE_PREFIXES: Final = (
     b"/registry/leases/kube-system/kube-controller-manager",
     b"/registry/leases/kube-system/kube-scheduler",
 )
-"""The prefixes of lease keys held by the original cluster's processes. They are omitted, or a copy would wait
-for them to expire.
+"""The key prefixes of the leases that the original cluster's processes hold. A snapshot omits these keys, or
+a cluster started from it would wait for the leases to expire.
 """
 _MAX_VALUE_BYTES: Final = 16 << 20
 _MAX_BYTES: Final = 12 << 30
 """The maximum unpacked size: etcd's recommended limit of 8 GiB, plus base64 overhead."""
 _MEMORY_FACTOR: Final = 1.75
-"""The ratio of peak memory to JSON size, as the JSON and its base64-decoded values are in memory together."""
+"""The ratio of peak memory use to JSON size when a snapshot is loaded. The JSON and its base64-decoded values
+are in memory at the same time.
+"""
 
 
 class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -73,8 +77,9 @@ def encode(contents: Contents) -> bytes:
 
 
 def _decompress(packed: bytes, name: str) -> bytearray:
-    """Decompresses a snapshot. Valid snapshots can compress 1000 times, so the size is limited by store
-    capacity and memory, not by ratio. A first pass only measures, so an oversized file uses no memory.
+    """Decompresses a snapshot. The output size is limited by the store's capacity and the host's memory, not
+    by a compression ratio, because valid snapshots can compress 1000 times. The size is measured before any
+    output is kept, so an oversized file uses no memory.
     """
     size = 0
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:

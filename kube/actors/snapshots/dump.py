@@ -61,7 +61,9 @@ def convert(data: bytes, name: str) -> tuple[Contents, list[str]]:
 def convert_all(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
 ) -> tuple[Contents, list[str]]:
-    """Like ``convert``, but for several (name, content) pairs. ``skipped`` is consumed after ``files``."""
+    """Like ``convert``, but for several (name, content) pairs. ``skipped`` names the files that were not
+    read, and is only iterated after ``files``.
+    """
     items, inventory, is_cluster_info = list[sources.ManifestItem](), Inventory(), False
     for file, data in files:
         items += _parse_items(data, file)
@@ -132,8 +134,8 @@ def _namespaced_name(tree: Mapping[str, Any]) -> str:
 
 
 def _register_crds(inventory: Inventory) -> None:
-    """Registers the resources of the dump's CRDs. Conversion webhooks are removed, so such CRDs store the
-    version that kubectl dumped.
+    """Registers the resources that the dump's CRDs define. A CRD with a conversion webhook loses the webhook,
+    and uses the version that kubectl dumped as its storage version.
     """
     for found in inventory.list_by_kind(CustomResourceDefinition):
         definition, spec = found, found.spec

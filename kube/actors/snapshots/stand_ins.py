@@ -40,8 +40,8 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
 
 
 def add_placeholders(inventory: Inventory) -> None:
-    """Adds placeholders for missing objects. Kinds that appear in the dump are skipped, because those objects
-    are missing in the real cluster too.
+    """Adds placeholders for missing objects. If the dump has any object of a kind, no placeholder of that
+    kind is added, because the missing object does not exist in the real cluster either.
     """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}

@@ -81,8 +81,8 @@ def _encrypt_values(
         if not kv.key.startswith(_OBJECTS):
             yield kv
             continue
-        # A custom resource's key prefix is its group and plural. A built-in resource's prefix has one or two
-        # segments.
+        # Find the resource from the key. A custom resource's key begins with its group and plural, and a
+        # built-in resource's key with a prefix of one or two segments.
         first, second, *_ = *kv.key.removeprefix(_OBJECTS).decode(errors="replace").split("/"), ""
         group, plural = builtin.get(f"{first}/{second}") or builtin.get(first) or (first, second)
         transformer = encryption.transformer(group, plural, chance.token)

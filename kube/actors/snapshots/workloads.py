@@ -39,8 +39,9 @@ def preserve_pod_states(inventory: Inventory) -> None:
 
 
 def _sync_statefulset_revisions(inventory: Inventory) -> None:
-    """Updates or creates each StatefulSet's ControllerRevision to match its template exactly, so that its
-    pods are not replaced. The dumped revision may be missing or lack this version's defaults.
+    """Updates or creates each StatefulSet's ControllerRevision to match the pod template exactly, so that the
+    pods are not replaced. The dump may lack the revision, or the revision may lack defaults that this server
+    applies.
     """
     known = {
         (each.metadata.namespace, each.metadata.name): each

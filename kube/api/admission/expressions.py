@@ -35,8 +35,9 @@ class Expression(Struct, frozen=True):
 
 
 class Compiler:
-    """Compiles admission CEL expressions. `params` and `composed` declare the variables `params` and
-    `variables`. `known` gives types to otherwise dynamic variables. `without` lists forbidden functions.
+    """Compiles admission CEL expressions. If `params` is true, the CEL variable `params` is declared; if
+    `composed` is true, `variables` is. `known` gives types to otherwise dynamic variables. `without` lists
+    forbidden functions.
     """
 
     asks = False

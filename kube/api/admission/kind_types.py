@@ -1,7 +1,7 @@
 """The CEL types of Kubernetes kinds, used to type-check policy expressions.
 
-The types of built-in kinds match what upstream derives from its OpenAPI schemas, where maps and lists of
-quantities have no type.
+The types of built-in kinds match the types that upstream derives from its OpenAPI schemas. As upstream, a map
+or list of quantities has no CEL type.
 """
 
 from collections.abc import Iterator, Mapping

@@ -1,5 +1,5 @@
-"""Derives from a CustomResourceDefinition how its custom resources are validated, stored and displayed. This
-package does no I/O.
+"""Uses a CustomResourceDefinition to validate, store and display its custom resources. This package does no
+I/O.
 
 - The CRD: ``version_rules``, ``schema_rules``, ``default_rules`` and ``structural`` validate it,
   ``conditions`` accepts its names, and ``rows`` builds its entries in the resource table.

@@ -18,8 +18,8 @@ from kube.base.cost import spend
 _ABSENT: Final = object()
 _CONTAINERS: Final = (dict, list)
 _VALUE_BYTES: Final = 8
-"""The overhead in bytes counted for each default in addition to its JSON, so that many tiny defaults also
-reach the size limit.
+"""The number of bytes charged for each default value in addition to its JSON size, so that many tiny defaults
+also reach the size limit.
 """
 
 
@@ -39,8 +39,8 @@ def prune_and_default(value: JsonTree, schema: Schema | None) -> JsonTree:
 def _prune_and_default_value(
     value: JsonTree, schema: Schema | None, lenient: bool, room: list[int]
 ) -> JsonTree:
-    """Prunes and defaults a value. With ``lenient``, its direct unknown fields are kept. ``room[0]`` is the
-    remaining byte budget for defaults.
+    """Prunes and defaults a value. With ``lenient``, unknown fields at the top level of the value are kept.
+    ``room[0]`` is the number of bytes that defaults may still add.
     """
     if type(value) is dict:
         if schema is None:

@@ -90,8 +90,8 @@ def overlaps_built_in(definition: CustomResourceDefinition) -> bool:
 
 
 def is_being_cleaned_up(definition: CustomResourceDefinition) -> bool:
-    """Returns whether the CRD's custom resources should be deleted. The finalizer alone is not enough,
-    because a copied CRD may have it.
+    """Returns whether the CRD's custom resources should be deleted. The cleanup finalizer alone does not show
+    that, because a CRD that was copied from another cluster may have the finalizer.
     """
     meta = definition.metadata
     return meta.deletion_timestamp is not None and CLEANUP_FINALIZER in meta.finalizers
@@ -111,8 +111,8 @@ def next_status(
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
 
-    ``group`` holds all CRDs of the API group, whose accepted names are taken. As upstream, that includes this
-    CRD, so a new short name can't equal its singular name.
+    ``group`` holds all CRDs of the API group; their accepted names are unavailable. As upstream, ``group``
+    includes this CRD, so a new short name can't equal the CRD's own singular name.
     """
     status = definition.status
     wanted, accepted = definition.spec.names, status.accepted_names

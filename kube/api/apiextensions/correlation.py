@@ -35,8 +35,8 @@ def elements_by_key(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, 
 def is_unchanged(new: JsonTree, old: JsonTree, schema: Schema | None) -> bool:
     """Returns whether a value is unchanged, in which case ratcheting allows it to remain invalid.
 
-    The order of a list of type map is ignored. An object with a field that has no schema counts as changed;
-    this includes the root object, because of its metadata.
+    The order of the elements in a list of type map is ignored. An object counts as changed if one of its
+    fields has no schema. So the root object always counts as changed, because ``metadata`` has no schema.
     """
     if schema is None:
         return False

@@ -23,7 +23,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
 
 COMMON_FIELDS: Final = ("kind", "apiVersion", "metadata")
-"""The fields that every object has. All other fields are called its body."""
+"""The fields that every object has. An object's other fields are called its body."""
 
 _WIRE: Final = {"api_version": "apiVersion"}
 _NEEDS_ESCAPE: Final = re.compile(r'["\\\x00-\x1f]')
@@ -61,8 +61,8 @@ def _attribute_name(name: str, position: int) -> str:
 
 
 _STRUCTS: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
-"""A cache of Struct classes by field names. A class must stay cached while it has instances, because
-instances of different classes are never equal.
+"""Caches the Struct class for each tuple of field names. A class must stay cached while it has instances,
+because instances of different classes are never equal.
 """
 
 
@@ -116,7 +116,9 @@ def with_body(obj: CustomObject, body: Mapping[str, Any]) -> CustomObject:
 
 
 def to_json_tree(obj: CustomObject) -> dict[str, Any]:
-    """The object as a JSON tree, which shares its body."""
+    """Returns the object as a JSON tree. The fields other than kind, apiVersion and metadata are shared with
+    the object, not copied.
+    """
     metadata = parse(encode(obj.metadata))
     return {"apiVersion": obj.api_version, "kind": obj.kind, "metadata": metadata, **body_of(obj)}
 

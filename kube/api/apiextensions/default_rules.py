@@ -19,8 +19,8 @@ from kube.apimachinery.meta.struct import NO_RAW
 _ANY_OBJECT: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
-"""The path from an object to a value inside its kind, apiVersion or metadata, or empty for other values. None
-stands for a list element.
+"""The path from an object to a value inside its kind, apiVersion or metadata. The path is empty for a value
+outside those fields. A step of None stands for a list element.
 """
 
 
@@ -72,7 +72,9 @@ def _value_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
 
 
 def _rule_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
-    """Evaluates the CEL rules on a default, both as an unchanged value and as a new value."""
+    """Evaluates the CEL rules on a default value twice: as an unchanged value in an update, and as a new
+    value.
+    """
     from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
 
     place, value = Field(field.name, field.parent), schema.own_default

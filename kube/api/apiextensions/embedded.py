@@ -28,8 +28,9 @@ _COST_PER_FIELD: Final = 30
 def embeds_objects(schema: JSONSchemaProps) -> bool:
     """Returns whether the schema contains an embedded resource.
 
-    A kind's first object triggers several schema traversals, starting with this one. It charges the cost of
-    all of them, so that a schema with thousands of fields is processed off the event loop.
+    The first object of a kind triggers several traversals of the schema, and this function makes the first.
+    It charges the cost of all traversals, so that a schema with thousands of fields is processed off the
+    event loop.
     """
     spend(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)

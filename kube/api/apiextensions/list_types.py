@@ -1,4 +1,4 @@
-"""Checks that lists of type set have unique elements, and lists of type map unique keys.
+"""Checks that lists of type set have unique elements, and that lists of type map have unique keys.
 
 Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/listtype.
 """

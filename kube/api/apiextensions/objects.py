@@ -107,8 +107,8 @@ class CustomObjectHandler(ObjectHandler):
         return super().describe_type_mismatch(obj)
 
     def _can_read_version(self, api_version: str) -> bool:
-        """Returns whether the CRD has this version. Objects stay in the version they were written in until
-        they are updated.
+        """Returns whether the CRD has this version. A stored object may have any of the CRD's versions,
+        because it is only converted when it is updated.
         """
         return api_version in self._api_versions
 
@@ -163,8 +163,8 @@ class CustomObjectHandler(ObjectHandler):
     def default(self, obj: Any) -> Any:
         """Returns the object with unknown fields pruned and schema defaults applied.
 
-        An object stored in another version uses that version's schema, because this version may lack some of
-        its fields.
+        An object that is stored in another version is processed with that version's schema, because this
+        handler's version may lack some of the object's fields.
         """
         return _apply_schema(obj, self._schemas.get(obj.api_version, self.schema))
 
@@ -200,8 +200,8 @@ class CustomObjectHandler(ObjectHandler):
         return None
 
     def encode_changes(self, old: Any, new: Any) -> bytes:
-        """Encodes the difference between two objects. With a conversion webhook it encodes both in full,
-        because any field may affect the others.
+        """Encodes the difference between two objects. If the CRD has a conversion webhook, both objects are
+        encoded in full, because a change to one field may affect any field of another version.
         """
         return (
             encode((old, new))

@@ -32,8 +32,8 @@ _SHOWN: Final = 4
 def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], faulty: set[int]) -> None:
     """Check all rules in the schema of a version.
 
-    Only schemas whose ``id()`` is in ``ruled`` are visited. Rules are not compiled for schemas whose ``id()``
-    is in ``faulty``.
+    ``ruled`` holds the ``id()`` of each subschema that contains rules; other subschemas are skipped.
+    ``faulty`` holds the ``id()`` of each invalid subschema, whose rules are not compiled.
     """
     findings = _RuleValidationState(ruled, faulty)
     declared = None if id(schema) in faulty else cel_self_type(schema, is_root=True)
@@ -75,8 +75,8 @@ class _SchemaContext:
     """The outermost enclosing list whose elements can't be correlated with old elements, if any."""
 
     def validate(self) -> bool:
-        """Validates the rules here and in nested schemas, and returns whether all are well-formed. Rules are
-        compiled only if the nested ones are well-formed.
+        """Validates the rules of this schema and of its nested schemas, and returns whether all are
+        well-formed. This schema's rules are compiled only if the nested rules are well-formed.
         """
         results = [part.validate() for part in self._child_contexts()]
         rules = self.schema.x_kubernetes_validations

@@ -55,7 +55,7 @@ class RuleValidator:
 
 
 class _BudgetExceededError(Exception):
-    """Aborts validation after an exhausted cost budget has been reported."""
+    """Aborts validation when the cost budget is exhausted. The field error has already been reported."""
 
 
 @dataclass
@@ -80,8 +80,8 @@ class _ValueContext:
     """The value's schema, or None if the value always counts as changed."""
 
     def is_unchanged(self) -> bool:
-        """Returns whether the value is unchanged. If it has no old value, the nearest ancestor that has one
-        is compared.
+        """Returns whether the value is unchanged. If no old value corresponds to it, the nearest ancestor
+        with an old value is compared instead.
         """
         place: _ValueContext | None = self
         while place and place.old is None:
@@ -249,8 +249,8 @@ class _RuleEvaluator:
             raise _BudgetExceededError
 
     def _evaluate_message(self, rule: Rule) -> str:
-        """Returns the result of the rule's messageExpression, or an empty string if it is missing or
-        unusable. Raises _StoppedError.
+        """Returns the result of the rule's messageExpression, or an empty string if the expression is missing
+        or unusable. Raises _BudgetExceededError.
         """
         try:
             program = rule.message_program

@@ -27,7 +27,7 @@ def cel_self_type(schema: JSONSchemaProps, *, is_root: bool = False) -> Type | N
 
 
 def has_rules(schema: JSONSchemaProps) -> bool:
-    """Whether the schema has rules, or a schema inside it has some."""
+    """Returns whether the schema or any nested schema has CEL rules."""
     if schema.x_kubernetes_validations:
         return True
     inner = (schema.items, schema.additional_properties, *schema.properties.values())
@@ -40,7 +40,7 @@ class RuleError(ValueError):
 
 @dataclass(frozen=True)
 class Rule:
-    """A rule, and the type of the values that it checks."""
+    """A CEL validation rule, together with the type of the values that it checks."""
 
     source: ValidationRule
     declared: Type

@@ -141,7 +141,7 @@ class Schema:
 
 
 def _allows_undeclared_fields(source: object) -> bool:
-    """Whether a schema, or one inside it, allows fields that have no schema."""
+    """Returns whether the schema or any nested schema allows undeclared fields."""
     if not isinstance(source, JSONSchemaProps):
         return isinstance(source, bool)  # a boolean additionalProperties
     if source.x_kubernetes_preserve_unknown_fields or source.x_kubernetes_embedded_resource:

@@ -35,7 +35,9 @@ _NOT_WITHIN: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The attributes forbidden inside allOf, anyOf, oneOf and not, keyed by the word used in the error message."""
+"""Maps a word of the error message to the schema attributes that it applies to. These attributes are
+forbidden inside allOf, anyOf, oneOf and not.
+"""
 
 _COST_PER_SCHEMA: Final = 150
 """The cost of all CRD checks on one subschema, in `kube.base.cost` units."""
@@ -158,8 +160,8 @@ def _validate_nested(schema: JSONSchemaProps, field: Field, *, may_say_int_or_st
 def _validate_completeness(
     restriction: JSONSchemaProps, schema: JSONSchemaProps | None, field: Field, restricting: Field
 ) -> None:
-    """Report fields that allOf, anyOf, oneOf or not restrict although the schema outside of them does not
-    declare them.
+    """Reports the fields that appear inside allOf, anyOf, oneOf or not, but are not declared in the enclosing
+    schema.
     """
     if restriction.not_ is not None:
         _validate_fields_declared(restriction.not_, schema, field, restricting.child("not"))

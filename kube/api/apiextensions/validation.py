@@ -1,4 +1,4 @@
-"""Validates values by their schema, with the messages of upstream's validator and in its order.
+"""Validates values against their schema. The error messages and their order match upstream's validator.
 
 An update may keep values that were already invalid (ratcheting, KEP-4008): errors in unchanged values are
 dropped. The behavior follows k8s.io/kube-openapi/pkg/validation/validate and apiextensions-apiserver's
@@ -78,7 +78,8 @@ def validate(
 ) -> int:
     """Adds a value's errors to ``errors``. Returns the number of checks passed, counted as upstream does.
 
-    If all of several alternatives fail, the errors of the one with the highest count are reported.
+    If all alternatives of an anyOf or oneOf fail, the errors of the alternative that passed the most checks
+    are reported.
     """
     if old is not None and is_unchanged(value, old.old, schema):
         return 1
@@ -168,7 +169,9 @@ def _check_number(value: float, schema: Schema, path: str, errors: SchemaErrors)
         errors.add_without_path(f"Checked value must be of type {schema.types[0]} {form} in {path}")
 
     def coerce_limit(limit: float) -> float:
-        """Integers are compared with the integer part of a limit."""
+        """Returns the limit to compare the value with. For an integer value, the limit is truncated to an
+        integer.
+        """
         return int(limit) if is_integer else limit
 
     if source.multiple_of is not None:

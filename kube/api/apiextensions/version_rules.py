@@ -56,7 +56,8 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
 def validate_shared_attributes(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _find_shared_attributes(versions)
-    # If any version has the status subresource, its restrictions apply to the shared schema.
+    # If any version has the status subresource, the shared schema must obey the restrictions for that
+    # subresource.
     first = max(versions, key=_has_status, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:

@@ -60,7 +60,7 @@ def from_v1(hpa: v1.HorizontalPodAutoscaler) -> v2.HorizontalPodAutoscaler:
     )
     if spec.target_cpu_utilization_percentage is not None:
         metrics = (*metrics, _cpu_metric(spec.target_cpu_utilization_percentage))
-    if not metrics:  # apply v1's default only now that the annotated metrics are known
+    if not metrics:  # apply v1's default metric only if the annotation has no metrics either
         metrics = (_cpu_metric(CPU_UTILIZATION),)
     if not current and status.current_cpu_utilization_percentage is not None:
         used = v2.MetricValueStatus(average_utilization=status.current_cpu_utilization_percentage)
@@ -150,8 +150,8 @@ def _decode_annotation(annotations: Mapping[str, str], name: str, cls: Any, abse
 
 
 def _change_key_case(value: Any, first: Callable[[str], str]) -> Any:
-    """Applies ``first`` to the first letter of every key. Upstream's behavior annotation uses capitalized Go
-    field names.
+    """Applies the case conversion ``first`` to the first letter of every key. Upstream's behavior annotation
+    uses capitalized Go field names.
     """
     if isinstance(value, dict):
         return {

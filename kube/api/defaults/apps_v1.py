@@ -55,7 +55,9 @@ TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
 
 
 def _default_template_generation(meta: ObjectMeta) -> ObjectMeta:
-    """Adds the template generation annotation, which replaces a field that old API versions always encoded."""
+    """Adds the template generation annotation. Upstream uses it to store the ``templateGeneration`` field of
+    old API versions.
+    """
     if TEMPLATE_GENERATION in meta.annotations:
         return meta
     return replace(meta, annotations={**meta.annotations, TEMPLATE_GENERATION: "0"})

@@ -24,7 +24,9 @@ SCALE_UP: Final = v2.HPAScalingRules(
     stabilization_window_seconds=0, select_policy="Max", policies=(_FOUR, _DOUBLE)
 )
 SCALE_DOWN: Final = v2.HPAScalingRules(select_policy="Max", policies=(_DOUBLE,))
-"""The stabilization window is absent here because the controller has a flag for it."""
+"""The default rules for scaling down. They have no stabilization window, because its default comes from a
+flag of the controller.
+"""
 
 DEFAULTS: Final[Mapping[type, Default]] = {
     v2.HorizontalPodAutoscaler: field_defaults(

@@ -39,8 +39,8 @@ _PROBES_AND_HOOKS: Final = field_defaults(
 
 
 def default_container(container: AnyContainer) -> AnyContainer:
-    """Applies a container's defaults. This runs on every pod write, so it is hand-coded; ``field_defaults``
-    would take twice as long.
+    """Applies a container's defaults. This function runs on every pod write, so it avoids ``field_defaults``,
+    which would take twice as long.
     """
     changes: dict[str, Any] = {}
     if not container.image_pull_policy:

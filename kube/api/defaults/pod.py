@@ -1,6 +1,7 @@
 """Defaults of pods and pod templates.
 
-Pods have a few defaults that their templates lack: requests equal to limits, service links and host ports.
+Pods have a few defaults that pod templates lack: requests default to limits, and service links and host ports
+are filled in.
 
 Source of the semantics: pkg/apis/core/v1/defaults.go and conversion.go, KEP-2837.
 """
@@ -155,7 +156,8 @@ def default_pod_level_resources(spec: v1.PodSpec) -> v1.PodSpec:
     """Derives missing pod-level requests and limits from each other and from the containers' resources
     (KEP-2837).
 
-    Unlike the other defaults, these are set once, after admission has added its containers to a new pod.
+    Unlike other defaults, pod-level resources are set only once: on a new pod, after admission plugins have
+    added their containers.
     """
     stated = spec.resources
     if stated is None or not (stated.limits or stated.requests):

@@ -45,8 +45,8 @@ _PROJECTION: Final = field_defaults(
 
 
 def _default_projection(projection: v1.VolumeProjection) -> Any:
-    """Applies a projection's defaults. Nearly every pod has one that is already complete, so that case is
-    checked first.
+    """Applies the defaults of a projected volume's source. Nearly every pod has sources that need no
+    defaults, so that case is checked first.
     """
     token, downward = projection.service_account_token, projection.downward_api
     if token is not None and token.expiration_seconds is None:

@@ -50,7 +50,7 @@ _DESCRIPTORS: Final = {
 
 
 class FieldValues(Struct, frozen=True):
-    """The values of one field. ``any`` is true for a star or a question mark."""
+    """The values that one field of a cron schedule matches. ``any`` is true for ``*`` or ``?``."""
 
     values: frozenset[int]
     any: bool

@@ -52,8 +52,8 @@ def check_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
 
 
 def _is_owned_by_pod_group(pod: Pod, claim: ResourceClaim) -> bool:
-    """Returns whether the pod's PodGroup owns the ResourceClaim. It compares names, because a pod doesn't
-    have its group's UID.
+    """Returns whether the pod's PodGroup owns the ResourceClaim. Owners are compared by name, because a pod
+    does not record the UID of its PodGroup.
     """
     owner = controller_of(claim.metadata)
     return (
@@ -65,7 +65,7 @@ def _is_owned_by_pod_group(pod: Pod, claim: ResourceClaim) -> bool:
 
 
 def is_reserved_for(claim: ResourceClaim, pod: Pod) -> bool:
-    """Whether the pod may use the claim, which can be reserved for the pod or for its group."""
+    """Returns whether the ResourceClaim is reserved for the pod or for the pod's PodGroup."""
     group = pod.spec.scheduling_group
     return any(
         consumer.uid == pod.metadata.uid

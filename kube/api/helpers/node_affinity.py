@@ -9,7 +9,7 @@ from typing import Final
 from kube.api.types.core_v1 import Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PodSpec
 
 NAME_FIELD: Final = "metadata.name"
-"""The only field that a term can select by."""
+"""The only field that a node selector term can use in ``matchFields``."""
 
 Values = tuple[str, ...]
 
@@ -57,7 +57,7 @@ def matches_selector(selector: NodeSelector, node: Node) -> bool:
 
 
 def _matches_term(term: NodeSelectorTerm, node: Node) -> bool:
-    """A term without requirements matches nothing."""
+    """Returns whether the node matches the term. A term without requirements matches no node."""
     if not term.match_expressions and not term.match_fields:
         return False
     fields = {NAME_FIELD: node.metadata.name}

@@ -81,7 +81,9 @@ def is_pod_active(pod: v1.Pod) -> bool:
 
 
 def active_pods(pods: Iterable[v1.Pod]) -> list[v1.Pod]:
-    """Returns the active pods. The check is inlined, because there may be thousands."""
+    """Returns the active pods. ``is_pod_active`` is inlined for speed, because there may be thousands of
+    pods.
+    """
     return [
         pod
         for pod in pods
@@ -95,7 +97,9 @@ def is_mirror_pod(pod: v1.Pod) -> bool:
 
 
 def is_static_pod(pod: v1.Pod) -> bool:
-    """Whether the pod comes from a manifest on its node. Its mirror pod is static too."""
+    """Returns whether the pod comes from a manifest on its node. This is also true for the mirror pod of a
+    static pod.
+    """
     return pod.metadata.annotations.get(CONFIG_SOURCE_ANNOTATION, "api") != "api"
 
 

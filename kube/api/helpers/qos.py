@@ -1,4 +1,4 @@
-"""The quality of service class of a pod, which orders eviction and OOM scores.
+"""Computes a pod's quality of service class, which determines its eviction order and OOM score.
 
 Source of the semantics: pkg/apis/core/helper/qos; the API page "Pod Quality of Service Classes".
 """

@@ -1,4 +1,4 @@
-"""Functions that read the names of resources: whether one is native, extended, counted or overcommittable.
+"""Functions that classify resource names such as ``cpu``: native, extended, integer or overcommittable.
 
 Source of the semantics: pkg/apis/core/helper; the API page "Resource management for pods and containers".
 """
@@ -19,7 +19,7 @@ PODS: Final = "pods"
 HUGE_PAGES_PREFIX: Final = "hugepages-"
 REQUESTS_PREFIX: Final = "requests."
 DEVICE_CLASS_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
-"""The prefix of resource names that request a device from the DeviceClass named after it."""
+"""A resource name made of this prefix and a DeviceClass name requests a device of that class."""
 EXTENDED_RESOURCE_CLAIM_ANNOTATION: Final = "resource.kubernetes.io/extended-resource-claim"
 """The annotation on a ResourceClaim that the scheduler created for a pod's extended resources."""
 
@@ -47,7 +47,9 @@ STANDARD_QUOTA_RESOURCES: Final = frozenset(
 )
 STANDARD_RESOURCES: Final = STANDARD_QUOTA_RESOURCES | {STORAGE}
 POD_LEVEL_RESOURCES: Final = (CPU, HUGE_PAGES_PREFIX, MEMORY)
-"""The resources that a pod as a whole can request (KEP-2837). The entry for huge pages is a prefix."""
+"""The resources that a pod as a whole can request (KEP-2837). ``HUGE_PAGES_PREFIX`` stands for all names with
+that prefix.
+"""
 
 _CACHE_SIZE: Final = 4096
 
@@ -67,8 +69,8 @@ def is_native(name: str) -> bool:
 
 @memoize(_CACHE_SIZE)
 def is_extended(name: str) -> bool:
-    """Returns whether this is an extended resource, that is, a valid name outside of kubernetes.io. Its
-    amounts are integers, and its limit equals its request.
+    """Returns whether this is an extended resource, that is, a valid name outside of kubernetes.io. Extended
+    resources have integer amounts, and their limits must equal their requests.
     """
     if is_native(name) or name.startswith(REQUESTS_PREFIX):
         return False

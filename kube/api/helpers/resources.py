@@ -53,8 +53,8 @@ def is_restartable_init_container(container: v1.Container) -> bool:
 
 
 def aggregate_containers(spec: v1.PodSpec, of: Callable[[v1.Container], Quantities]) -> Amounts:
-    """Returns, per resource, the larger of the sum over containers and sidecars and the peak during
-    initialization (KEP-753).
+    """Returns a pod's effective amount of each resource (KEP-753). This is the sum over its containers and
+    sidecars, or the peak while init containers run if that is larger.
     """
     total: Amounts = {}
     for container in spec.containers:

@@ -8,7 +8,7 @@ from typing import Final
 from kube.api.types.core_v1 import Container, PodSpec
 
 RESTART_ALL_CONTAINERS: Final = "RestartAllContainers"
-"""The action of a restart rule."""
+"""The action of a restart rule that restarts all containers of the pod."""
 
 
 def restart_action(container: Container, exit_code: int) -> str:
@@ -23,7 +23,9 @@ def restart_action(container: Container, exit_code: int) -> str:
 
 
 def should_restart(container: Container, spec: PodSpec, exit_code: int) -> bool:
-    """Returns whether to restart the container, by its own rules and policy, or else by the pod's policy."""
+    """Returns whether to restart the container. The container's own restart rules and policy take precedence
+    over the pod's policy.
+    """
     if container.restart_policy_rules and restart_action(container, exit_code):
         return True
     policy = container.restart_policy or spec.restart_policy

@@ -19,11 +19,13 @@ CLUSTER_IP_NONE: Final = "None"
 DEFAULT_CIDR: Final = "10.96.0.0/12"
 """The default Service CIDR, the same as kubeadm's."""
 RANGE_FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
-"""Keeps a ServiceCIDR while Services have addresses from it."""
+"""The finalizer that keeps a ServiceCIDR while Services have addresses in its range."""
 
 NO_LOAD_BALANCER: Final = "NoLoadBalancer"
 LOAD_BALANCER_FAILED: Final = "SyncLoadBalancerFailed"
-"""The reasons of the events that say why a load balancer has no address."""
+"""This and ``NO_LOAD_BALANCER`` are the reasons of the Events that explain why a load balancer has no
+address.
+"""
 
 
 def is_headless(service: Service) -> bool:

@@ -57,7 +57,7 @@ def tolerates_taint(tolerations: Iterable[Toleration], taint: Taint) -> bool:
 def find_untolerated_taint(
     taints: Iterable[Taint], tolerations: Sequence[Toleration], effects: Sequence[str]
 ) -> Taint | None:
-    """The first taint of one of the effects that no toleration covers."""
+    """Returns the first taint that has one of ``effects`` and is not tolerated, or None."""
     for taint in taints:
         if taint.effect in effects and not tolerates_taint(tolerations, taint):
             return taint

@@ -116,7 +116,9 @@ def get_mismatch_reason(volume: PersistentVolume, claim: PersistentVolumeClaim) 
 
 
 def is_binding_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether an unbound PVC can be bound to this volume, which must be available or pre-bound to it."""
+    """Returns whether an unbound PVC can be bound to this volume. The volume must be available, or pre-bound
+    to that PVC.
+    """
     if is_bound_to(volume, claim):
         return (
             volume.metadata.deletion_timestamp is None
@@ -136,7 +138,9 @@ def is_binding_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim)
 
 
 def with_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume:
-    """Returns the volume with its claimRef set to the PVC, or the same object if it is already set."""
+    """Returns the volume with its claimRef set to the PVC, or the same object if the claimRef is already
+    set.
+    """
     held, metadata = volume.spec.claim_ref, volume.metadata
     is_chosen = is_bound_to(volume, claim)
     if is_chosen and held is not None and held.uid:

@@ -115,7 +115,9 @@ class SchemaBuilder:
         self._custom: dict[str, Schema] = {}
 
     def reference(self, key: TypeKey | str) -> Schema:
-        """Returns a ``$ref`` to a type in the field table or a special definition, and marks it for inclusion."""
+        """Returns a ``$ref`` to a type from ``fields.tsv`` or to a special definition, and adds the type to
+        the document's definitions.
+        """
         if key not in self._seen:
             self._seen.add(key)
             self._pending.append(key)

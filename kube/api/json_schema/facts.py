@@ -1,7 +1,7 @@
-"""Schema information that the field table lacks: exceptions to the rule for required fields, atomic types,
-and unions.
+"""Schema information that ``fields.tsv`` lacks: exceptions to the rule for required fields, atomic types, and
+unions.
 
-The rule: a field is required if Go encodes it even when it is zero, except for value structs.
+By default, a field is required if Go encodes it even when it is zero, unless it is a non-pointer struct.
 """
 
 from typing import Final
@@ -103,7 +103,9 @@ ALSO_REQUIRED: Final = {
     "storage/v1.CSINode": "spec",
     "storagemigration/v1.StorageVersionMigrationSpec": "resource",
 }
-"""Fields that are required although Go omits them, or although they are value structs."""
+"""The fields that are required although Go omits them when empty, or although they are non-pointer
+structs.
+"""
 
 NOT_REQUIRED: Final = {
     "core/v1.TypedObjectReference": "apiGroup",

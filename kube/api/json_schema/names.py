@@ -25,7 +25,9 @@ def custom_definition_name(group: str, version: str, kind: str) -> str:
 
 
 def package_of(reference: str) -> str:
-    """Returns the field table package for a ``module:Name`` type reference, or an empty string for custom resources."""
+    """Returns the ``fields.tsv`` package name for a ``module:Name`` type reference, or an empty string for
+    custom resources.
+    """
     module = reference.partition(":")[0]
     if not module.startswith(TYPES_MODULE):
         return ""

@@ -1,4 +1,4 @@
-"""OpenAPI v3 and v2 documents, derived from the resource table and the field table.
+"""OpenAPI v3 and v2 documents, derived from the served resources and ``fields.tsv``.
 
 ``documents.OpenAPI`` builds and caches the documents. ``operations`` describes the operations of a resource.
 ``dialects`` renders them as a v2 or v3 document, which ``gnostic`` encodes as protobuf for older kubectl.

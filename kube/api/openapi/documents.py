@@ -20,14 +20,16 @@ from kube.base.version import minor_version
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type with which clients request the v2 document as protobuf."""
 V2_PROTOBUF: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-"""The content type of protobuf responses. It differs from the requested type, whose ``@`` clients can't parse."""
+"""The content type of protobuf responses. It differs from the requested media type, because clients can't
+parse a content type that contains ``@``.
+"""
 
 _FORMAT: Final = b"4"
 """Increment this whenever the generated documents change for the same input, to invalidate client caches."""
 
 
 class Document(Struct, frozen=True):
-    """An encoded document; ``etag`` is without quotes."""
+    """An encoded OpenAPI document. ``etag`` has no surrounding quotes."""
 
     body: bytes
     etag: str
@@ -79,8 +81,8 @@ class OpenAPI:
     def v2_builder(
         self, form: Literal["json", "protobuf"], others: Sequence[ExtensionServerDocument] = ()
     ) -> Callable[[], Document]:
-        """Returns a function that builds ``/openapi/v2``. It may be called from any thread, since it can take
-        a second with many CRDs.
+        """Returns a function that builds ``/openapi/v2``. Building can take a second with many CRDs, so the
+        returned function is safe to call in another thread.
 
         ``others`` are the documents of extension servers.
         """
@@ -122,8 +124,9 @@ class OpenAPI:
         return tuple(sorted(found))
 
     def v3_builder(self, path: str) -> Callable[[], Document] | None:
-        """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. It may be called
-        from any thread, since large CRDs make it slow. The document's ETag is its hash in the index.
+        """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. Building is slow
+        for large CRDs, so the returned function is safe to call in another thread. The document's ETag equals
+        the hash that the v3 index lists for it.
         """
         self._drop_stale_documents()
         items, rows, kept = self._path_items(path), self._resources_for_path(path), self._v3

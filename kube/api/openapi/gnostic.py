@@ -1,4 +1,4 @@
-"""The v2 document as gnostic's protobuf (``openapi.v2.Document``).
+"""Encodes the OpenAPI v2 document as gnostic's protobuf message ``openapi.v2.Document``.
 
 Its media type is ``application/com.github.proto-openapi.spec.v2@v1.0+protobuf``, which kubectl before 1.27
 requests. Field numbers come from gnostic's OpenAPIv2.proto. Arbitrary values are YAML strings, written here

@@ -28,7 +28,9 @@ PATCH_TYPES: Final = (
     "application/apply-patch+yaml",
 )
 STRATEGIC: Final = "application/strategic-merge-patch+json"
-"""Custom resources do not support it, because their schemas have no patch strategies."""
+"""The media type of strategic merge patches. Custom resources don't support them, because their schemas have
+no patch strategies.
+"""
 ANY_TYPES: Final = ("*/*",)
 LOG_TYPES: Final = ("text/plain", *JSON_TYPES)
 TEXT: Final = "string"

@@ -28,7 +28,7 @@ def _no_conditions(_: Any) -> tuple[TableRowCondition, ...]:
 
 
 class Printer(Struct, frozen=True):
-    """The columns of a kind and how to fill them.
+    """The table columns of a kind, and the functions that compute their cells.
 
     ``cells`` takes an object in its storage version and the current Unix time, and returns one cell per
     column. ``conditions`` returns the row's conditions (a finished pod is Completed). ``order`` is an

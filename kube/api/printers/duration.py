@@ -1,7 +1,7 @@
 """Durations in a short form: ``5m30s``, ``3d4h``, ``2y``.
 
-It follows ``HumanDuration`` in k8s.io/apimachinery/pkg/util/duration, which adds a second unit while the
-first is small.
+The format follows ``HumanDuration`` in k8s.io/apimachinery/pkg/util/duration, which adds a smaller unit only
+if the number of the larger unit is low.
 """
 
 from typing import Final

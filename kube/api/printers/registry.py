@@ -1,4 +1,4 @@
-"""The table of all printers."""
+"""Looks up the table printer for each kind."""
 
 from functools import cache
 from importlib import import_module

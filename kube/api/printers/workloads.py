@@ -78,8 +78,8 @@ _JOB_STATES: Final = (
     ("FailureTarget", "FailureTarget"),
     ("SuccessCriteriaMet", "SuccessCriteriaMet"),
 )
-"""The Job condition types in order of precedence, with their status strings. The empty type stands for a
-deletion timestamp.
+"""The Job condition types in order of precedence, each with the text for the Status column. The empty type
+matches a Job that is being deleted.
 """
 
 

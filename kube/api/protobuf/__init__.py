@@ -2,7 +2,7 @@
 
 The format follows "Kubernetes API Concepts" (Protobuf encoding) and the generated.proto files of k8s.io/api.
 An object is four magic bytes followed by a `runtime.Unknown` that wraps its message. Field numbers come from
-the field table. Custom resources can't be encoded as protobuf.
+``fields.tsv``. Custom resources can't be encoded as protobuf.
 """
 
 from kube.api.protobuf.decoder import to_json as protobuf_to_json

@@ -20,7 +20,9 @@ from kube.base.wire.protowire import Value, WireError, decode_varint, iter_field
 
 _MAX_DEPTH: Final = 100
 _MAX_HELD: Final = 32 << 20
-"""The limit on the combined size of a message and its enclosing messages, each of which is held as a copy."""
+"""The maximum combined size in bytes of a nested message and its enclosing messages. The decoder holds a
+separate copy of each.
+"""
 
 
 class _DecodeState:

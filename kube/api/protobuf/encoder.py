@@ -1,6 +1,7 @@
 """Encodes objects in Kubernetes' protobuf format.
 
-A field with its zero value is left out of the message, unless it is a pointer. That decodes to the same object.
+A field that has its zero value is omitted, unless it is a pointer. The message still decodes to the same
+object.
 """
 
 from struct import pack

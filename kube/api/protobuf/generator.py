@@ -10,7 +10,7 @@ For a LocalObjectReference it is::
         return out
 
 The generated functions build Latin-1 strings, in which each character is one byte. An f-string can then write
-a field in one step, where bytes would need four.
+a field in one operation, whereas concatenating bytes would take four.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -45,8 +45,8 @@ class _VarintCache(dict[int, str]):
 
 
 class _EncoderCache(dict[type[Any], Encoder]):
-    """Maps types to their encoders, generating each on first use, because types are recursive and most are
-    never needed.
+    """Maps types to their encoders. Each encoder is generated on first use, because types can be recursive
+    and most types are never encoded.
     """
 
     def __missing__(self, cls: type[Any]) -> Encoder:
@@ -60,7 +60,7 @@ class _EncoderCache(dict[type[Any], Encoder]):
             "double": _encode_double,
             **_SPECIAL,
         }
-        exec(compile(source, f"<protobuf {cls.__name__}>", "exec"), scope)  # noqa: S102  # generated from the field table only
+        exec(compile(source, f"<protobuf {cls.__name__}>", "exec"), scope)  # noqa: S102  # generated from fields.tsv only
         encoder: Encoder = scope["encode"]
         if cls.__name__ in _IN_EVERY_POD:
             encoder = memoize_recent_calls(encoder)

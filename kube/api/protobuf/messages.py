@@ -17,7 +17,7 @@ _META_KINDS: Final = frozenset({"Status", "APIVersions", "APIGroupList", "APIGro
 
 
 def message_type(api_version: str, kind: str) -> tuple[str, str]:
-    """Returns the package and name of a kind's Go type in the field table."""
+    """Returns the package and name under which ``fields.tsv`` lists a kind's Go type."""
     group, slash, version = api_version.partition("/")
     group, version = (group, version) if slash else ("", group)
     if kind in _KINDS_IN_EVERY_GROUP or (not group and kind in _META_KINDS) or group == "meta.k8s.io":
@@ -34,7 +34,7 @@ def struct_class_for_kind(api_version: str, kind: str) -> type[Any]:
 
 
 def package_of(cls: type[Any]) -> str:
-    """Returns the field table package of a Struct class."""
+    """Returns the package under which ``fields.tsv`` lists a Struct class."""
     module = cls.__module__
     return "meta/v1" if module == _META else "/".join(module.rpartition(".")[2].rsplit("_", 1))
 

@@ -1,4 +1,4 @@
-"""The usage of resource quotas by ResourceClaims. Source of the semantics: pkg/quota/v1/evaluator/core.
+"""Computes the ResourceQuota usage of ResourceClaims. Source of the semantics: pkg/quota/v1/evaluator/core.
 
 A pod can request devices through an extended resource instead of a ResourceClaim, so the quota for such a
 resource also counts the devices in ResourceClaims.
@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 DEVICES: Final = ".deviceclass.resource.k8s.io/devices"
 _MAX_DEVICES_PER_CLAIM: Final = 32
-"""The maximum number of devices per ResourceClaim, which is charged for allocationMode All."""
+"""The maximum number of devices per ResourceClaim. A request with allocationMode All is charged this many
+devices.
+"""
 _ONE: Final = 10**9
 
 
@@ -81,8 +83,8 @@ def extended_claim_pod_name(claim: "ResourceClaim") -> str:
 
 
 def is_extended_claim_for_pod(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]) -> bool:
-    """Returns whether this is the pod's ResourceClaim for extended resources: the one named in the pod's
-    status or, until that is set, the oldest.
+    """Returns whether this is the pod's ResourceClaim for extended resources. The pod's status names that
+    ResourceClaim; until it does, the oldest candidate is chosen.
     """
     if not is_controlled_by(claim, pod):
         return False

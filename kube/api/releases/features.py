@@ -24,8 +24,9 @@ class FeatureSpec(Struct, frozen=True):
     name: str
     history: tuple[str, ...]
     effect: str
-    """``release`` for a release. For a feature gate: ``api`` if both settings are implemented, ``none`` if
-    API clients can't observe it, ``locked``, or ``fixed`` if this server always uses its latest default.
+    """How this server implements the entry. A release has the value ``release``. A feature gate has ``api``
+    if it works both on and off, ``none`` if API clients can't observe it, ``locked`` if it can't be changed,
+    or ``fixed`` if this server always uses its latest default.
     """
     fields: tuple[str, ...] = ()
     """The API fields that depend on this feature, such as ``core/v1.PodSpec.hostnameOverride``."""
@@ -153,8 +154,8 @@ _CEL_FUNCTIONS: Final = {
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""Maps each release to the CEL functions that it first accepts in new expressions, one release after they
-were added.
+"""Maps each release to the CEL functions that it is the first to accept in new expressions. Upstream accepts
+a function one release after adding it.
 """
 
 

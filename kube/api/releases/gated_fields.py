@@ -26,7 +26,7 @@ class _FieldNode(Struct, frozen=True):
     attribute: str
     default: Any
     container: str
-    """``[]``, ``map``, or "" for a single struct."""
+    """The container type of the field: ``[]`` for a list, ``map`` for a map, or "" for a single struct."""
     inner: tuple["_FieldNode", ...]
 
 
@@ -150,7 +150,7 @@ class FieldMatcher:
         self._steps = _build_field_tree(package, kind.__name__, wanted, {})
         # This check runs on every write and rarely matches, so it is compiled into a single function.
         scope: dict[str, Any] = {"defaults": {step.name: step.default for step in _iter_leaves(self._steps)}}
-        exec("\n".join(("def occur_in(v0):", *_generate_check_code(self._steps, 0), " return False")), scope)  # noqa: S102  # generated from the field table
+        exec("\n".join(("def occur_in(v0):", *_generate_check_code(self._steps, 0), " return False")), scope)  # noqa: S102  # generated from fields.tsv
         self.occur_in: Callable[[Any], bool] = scope["occur_in"]
 
     def find_paths(self, obj: Any) -> list[str]:
@@ -167,7 +167,8 @@ class FieldMatcher:
 @memoize(512)
 def disabled_field_matcher(kind: type, features: Features) -> FieldMatcher:
     names = {name for change in features.disabled_features() for name in change.fields}
-    if "1.34" in features and "ContainerRestartRules" not in features:  # 1.33 rejects the field instead
+    # 1.33 rejects the field instead of dropping it.
+    if "1.34" in features and "ContainerRestartRules" not in features:
         names.add(_RESTART_POLICY)
     return FieldMatcher(kind, names)
 

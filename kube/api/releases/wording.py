@@ -105,7 +105,7 @@ def _join_causes(causes: tuple[StatusCause, ...]) -> str:
 def _reword_cause(cause: StatusCause, features: Features, *, is_custom: bool) -> StatusCause:
     text = given = f"{cause.field}: {cause.message}"
     for release, pattern, before in _ERRORS:
-        # The messages of a custom resource's own rules come from its CRD.
+        # Reword only the metadata errors of a custom resource, because its other messages come from its CRD.
         if release not in features and (not is_custom or cause.field.startswith("metadata")):
             text = re.sub(pattern, before, text, count=1)
     if text != given:

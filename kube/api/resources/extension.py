@@ -78,7 +78,7 @@ class MetricValues(Resource, frozen=True, kw_only=True):
 
     place: str = ""
 
-    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # encoded in place
+    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # `place` selects the object
         return f"/apis/{self.group}/{self.version}/namespaces/{namespace}/{self.place}"
 
 

@@ -43,8 +43,8 @@ _POD_KINDS: Final = frozenset(
 class ObjectHandler:
     """The operations on objects of one built-in kind: decoding, defaulting, conversion and comparison.
 
-    The API server handles kinds only through these methods, because custom resources have no typed Struct.
-    Custom resources use a subclass.
+    The API server accesses objects only through these methods, so that it can also handle custom resources,
+    which have no typed Struct. Custom resources use a subclass.
     """
 
     is_converted_by_webhook = False
@@ -119,8 +119,8 @@ class ObjectHandler:
         return apply_defaults(obj)
 
     def default_merged(self, obj: Any) -> Any:
-        """Applies defaults to the result of server-side apply or mutating admission, keeping nulls that would
-        be dropped from a request body.
+        """Applies defaults to the result of server-side apply or mutating admission. Unlike ``default``, it
+        keeps invalid nulls.
         """
         return self.default(obj)
 
@@ -157,7 +157,9 @@ class ObjectHandler:
         return partial(find_replaced_values, self.merge_schema)
 
     def encode_changes(self, old: Any, new: Any) -> bytes:
-        """Encodes the old and new values of the fields that differ as JSON. Identical changes give identical bytes."""
+        """Returns JSON with the old and new values of the fields that differ. Identical changes give
+        identical bytes.
+        """
         pairs = zip(old.__struct_fields__, astuple(old), astuple(new), strict=True)
         return encode(
             {name: (left, right) for name, left, right in pairs if left is not right and left != right}
@@ -181,7 +183,8 @@ def _with_go_type_names(error: DecodeError) -> DecodeError:
 def _with_sorted_maps(obj: Any) -> Any:
     """Returns the object with the keys of its large maps sorted.
 
-    Every encode sorts map keys, which takes three times as long if they are unsorted.
+    Map keys are sorted every time the object is encoded, which takes three times as long if they are not
+    already in order.
     """
     maps = {
         name: {key: value[key] for key in sort_in_chunks(tuple(value))}

@@ -26,8 +26,8 @@ class Subresource(Struct, frozen=True, kw_only=True):
     """A subresource, such as ``pods/exec``.
 
     ``group``, ``version`` and ``kind`` identify the type of the request and response bodies. For a connection
-    (exec, attach, portforward, proxy), they identify the type of its query parameters instead. For logs, that
-    type is ``options``.
+    (exec, attach, portforward, proxy), they identify the type of the query parameters instead. For logs,
+    ``options`` names the type of the query parameters.
     """
 
     name: str
@@ -36,7 +36,7 @@ class Subresource(Struct, frozen=True, kw_only=True):
     version: str
     verbs: tuple[str, ...]
     methods: tuple[Method, ...] = ()
-    """The HTTP methods of a connection, independent of the authorized verb; empty for other subresources."""
+    """The HTTP methods that a connection subresource such as exec accepts. Empty for other subresources."""
     takes_path: bool = False
     """Whether the rest of the URL path is passed on to the backend, as for proxy."""
     options: str = ""
@@ -66,8 +66,9 @@ class Subresource(Struct, frozen=True, kw_only=True):
 class Resource(Struct, frozen=True, kw_only=True):
     """One served version of one resource.
 
-    Versions of a resource that share a storage have equal ``storage_group``, ``storage_resource`` and
-    ``storage_version``: autoscaling v1 and v2, and core and events.k8s.io Events.
+    Versions of a resource that are stored together have the same ``storage_group``, ``storage_resource`` and
+    ``storage_version``. Examples are autoscaling v1 and v2, and the Events of the core group and of
+    events.k8s.io.
     """
 
     group: str
@@ -86,8 +87,8 @@ class Resource(Struct, frozen=True, kw_only=True):
     selectable_fields: tuple[SelectableField, ...] = ()
     """The fields that a fieldSelector may use in addition to metadata.name and metadata.namespace."""
     field_error: str = ""
-    """The error template for an unsupported field selector ``{label}``, or empty if the kind has no
-    selectable fields.
+    """The error message for an unsupported field selector, with the placeholder ``{label}``. Empty if the
+    kind has no selectable fields.
     """
     generation: bool = False
     """Whether ``metadata.generation`` starts at 1 and grows with each change outside of status."""
@@ -96,7 +97,9 @@ class Resource(Struct, frozen=True, kw_only=True):
     needs_version: bool = False
     """Whether an update must specify a resourceVersion."""
     garbage_collection: GarbageCollection = "DeleteDependents"
-    """What a DELETE without a propagationPolicy does to dependents. "Unsupported" sets no finalizers for it."""
+    """What a DELETE without a propagationPolicy does to dependents. With "Unsupported", no garbage collection
+    finalizers are set.
+    """
     ttl: int = 0
     """Seconds until an object expires after its last write; 0 is forever."""
     indexed_fields: tuple[str, ...] = ()
@@ -159,10 +162,10 @@ class Resource(Struct, frozen=True, kw_only=True):
 
     @property
     def objects(self) -> ObjectHandler:
-        """The operations for decoding, defaulting and patching objects of this kind. The first use imports
-        their Struct.
+        """The handler that decodes, defaults and patches objects of this kind. The first access imports the
+        kind's Struct.
 
-        Custom resources override this.
+        Custom resources override this property.
         """
         return get_object_handler(self.type_reference)
 
@@ -183,7 +186,9 @@ class Resource(Struct, frozen=True, kw_only=True):
         return json.encode(self)
 
     def published_schema(self, _: "SchemaBuilder") -> dict[str, Any]:
-        """Returns the OpenAPI schema of a custom resource. Built-in kinds use the field table instead."""
+        """Returns the OpenAPI schema of a custom resource. The schemas of built-in kinds are built from
+        ``fields.tsv`` instead.
+        """
         return {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 
     def subresource(self, name: str) -> Subresource | None:

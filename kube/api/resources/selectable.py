@@ -1,4 +1,4 @@
-"""The values that field selectors compare, read from Structs and from untyped bodies alike."""
+"""Reads the values that field selectors compare, from both Structs and untyped objects."""
 
 from collections.abc import Mapping
 from functools import cache

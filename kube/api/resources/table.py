@@ -13,12 +13,14 @@ from kube.api.resources.record import Resource
 from kube.apimachinery.version import version_priority
 
 CUSTOM_GROUP_PRIORITY = 1000
-"""The priority of custom groups, which discovery lists after all built-in ones, by name."""
+"""The discovery priority of custom API groups. Discovery lists them after all built-in groups, sorted by
+name.
+"""
 CUSTOM_VERSION_PRIORITY = 100
 
 
 class GroupInfo(Struct, frozen=True):
-    """A group as discovery shows it, its preferred version first."""
+    """An API group as discovery shows it. The preferred version comes first."""
 
     name: str
     versions: tuple[str, ...]
@@ -57,9 +59,9 @@ class ResourceTable:
         return made
 
     def hide(self, is_served: Callable[[str], bool]) -> None:
-        """Removes built-in resources and subresources from routing and discovery. ``is_served`` receives a
-        path such as ``apps/v1/deployments/scale``. Their kinds stay registered, because in-process components
-        still watch them.
+        """Removes from routing and discovery the built-in resources and subresources that ``is_served``
+        rejects. ``is_served`` receives a path such as ``apps/v1/deployments/scale``. The kinds of hidden
+        resources stay registered, because in-process components still watch them.
         """
         for row in self:
             path = f"{row.group or 'api'}/{row.version}/{row.plural}"

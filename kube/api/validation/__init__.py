@@ -43,8 +43,8 @@ def validate(obj: Any) -> list[FieldError]:
 def validate_update(new: Any, old: Any, subresource: str = "") -> list[FieldError]:
     """Validates an update from ``old`` to ``new``, optionally through a subresource, and returns the errors.
 
-    The subresources ``status``, ``ephemeralcontainers``, ``resize`` and ``finalize`` have rules of their own
-    where upstream has such rules. Other subresources have no rules.
+    The subresources ``status``, ``ephemeralcontainers``, ``resize`` and ``finalize`` are validated for the
+    kinds for which upstream validates them. Other subresources are not validated.
     """
     cls: type = type(new)
     found = get_rules(cls)

@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 class ExpressionValidator:
-    """Validates the CEL expressions of one object. `composed` lets them use the policy's variables."""
+    """Validates the CEL expressions of one webhook configuration or policy. If `composed` is true, the
+    expressions may use the policy's variables.
+    """
 
     def __init__(self, *, params: bool, composed: bool = False) -> None:
         self._params = params
@@ -41,8 +43,8 @@ class ExpressionValidator:
     def check(
         self, source: str, returns: Sequence[Type], field: Field, *, authorizer: bool = True, shown: str = ""
     ) -> None:
-        """Checks that an expression compiles to one of the types in `returns`. `shown` replaces its source in
-        error messages.
+        """Checks that an expression compiles to one of the types in `returns`. Error messages display
+        `shown`, if given, instead of the expression's source.
         """
         _report_compile_error(
             self._get_compiler(field).compile(source, returns, authorizer=authorizer), shown or source, field

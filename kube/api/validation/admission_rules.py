@@ -1,4 +1,5 @@
-"""The rules that webhooks and admission policies share: which requests they match, and where webhooks are called.
+"""Validates the settings that webhooks and admission policies share: the requests that they match, and a
+webhook's address.
 
 Source of the semantics: pkg/apis/admissionregistration/validation, k8s.io/apiserver/pkg/util/webhook (validation.go).
 """

@@ -1,4 +1,4 @@
-"""The rules of webhook configurations and admission policies, by type."""
+"""Maps each webhook configuration and admission policy type to its validation rules."""
 
 from __future__ import annotations
 

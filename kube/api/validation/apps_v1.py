@@ -1,4 +1,4 @@
-"""The rules of the apps kinds, by type."""
+"""Maps each apps/v1 type to its validation rules."""
 
 from __future__ import annotations
 

@@ -113,8 +113,8 @@ _SOURCES: Final[Mapping[str, tuple[str, Validator]]] = {
 
 
 def validate_metric(metric: autoscaling_v2.MetricSpec, field: Field) -> None:
-    """Checks that a metric has exactly the source that its type names. If several are set, only the first is
-    validated.
+    """Checks that a metric sets exactly the source field that its type names. If several source fields are
+    set, only the first is validated.
     """
     at = field.child("type")
     if not metric.type:
@@ -125,7 +125,7 @@ def validate_metric(metric: autoscaling_v2.MetricSpec, field: Field) -> None:
     if given:
         place, source = sources[given[0]]
         _SOURCES[given[0]][1](source, place)
-    at.check_enum(metric.type, sorted(_SOURCES))  # upstream reports it twice
+    at.check_enum(metric.type, sorted(_SOURCES))  # upstream reports an invalid type twice
     if metric.type in sources and metric.type not in given:
         sources[metric.type][0].required("must populate information for the given metric source")
     for kind in given:

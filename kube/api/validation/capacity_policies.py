@@ -88,7 +88,9 @@ def _validate_range(
 
 
 def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:
-    """Checks each amount with ``complaint``, and returns whether all of them are valid."""
+    """Checks each amount with ``complaint``, a function that returns an error message. Returns whether all
+    amounts are valid.
+    """
     found = {name: text for name, amount in amounts.items() if (text := complaint(parse_quantity(amount)))}
     for name, text in found.items():
         field.child(name).invalid(amounts[name], text)

@@ -1,6 +1,6 @@
 """Validates CertificateSigningRequests.
 
-The request must be one PEM block of the right type. Its content is checked by the signer.
+``spec.request`` must be one PEM block of the right type. The block's content is checked by the signer.
 
 Source of the semantics: pkg/apis/certificates/validation, KEP-1513.
 """
@@ -136,7 +136,9 @@ def _validate_update(
     approval: bool = False,
     certificate: bool = False,
 ) -> None:
-    """``approval`` allows changes to Approved and Denied; ``certificate`` allows setting the certificate once."""
+    """Validates a CSR update. If ``approval`` is true, the Approved and Denied conditions may change. If
+    ``certificate`` is true, the certificate may be set once.
+    """
     _validate_csr(new, old, field)
     for kind in _FINAL_CONDITIONS:
         if len(_conditions_of_type(new, kind)) < len(_conditions_of_type(old, kind)):

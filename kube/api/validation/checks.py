@@ -141,7 +141,9 @@ def cidr_errors(text: str) -> tuple[str, ...]:
 
 
 def legacy_ip_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
-    """Returns the validator for legacy IP fields. Without the feature gate, any parsable address is accepted."""
+    """Returns the validator for legacy IP fields. Without the StrictIPCIDRValidation feature gate, any
+    parsable address is accepted.
+    """
     if "StrictIPCIDRValidation" in field.features:
         return ip_errors
     return lambda text: () if parse_ip(text) else (_NOT_AN_IP,)

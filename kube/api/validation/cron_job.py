@@ -17,7 +17,9 @@ from kube.api.validation_base.metadata import validate_object_meta, validate_obj
 from kube.apimachinery import names
 
 NAME_MAX: Final = 52
-"""Leaves room for the 11-character suffix of Job names: ``-`` and the scheduled time in minutes."""
+"""The maximum length of a CronJob's name. It leaves room for the 11-character suffix of Job names: ``-`` and
+the scheduled time in minutes.
+"""
 _ZONE_PART: Final = re.compile(r"[A-Za-z.\-_0-9+]{1,14}")
 _CONCURRENCY: Final = ("Allow", "Forbid", "Replace")
 
@@ -51,7 +53,9 @@ def _validate_spec(spec: CronJobSpec, old: CronJobSpec | None, field: Field) -> 
 
 
 def _validate_schedule(spec: CronJobSpec, zone_allowed: bool, field: Field) -> None:
-    """Only schedules that were stored before the field ``timeZone`` existed may contain a time zone."""
+    """Validates the schedule. It may only contain a time zone if it was stored before the field ``timeZone``
+    existed.
+    """
     try:
         cron.parse(spec.schedule)
     except cron.CronError as error:

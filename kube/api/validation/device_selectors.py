@@ -25,7 +25,9 @@ _MAX_ENTRIES: Final = 32
 
 
 class _WildcardFields(dict[str, Member]):
-    """A field table that returns the same type for any name, so that cost estimation can look up any map key."""
+    """A mapping of CEL fields that returns the same type for any name, so that cost estimation can look up
+    any map key.
+    """
 
     def __init__(self, value: Type) -> None:
         super().__init__()

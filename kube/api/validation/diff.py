@@ -23,7 +23,7 @@ _FIRST_LINE: Final = re.compile(r"([-+])(\d+)")
 def diff(old: Any, new: Any) -> str:
     """Returns a unified diff with three lines of context, or an empty string if the values are equal.
 
-    For long values, only a window that starts at the first difference is compared.
+    For long values, only a limited number of lines are compared, starting at the first difference.
     """
     before, after, start = _to_json_lines(old), _to_json_lines(new), 0
     if len(before) + len(after) > _MAX_LINES:

@@ -69,14 +69,18 @@ def _validate_endpoint(endpoint: discovery_v1.Endpoint, family: str, field: Fiel
 
 @memoize(16384)
 def _is_valid_address(address: str, family: str) -> bool:
-    """Memoized, because every update of a slice repeats its addresses."""
+    """Returns whether the address is valid. The result is cached, because every update of an EndpointSlice
+    repeats its addresses.
+    """
     field = Field()
     _validate_address(address, family, field, field)
     return not field.errors
 
 
 def _validate_address(address: str, family: str, field: Field, addresses: Field) -> None:
-    """``addresses`` is the parent list of ``field``. Upstream reports a wrong IP family on the list."""
+    """Validates one endpoint address. As upstream, a wrong IP family is reported on the enclosing list
+    ``addresses`` rather than on ``field``.
+    """
     match family:
         case "IPv4" | "IPv6":
             complaints = (

@@ -227,7 +227,9 @@ def _validate_limit_response(response: flowcontrol_v1.LimitResponse, field: Fiel
 
 
 def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field) -> None:
-    """Shuffle sharding picks a flow's queues from 60 bits of a hash, which limits ``queues`` and ``handSize``."""
+    """Validates a queuing configuration. ``queues`` and ``handSize`` are limited because shuffle sharding has
+    only 60 bits of a hash from which to pick a flow's queues.
+    """
     queues, hand = queuing.queues, queuing.hand_size
     if queuing.queue_length_limit <= 0:
         field.child("queueLengthLimit").invalid(queuing.queue_length_limit, "must be positive")

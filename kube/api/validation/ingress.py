@@ -42,7 +42,9 @@ def validate_ingress_update(new: networking_v1.Ingress, old: networking_v1.Ingre
 def _validate_spec(
     spec: networking_v1.IngressSpec, old: networking_v1.IngressSpec | None, field: Field
 ) -> None:
-    """An update tolerates invalid secret names and invalid wildcard host rules if the stored object has them too."""
+    """Validates an Ingress spec. An update tolerates invalid secret names and invalid wildcard host rules if
+    the stored object has them too.
+    """
     if not spec.rules and spec.default_backend is None:
         field.invalid(spec.rules, "either `defaultBackend` or `rules` must be specified")
     if spec.default_backend is not None:

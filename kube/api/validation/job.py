@@ -185,7 +185,9 @@ def validate_job_update(new: Job, old: Job, field: Field) -> None:
 
 
 def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:
-    """An indexed job can be scaled by changing completions and parallelism together."""
+    """Validates a change of ``completions``. An indexed Job can be scaled by changing completions and
+    parallelism together.
+    """
     if new.completion_mode != job_policies.INDEXED:
         field.check_immutable(new.completions, old.completions)
     elif new.completions not in (None, old.completions, new.parallelism):

@@ -75,7 +75,7 @@ def _validate_features(features: Sequence[str], field: Field) -> None:
 def validate_node_update(new: Node, old: Node, field: Field) -> None:
     """Validates an update of the object or of its status.
 
-    In the spec, only taints and ``unschedulable`` may change. Other fields may be set once.
+    In the spec, taints and ``unschedulable`` may change freely. Other spec fields may only be set once.
     """
     metadata.validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_resources(new, field.child("status"))

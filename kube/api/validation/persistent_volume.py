@@ -30,7 +30,9 @@ _SOURCES: Final = (
     *("quobyte", "cephfs", "iscsi", "cinder", "fc", "flex_volume", "azure_file", "vsphere_volume"),
     *("photon_persistent_disk", "portworx_volume", "azure_disk", "scale_io", "local", "storageos", "csi"),
 )
-"""The order matches upstream's, because only the first source that is set gets validated."""
+"""The volume sources, in upstream's order. The order matters because only the first source that is set gets
+validated.
+"""
 _VALIDATORS: Final[Mapping[str, checks.Validator]] = {
     **volume_sources.SHARED_VALIDATORS,
     "local": volume_sources.validate_local,

@@ -128,7 +128,9 @@ def _mask_storage_class(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """Masks the allowed storage class changes: setting it for the first time, or moving it from the beta annotation."""
+    """Returns the spec with allowed storage class changes hidden from the immutability check. The class may
+    be set for the first time, or moved from the beta annotation to the field.
+    """
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),
         old.metadata.annotations.get(STORAGE_CLASS),
@@ -155,7 +157,9 @@ def _mask_mutable_when_bound(
 
 
 def _validate_size(new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim, field: Field) -> None:
-    """After a failed expansion the request may shrink again, but not below the size of the volume."""
+    """Validates a change of the requested size. After a failed expansion the request may shrink again, but
+    not below the size of the volume.
+    """
     wanted = new.spec.resources.requests.get(STORAGE, Quantity("0"))
     before = old.spec.resources.requests.get(STORAGE, Quantity("0"))
     if compare(wanted, before) < 0 and compare(wanted, old.status.capacity.get(STORAGE, Quantity("0"))) <= 0:

@@ -69,8 +69,8 @@ def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None
 
 @memoize_recent_calls
 def _is_valid_spec(spec: v1.PodSpec, features: Features) -> bool:
-    """Returns whether the spec is valid for any pod name. The PVC name of an ephemeral volume depends on the
-    pod name.
+    """Returns whether the spec is valid regardless of the pod's name. The name can matter because the PVC of
+    an ephemeral volume is named after the pod.
     """
     if any(volume.ephemeral is not None for volume in spec.volumes):
         return False
@@ -136,7 +136,7 @@ def _validate_images(new: Sequence[v1.Container], old: Sequence[v1.Container], f
 
 
 def _validate_deadline(new: v1.PodSpec, old: v1.PodSpec, field: Field) -> bool:
-    """A deadline may be set once, and then only be shortened."""
+    """Validates a change of activeDeadlineSeconds, which may be set once and then only be shortened."""
     given, was = new.active_deadline_seconds, old.active_deadline_seconds
     if given is None:
         if was is not None:
@@ -172,7 +172,9 @@ def _copy_images(new: Sequence[v1.Container], old: Sequence[v1.Container]) -> tu
 
 
 def _mask_gated_pod_fields(masked: v1.PodSpec, old: v1.PodSpec, field: Field) -> v1.PodSpec:
-    """Validates and masks the node selector and node affinity, which may become stricter while a pod is gated."""
+    """Validates changes to the node selector and node affinity, which may become stricter while a pod has
+    scheduling gates. Returns the spec with those fields reset to the old values.
+    """
     if masked.node_selector != old.node_selector:
         validate_node_selector_mutation(masked.node_selector, old.node_selector, field.child("nodeSelector"))
         masked = replace(masked, node_selector=old.node_selector)

@@ -76,7 +76,9 @@ def _resize_forbidden_reason(pod: v1.Pod) -> str:
 
 
 def _node_supports_resize(pod: v1.Pod) -> bool:
-    """A node that supports resizing reports the resources of its running containers."""
+    """Returns whether the pod's node supports resizing. Such a node reports the resources of running
+    containers in the pod's status.
+    """
     for status in pod.status.container_statuses:
         if status.state.running is not None:
             return status.resources is not None

@@ -65,7 +65,9 @@ def _validate_conditions(conditions: Sequence[v1.PodCondition], field: Field) ->
 
 @memoize_recent_calls
 def _are_conditions_valid(conditions: Sequence[v1.PodCondition]) -> bool:
-    """The result is cached, because pods that start together on a kubelet have identical conditions."""
+    """Returns whether the conditions are valid. The result is cached, because pods that start together on a
+    kubelet have identical conditions.
+    """
     return passes_validation(_validate_conditions, conditions)
 
 

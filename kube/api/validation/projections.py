@@ -73,7 +73,7 @@ def _validate_downward_file(item: v1.DownwardAPIVolumeFile, field: Field) -> Non
 def validate_projected(source: v1.ProjectedVolumeSource, field: Field) -> None:
     try:
         sound = _is_valid_projected_volume(source)
-    except TypeError:  # the source contains a map, which cannot be hashed
+    except TypeError:  # the source contains an unhashable map, so the cache can't be used
         sound = False
     if not sound:
         _validate_sources(source, field)

@@ -20,7 +20,9 @@ from kube.apimachinery import names
 
 GROUP: Final = "rbac.authorization.k8s.io"
 MAX_SUBJECTS: Final = 5_000
-"""Upstream has no such limit. The authorizer indexes a binding's subjects in one step, which blocks other requests."""
+"""The maximum number of subjects in a binding. Upstream has no limit, but here the authorizer blocks other
+requests while it indexes a binding's subjects.
+"""
 
 
 Binding = rbac_v1.RoleBinding | rbac_v1.ClusterRoleBinding

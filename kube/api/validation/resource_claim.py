@@ -51,7 +51,9 @@ _OPERATORS: Final = ("Equal", "Exists")
 _SOURCES: Final = ("FromClaim", "FromClass")
 _UID: Final = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UID_LENGTHS: Final = (36, 32, 38, 45)
-"""Go's parser also reads UUIDs without dashes, in braces, and as URNs."""
+"""The lengths of the UUID formats that Go's parser accepts: standard, without dashes, in braces, and as a
+URN.
+"""
 _NO_REQUEST: Final = (
     "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
 )

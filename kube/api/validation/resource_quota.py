@@ -17,7 +17,9 @@ from kube.apimachinery import names
 from kube.apimachinery.quantity import Quantity
 
 MAX_LIMITS: Final = 5_000
-"""Upstream has no such limit. The quota controller computes a quota's usage in one step, which blocks other tasks."""
+"""The maximum number of hard limits in a ResourceQuota. Upstream has no maximum, but here the quota
+controller blocks other tasks while it computes a quota's usage.
+"""
 _POD_COUNT: Final = frozenset({"pods"})
 _COMPUTE: Final = frozenset(
     {"cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"}

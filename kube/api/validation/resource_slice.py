@@ -26,7 +26,9 @@ from kube.apimachinery import names
 
 _MAX_DEVICES: Final = 128
 _MAX_ADVANCED_DEVICES: Final = 64
-"""This lower limit applies if any device has taints, consumes counters or has a list attribute."""
+"""The maximum number of devices in a ResourceSlice if any device has taints, consumes counters or has a list
+attribute.
+"""
 _MAX_PROPERTIES: Final = 32
 _MAX_VALUES: Final = 48
 _MAX_TAINTS: Final = 16

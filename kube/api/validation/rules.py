@@ -1,4 +1,4 @@
-"""``Rules`` holds the validators of one kind, and helpers here build update validators."""
+"""Defines ``Rules``, which holds the validators of one kind, and helpers that build update validators."""
 
 from __future__ import annotations
 

@@ -33,7 +33,6 @@ SECCOMP_CONTAINER_PREFIX: Final = "container.seccomp.security.alpha.kubernetes.i
 APPARMOR_PREFIX: Final = "container.apparmor.security.beta.kubernetes.io/"
 _LOCALHOST_PREFIX: Final = "localhost/"
 _DEFAULT_CONTEXT: Final = v1.PodSecurityContext()
-"""The default security context."""
 
 
 def validate_pod_security_context(

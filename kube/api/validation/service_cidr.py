@@ -21,12 +21,14 @@ def validate_ip_address(address: IPAddress, field: Field) -> None:
         _validate_parent(address.spec.parent_ref, field.child("spec", "parentRef"))
 
 
-def _ip_address_name_errors(name: str, prefix: bool) -> Complaints:  # noqa: ARG001  # the signature of name checks
+def _ip_address_name_errors(name: str, prefix: bool) -> Complaints:  # noqa: ARG001  # all name checks take `prefix`
     return checks.strict_ip_errors(name)
 
 
 def _validate_parent(parent: ParentReference, field: Field) -> None:
-    """The group may be empty, because services belong to the core group."""
+    """Validates an IPAddress's parent reference. Its group may be empty, because Services belong to the core
+    group.
+    """
     field.check_members(parent, group=names.check_dns1123_subdomain)
     for at, value in field.iter_members(parent, "resource", "name"):
         at.check_required(value, names.check_path_segment_name)

@@ -65,7 +65,9 @@ def _validate_cluster_ip_families(spec: ServiceSpec, field: Field) -> None:
 
 
 def validate_cluster_ips_update(new: ServiceSpec, old: ServiceSpec, field: Field) -> None:
-    """The primary address may not change once it is set. The secondary one may be added or removed."""
+    """Validates a change of cluster IPs. The primary address may not change once it is set. The secondary
+    address may be added or removed.
+    """
     if EXTERNAL_NAME in (new.type, old.type) or (is_headless(new) and is_headless(old)):
         return
     at, after, before = field.child("clusterIPs"), new.cluster_ips, old.cluster_ips

@@ -61,7 +61,9 @@ _ORDER: Final = (
     *("photon_persistent_disk", "portworx_volume", "azure_disk", "storageos", "projected", "scale_io"),
     *("csi", "ephemeral", "image"),
 )
-"""The order matches upstream's, because only the first source that is set gets validated."""
+"""The volume sources, in upstream's order. The order matters because only the first source that is set gets
+validated.
+"""
 _SOURCES: Final = attrgetter(*_ORDER)
 _NAMES: Final = dict(zip(v1.Volume.__struct_fields__, v1.Volume.__struct_encode_fields__, strict=True))
 _FIRST_SOURCE_NAMES: Final = _NAMES | {"gce_persistent_disk": "persistentDisk"}

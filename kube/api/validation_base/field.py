@@ -4,8 +4,8 @@ Every validator has the signature ``validate_x(value, field)`` and reports error
 upstream's messages. ``str(field)`` is the path that each message starts with. Warnings work the same way.
 
 Nearly all objects are valid, and paths are only needed for messages. So ``collect_errors`` first runs the
-validator with a field that tracks no path and stops at the first error. Only after an error does it run again
-with paths.
+validator with a field that tracks no path and stops at the first error. The validator is run again with paths
+only if there was an error.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ class Field(Path, frozen=True, gc=False):
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
     features: Features = LATEST
-    """The server's feature gates. A memoized check that depends on them must take them as an argument."""
+    """The server's feature gates. A cached check that depends on feature gates must take them as an argument,
+    so that they are part of the cache key.
+    """
 
     def child(self, name: str, *more: str) -> Field:
         child = Field(name, self, self.errors, self.warnings, self.features)
@@ -138,7 +140,7 @@ class Field(Path, frozen=True, gc=False):
             validate(value, at)
 
     def check_required(self, value: T, complaints: Callable[[T], Iterable[str]], detail: str = "") -> None:
-        """The value must be set, and pass the check."""
+        """Reports an error if the value is unset, or if ``complaints`` returns errors for it."""
         if value:
             self.check(value, complaints)
         else:
@@ -230,7 +232,9 @@ class _FailFastField(Field, frozen=True, gc=False):
     """
 
     work: WorkBudget = msgspec.field(default_factory=current_budget)
-    """The current cost counter, kept here because that is faster than calling ``spend``."""
+    """The current work budget. It is stored here because that is faster than calling the global ``spend``
+    function, which looks it up each time.
+    """
 
     def child(self, *_: str) -> Field:
         return self
@@ -245,7 +249,7 @@ class _FailFastField(Field, frozen=True, gc=False):
 
     def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         if not values:
-            return ()  # The zip below would be truthy even for empty input.
+            return ()  # Callers may test the result for emptiness, and a zip object is always truthy.
         if values.__class__ in _SIZED or isinstance(values, Sized):  # isinstance() on an ABC is slow
             self.work.spend(COST_PER_ITEM * len(values))
         return zip(repeat(self), values)

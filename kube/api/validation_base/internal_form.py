@@ -2,7 +2,7 @@
 
 Upstream validates the internal version of an object and prints its values as JSON. In that version, fields
 have their Go names, unset fields are null, and some fields are nested differently.
-``kube/api/types/internal.tsv`` lists the fields of the types whose names or order can't be derived from the
+``kube/api/types/internal.tsv`` lists the fields of a type if their names or order can't be derived from the
 served version.
 """
 

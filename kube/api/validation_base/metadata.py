@@ -130,7 +130,9 @@ def _validate_labels_and_annotations(meta: ObjectMeta, field: Field) -> None:
 
 @memoize_recent_calls
 def _are_labels_valid(labels: Mapping[str, str], annotations: Mapping[str, str]) -> bool:
-    """Memoized, because the pods of one template have equal labels."""
+    """Returns whether the labels and annotations are valid. The result is cached, because the pods of one
+    template have equal labels.
+    """
     return passes_validation(validate_labels, labels) and passes_validation(validate_annotations, annotations)
 
 
@@ -149,7 +151,9 @@ def _are_metadata_lists_valid(
     managed_fields: tuple[ManagedFieldsEntry, ...],
     any_finalizer: bool,
 ) -> bool:
-    """Memoized, because objects that one client creates within a second often have equal values."""
+    """Returns whether the owner references, finalizers and managed fields are valid. The result is cached,
+    because objects that one client creates within a second often have equal values.
+    """
     meta = ObjectMeta(owner_references=owners, finalizers=finalizers, managed_fields=managed_fields)
     return passes_validation(_validate_metadata_lists, meta, any_finalizer)
 
@@ -214,7 +218,7 @@ def validate_object_meta_update(
     new: ObjectMeta, old: ObjectMeta, field: Field, *, any_finalizer: bool = False
 ) -> None:
     """Validates the metadata of an update. Unchanged names and owners are not validated again. Labels and
-    annotations always are, because a Binding can copy invalid ones to its pod.
+    annotations are always validated, because a Binding can copy invalid values to its pod.
     """
     field = field.child("metadata")
     if old.deletion_timestamp is not None:
@@ -244,8 +248,8 @@ def _validate_no_new_finalizers(new: Sequence[str], old: Sequence[str], field: F
 
 
 def validate_template_metadata(meta: ObjectMeta, field: Field, uid: str = "uID") -> None:
-    """Allows only labels and annotations in the metadata of a PVC or ResourceClaim template. ``uid`` is how
-    upstream spells that field in errors.
+    """Allows only labels and annotations in the metadata of a PVC or ResourceClaim template. ``uid`` is the
+    name that upstream's errors use for the UID field.
     """
     validate_annotations(meta.annotations, field.child("annotations"))
     validate_labels(meta.labels, field.child("labels"))

@@ -30,7 +30,7 @@ def _check_node(obj: v1.Node, field: Field) -> None:
 
 
 def _check_quota(obj: v1.ResourceQuota, field: Field) -> None:
-    """The limits of a quota should not be below its requests."""
+    """Warns if a ResourceQuota's limit for a resource is below its request."""
     hard = obj.spec.hard
     for name in ("cpu", "memory", "storage", "ephemeral-storage"):
         request, limit = f"requests.{name}", f"limits.{name}"

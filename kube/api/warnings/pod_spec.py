@@ -1,6 +1,7 @@
 """Warnings for pod specs and pod templates (pkg/api/pod, warnings.go).
 
-This runs for every pod that a controller creates and rarely finds anything, so it skips unset fields early.
+These checks run for every pod that a controller creates and rarely find anything, so they skip unset fields
+early.
 """
 
 from __future__ import annotations
@@ -103,7 +104,9 @@ def _warn_about_annotations(spec: v1.PodSpec, annotations: Mapping[str, str], fi
 
 
 def _warn_about_list_fields(spec: v1.PodSpec, field: Field) -> None:
-    """Warns about duplicate list keys, which kubectl apply merges, empty secret names and fractional overhead."""
+    """Warns about empty secret names, fractional overhead, and duplicate list keys (which kubectl apply would
+    merge).
+    """
     _warn_about_duplicates([each.ip for each in spec.host_aliases], "ip", field.child("hostAliases"))
     at = field.child("imagePullSecrets")
     _warn_about_duplicates([each.name for each in spec.image_pull_secrets], "name", at)

@@ -74,7 +74,9 @@ def _item_warnings(
 
 
 def _projected_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
-    """Nearly every pod has the same projected volume, with its token, so the result is memoized."""
+    """Returns the warnings for a projected volume. The result is cached, because nearly every pod has the
+    same projected token volume.
+    """
     try:
         return _known_projected_warnings(volume)
     except TypeError:  # A trust bundle's label selector is not hashable.

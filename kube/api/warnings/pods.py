@@ -53,4 +53,4 @@ def _check_pod_status(new: Pod, _: Pod, field: Field) -> None:
 
 
 WARNINGS: Final[Mapping[type, Warnings]] = {Pod: build_warnings(_check_pod, status=_check_pod_status)}
-"""Upstream does not warn about updates of pods, which are frequent and rarely made by people."""
+"""Pod updates get no warnings, as upstream, because they are frequent and rarely made by people."""

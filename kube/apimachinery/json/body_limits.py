@@ -3,8 +3,9 @@
 The decoder holds the GIL for the whole document, so it blocks the event loop even from a thread. Kubernetes
 itself only limits the size of the body.
 
-The limits apply separately to an object's managed fields, its other metadata, and the rest. So adding a
-label, or the fields that the server adds, cannot push an accepted object over a limit.
+The limits apply separately to an object's managed fields, its other metadata, and the rest of the object. So
+a new label, or the managed fields that the server adds, cannot push the rest of an accepted object over a
+limit.
 """
 
 import re
@@ -28,8 +29,9 @@ MAX_OBJECTS: Final = 39_000
 """The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have 13,000."""
 
 MAX_OBJECTS_OF_PODS: Final = 15_000
-"""The maximum number of JSON objects in a pod or pod template. It is lower because their lists are merged by
-key, so each item has its own managed fields. Published pods have up to 1,000.
+"""The maximum number of JSON objects in a pod or pod template. This limit is lower than ``MAX_OBJECTS``,
+because a pod's lists are merged by key, so each list item gets its own managed fields. Published pods have up
+to 1,000 objects.
 """
 
 MAX_NAMES: Final = 20_000
@@ -41,16 +43,22 @@ Python's stack.
 """
 
 COUNT_THRESHOLD_BYTES: Final = 200_000
-"""A body of up to this many bytes can only exceed the depth limit, so the other checks are skipped."""
+"""The body size up to which only the nesting depth is checked. A body this small can't exceed the other
+limits.
+"""
 
 _STORABLE_NAMES: Final = 200_000
 """An upper bound on the distinct field names of any object that fits in the store."""
 
 _SPLIT_BATCH_SIZE: Final = 20_000
-"""The number of quotes to split at per call, which limits how long the GIL is held. It must be even."""
+"""The number of quote characters at which one call splits the body. Small batches limit how long the GIL is
+held. The number must be even.
+"""
 
 _DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
-"""Translates each bracket to its change in depth plus one, because a byte cannot be negative."""
+"""Translates each bracket to its change in depth plus one: 2 for an opening bracket and 0 for a closing one.
+The offset is needed because a byte cannot be negative.
+"""
 _NON_BRACKET_BYTES: Final = bytes(set(range(256)) - set(b"[{]}"))
 
 _THREE_DIGITS: Final = re.compile(rb"[0-9]{3}")
@@ -64,8 +72,8 @@ def too_many_values_error() -> ApiError:
 def check_content(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
     """Raises ApiError (400 or 413) if the body exceeds a limit. Meant to be run through ``offload``.
 
-    ``stored`` is the object that ``data`` replaces. If it already exceeds a limit, e.g. because of
-    defaulting, it can still be updated as long as it doesn't grow.
+    ``stored`` is the object that ``data`` replaces. If the stored object already exceeds a limit, e.g.
+    because of defaulting, it can still be updated as long as it doesn't grow.
     """
     if len(data) > COUNT_THRESHOLD_BYTES:
         _check_counts(data, stored, max_objects)
@@ -73,8 +81,8 @@ def check_content(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b
         data
     ) > _count_too_deep_brackets(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
-    # The decoder has no hook for integers. An integer that overflows float64 has over 300 digits, so sampling
-    # every hundredth byte finds it.
+    # Look for integers that overflow float64, because the decoder has no hook for integers. Such an integer
+    # has over 300 digits, so it appears as three consecutive digits in a sample of every hundredth byte.
     if _THREE_DIGITS.search(data[::100]):
         _check_integers(data, stored)
 
@@ -86,7 +94,9 @@ def check_growth(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None
 
 
 def max_value_count(stored: bytes) -> int:
-    """Returns how many values a body that replaces ``stored`` may have before its conversion to JSON is aborted."""
+    """Returns the maximum number of values in a body that replaces ``stored``. Converting a body from another
+    format to JSON is aborted beyond that number.
+    """
     return MAX_VALUES + _estimate_value_count(stored)
 
 
@@ -123,7 +133,9 @@ class _Counts(NamedTuple):
 
     @property
     def distinct_names(self) -> int:
-        """Counts ``name`` and ``f:name`` once, because an embedded object repeats its names in its managed fields."""
+        """The number of distinct field names. ``name`` and ``f:name`` count as one, because an embedded
+        object repeats its field names in its managed fields.
+        """
         managed = sum(name.startswith(b"f:") for name in self.names)
         return max(managed, len(self.names) - managed)
 
@@ -189,7 +201,9 @@ def _estimate_value_count(text: bytes) -> int:
 
 
 def _count_too_deep_brackets(data: bytes) -> int:
-    """Counts the brackets beyond the depth limit. Managed fields start at depth 2 and may be nested 3 levels deeper."""
+    """Counts the brackets that are nested more deeply than allowed. Managed fields are measured separately,
+    and may exceed ``MAX_DEPTH`` by 3 levels.
+    """
     _, managed = _extract_raw_metadata(data)
     others = _count_brackets_deeper_than(data, MAX_DEPTH) - _count_brackets_deeper_than(
         managed, MAX_DEPTH - 2

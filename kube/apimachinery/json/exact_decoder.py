@@ -29,7 +29,9 @@ def find_duplicate_fields(data: bytes) -> tuple[str, ...]:
 
 
 def _report_duplicate_keys(value: Any, walk: DecodeContext) -> None:
-    """Uses one stack frame per nesting level, so that the deepest allowed body does not overflow the stack."""
+    """Reports the duplicate keys in a value, recursively. Each nesting level uses only one stack frame, so
+    that the deepest allowed body does not overflow the stack.
+    """
     is_object = isinstance(value, Pairs)
     members: Iterable[tuple[Any, Any]] = value if is_object else enumerate(value)
     seen: set[str] = set()

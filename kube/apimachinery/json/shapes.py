@@ -174,8 +174,8 @@ def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldIn
 
 
 _TIMES_BY_IDENTITY: Final = ("Event", "EventSeries")
-"""Upstream compares the times of these types with `==`, which distinguishes an explicit zero time from an
-absent one.
+"""The types in which an explicit zero time must be preserved. Upstream compares their times with `==`, which
+distinguishes a zero time from an absent time.
 """
 
 

@@ -69,8 +69,9 @@ def parse(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> Jso
     """Parses JSON into a tree. If a key is duplicated, the last value wins. Raises JsonSyntaxError.
 
     With ``verbatim``, numbers with a fraction or an exponent become ``Number`` and keep their spelling. With
-    ``in_range``, numbers that overflow float64 are rejected. Otherwise they become ``Number``, because
-    objects stored by earlier releases may contain them, and infinity would be encoded as null.
+    ``in_range``, numbers that overflow float64 are rejected. Without ``in_range``, such numbers become
+    ``Number``: objects stored by earlier releases may contain them, and as floats they would be encoded as
+    null.
     """
     try:
         return (_VERBATIM if verbatim else _TREE).decode(data)
@@ -152,11 +153,11 @@ def is_well_formed(data: bytes) -> bool:
 
 
 def may_have_duplicate_keys(data: bytes) -> bool:
-    r"""Returns whether the JSON may contain duplicate keys. False also guarantees that ``is_well_formed`` is
-    true.
+    r"""Returns whether the JSON may contain duplicate keys. A result of False also guarantees that
+    ``is_well_formed`` is true.
 
-    A tree has each key once. If it is encoded again, only the colons of repeated keys are missing. Those that were
-    escaped (`\u003a`) are not escaped any more.
+    Decoding drops duplicate keys, so if there are any, the JSON has fewer colons after it is decoded and
+    encoded again. Escaped colons (`\u003a`) in the input are counted too, because encoding unescapes them.
     """
     colons = data.count(b":")
     if rb"\u003" in data:
@@ -179,7 +180,9 @@ def _parse_int(text: str) -> int | Number:
 
 
 def _object_pairs_hook(items: list[tuple[str, Any]]) -> Pairs:
-    """A Python function, unlike the class itself, lets other threads take the GIL while a long document is parsed."""
+    """Wraps ``Pairs`` in a Python function. Running Python code lets other threads take the GIL while a long
+    document is parsed.
+    """
     return Pairs(items)
 
 
@@ -204,7 +207,8 @@ def _replace_lone_surrogate(match: re.Match[str]) -> str:
     return match[1] or "\ufffd"
 
 
-# Go's messages name the bad character and its context, which are derived from Python's message and position.
+# Go's syntax errors name the invalid character and its context. The code below derives both from the message
+# and position of Python's error.
 
 _TRUNCATED: Final = "unexpected end of JSON input"
 _LITERALS: Final = {"t": "true", "f": "false", "n": "null"}
@@ -225,7 +229,9 @@ _SKIPPED: Final = {
     "Illegal trailing comma before end of object": 1,
     "Illegal trailing comma before end of array": 1,
 }
-"""The distance from the position that Python reports to the character that Go reports."""
+"""For each of these Python error messages, the offset from the position that Python reports to the character
+that Go reports.
+"""
 
 _FRACTION: Final = re.compile(r"(?<=[0-9])(?:\.|[eE][+-]?)(?![0-9])")
 _FRACTIONS: Final = {
