@@ -1,4 +1,5 @@
-"""JSONPath as printer columns use it: `.status.conditions[?(@.type=="Ready")].status`.
+"""Evaluates the JSONPath expressions of printer columns, such as
+`.status.conditions[?(@.type=="Ready")].status`.
 
 Source of the syntax and its oddities: k8s.io/client-go/util/jsonpath.
 """
@@ -24,7 +25,9 @@ Step = Callable[[list[JsonTree]], Iterable[JsonTree]]
 """One step of a path, which maps the values matched so far to the next matches."""
 
 MAX_VALUES: Final = 100_000
-"""The maximum number of matches per step. Unions and recursive descents can multiply them."""
+"""The maximum number of matches per step. Without a limit, unions and recursive descents could multiply the
+matches.
+"""
 
 _INT64: Final = range(-(2**63), 2**63)
 _ESCAPE: Final = re.compile(r"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2}|.)", re.DOTALL)
@@ -175,8 +178,8 @@ def _constant_step(value: JsonTree) -> Step:
 
 
 def _failing_step(what: str) -> Step:
-    """Returns a step that fails when evaluated. Upstream also reports these errors late, which leaves the
-    column empty.
+    """Returns a step that raises an error when it is evaluated. Upstream also reports these errors during
+    evaluation rather than parsing, which leaves the printer column empty.
     """
 
     def fail(_: list[JsonTree]) -> list[JsonTree]:

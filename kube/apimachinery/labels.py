@@ -149,7 +149,8 @@ class Selector:
             for term in self.requirements
             if term.operator in _ONE_OF and len(term.values) == 1
         )
-        # Negative terms are stored as sets, because it is faster to look up an object's few labels in them.
+        # The `!=`, `notin` and `!key` requirements are stored as sets. Looking up an object's few labels in a
+        # set is faster than testing every requirement.
         self._unequal = frozenset(
             (term.key, value)
             for term in self.requirements
@@ -241,7 +242,8 @@ def from_stored_selector(selector: LabelSelector | None) -> Selector:
 def may_match(selector: LabelSelector | Labels | None, labels: Labels) -> bool:
     """Returns whether the labels match, assuming that the selector is valid.
 
-    Validating a selector is fifty times slower, so use this as a first filter when searching many selectors.
+    This is fifty times faster than validating the selector first, so use it to narrow down a search through
+    many selectors.
     """
     if not isinstance(selector, LabelSelector):
         return selector is not None and selector.items() <= labels.items()

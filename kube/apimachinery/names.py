@@ -165,7 +165,9 @@ def check_dns1123_label(value: str) -> Complaints:
 
 
 def _check_dns1123_subdomain(value: str) -> Complaints:
-    """The uncached variant, for object names, most of which are validated only once."""
+    """Validates a subdomain without caching the result. It is used for object names, most of which are
+    validated only once.
+    """
     return _check_pattern_and_length(value, SUBDOMAIN_RE, _SUBDOMAIN_COMPLAINT, DNS1123_SUBDOMAIN_MAX)
 
 

@@ -25,7 +25,9 @@ _SPLIT: Final = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"
 _SCAN: Final = re.compile(r"([+-]?)([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)", re.ASCII)
 _EXPONENT: Final = re.compile(r"[eE]([+-]?[0-9]{1,9})", re.ASCII)
 _LARGEST_EXPONENT: Final = 999
-"""Upstream accepts any 32-bit exponent, which would need an integer of that many digits here."""
+"""The largest supported exponent. Upstream accepts any 32-bit exponent, but here the amount would become an
+integer with that many digits.
+"""
 
 _CACHED: Final = 16384
 
@@ -50,7 +52,9 @@ _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 _MAX_DIGITS: Final = 18
 _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
-"""With more digits, upstream does not keep the original text."""
+"""Maps each binary suffix to the maximum number of digits for which upstream prints a quantity as it was
+written.
+"""
 
 
 class Quantity(str, metaclass=PlainStr):

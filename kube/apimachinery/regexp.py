@@ -23,10 +23,12 @@ from kube.base.cache import memoize
 from kube.base.cost import LOOP_BUDGET, spend
 
 _MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
-"""The RE2 memory limits to try for a pattern, in bytes. RE2 uses whatever the program leaves for its state cache."""
+"""The RE2 memory limits to try when compiling a pattern, in bytes. RE2 uses the memory that the compiled
+program does not need as a state cache.
+"""
 _MAX_LENGTH: Final = 250_000
-"""The maximum pattern length plus repeat counts for RE2, which expands all repetitions before it checks its
-memory limit.
+"""A pattern is passed to RE2 only if its length plus the sum of its repeat counts is at most this. RE2
+expands all repetitions before it checks its own memory limit.
 """
 _COUNT: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED: Final = "missing closing )"
@@ -122,8 +124,8 @@ def _compile_char_class(pattern: str) -> Any:
 
 
 def _check_syntax(parts: list[tuple[str, str]]) -> None:
-    """Raises RegexpError for bad syntax. An added unclosed group makes RE2 parse the whole pattern without
-    compiling it.
+    """Raises RegexpError if the pattern has invalid syntax. To avoid compiling the pattern, this adds an
+    unclosed group, so RE2 parses everything and then always fails.
     """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)

@@ -1,10 +1,10 @@
 r"""Rewrites the Unicode classes in a pattern, so that RE2 supports all of Go's classes and its program stays
 as small as Go's.
 
-Go needs one instruction for ``\pL``. RE2 matches bytes and needs 1,200 for each repetition. But a pattern
-distinguishes only a few equivalence groups of characters. So each class is rewritten to one representative
-per group, and each input character is replaced by its group's representative. ASCII characters represent
-themselves.
+Go needs one instruction for ``\pL``. RE2 matches bytes and needs 1,200 instructions for each repetition of
+it. However, most characters are interchangeable for a given pattern, so they can be put into a few groups.
+Each class is rewritten to match one representative per group, and each input character is replaced by its
+group's representative. ASCII characters represent themselves.
 """
 
 import re
@@ -18,8 +18,8 @@ from typing import Any, Final
 from kube.base.cache import memoize
 
 MAX_CLASSES: Final = 32
-"""The maximum number of distinct classes and non-ASCII characters in a pattern with a Unicode class. Each
-costs a scan of all of Unicode.
+"""The maximum number of distinct classes and non-ASCII characters in a pattern that uses a Unicode class.
+Each of them requires a scan of all code points.
 """
 _MAX_WRITTEN: Final = 2 << 20
 
@@ -40,8 +40,8 @@ _TOKEN: Final = re.compile(
 _PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Matches tokens that may distinguish non-ASCII characters. Other tokens treat them all alike, except for
-``_FOLD_TO_ASCII``.
+"""Matches pattern tokens that may treat non-ASCII characters differently from each other. All other tokens
+treat them alike, except for the characters in ``_FOLD_TO_ASCII``.
 """
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
 

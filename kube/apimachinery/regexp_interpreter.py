@@ -1,5 +1,5 @@
-"""Matches patterns that are too large for RE2, which holds the GIL while compiling, for about a second per
-two million instructions.
+"""Matches patterns that are too large to compile with RE2. RE2 holds the GIL while it compiles, which takes
+about a second per two million instructions.
 
 This is a Pike VM, so it runs in linear time. Repetitions use counters instead of being expanded. RE2 still
 matches each individual character, class and anchor.
@@ -28,7 +28,9 @@ class _Loop(NamedTuple):
 
     @property
     def radix(self) -> int:
-        """The base of this loop's digit in the single integer that packs the counters of all nested loops."""
+        """The number of values that this loop's counter can take. The counters of all nested loops are packed
+        into one integer, in which each counter is a digit with this base.
+        """
         return max(self.least, self.most, 1) + 1
 
 

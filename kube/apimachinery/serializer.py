@@ -76,10 +76,10 @@ def enc_hook(value: Any) -> Any:
 _DECODERS: Final = LockedLazyDict[type[Any], msgspec.json.Decoder[Any]](
     partial(msgspec.json.Decoder, dec_hook=dec_hook)
 )
-"""One decoder per type, created on first use and one at a time.
+"""Maps each type to its decoder. Decoders are created on first use, under a lock.
 
-Creating a decoder stores a field table on each Struct before filling it in. If another thread decoded that
-Struct, or one that contains it, in between, the process would segfault.
+While msgspec creates a decoder, it attaches incomplete type information to each Struct. If another thread
+decoded such a Struct at that moment, the process would segfault.
 """
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=enc_hook, order="deterministic")
 
@@ -91,8 +91,8 @@ encode_into: Final = _ENCODER.encode_into
 
 
 def ensure_decoder(kind: type[T]) -> type[T]:
-    """Builds the type's decoder and returns the type. Call this before passing msgspec a type that contains
-    API types or is used from threads.
+    """Creates the type's decoder under a lock, and returns the type. Call this before passing a type directly
+    to msgspec, if the type contains API types or is used from several threads.
     """
     _DECODERS[kind]
     return kind

@@ -30,7 +30,7 @@ _MAX_CLOCK_SKEW: Final = 600.0
 _EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001  # naive UTC, so that isoformat() omits the offset
 _FIRST: Final = -62_135_596_800
 _LAST: Final = 253_402_300_799
-"""The first and last Unix timestamps of the years 0001 to 9999."""
+"""The Unix timestamp of the last second of the year 9999. ``_FIRST`` is the first second of the year 0001."""
 
 
 class TimeError(ValueError):

@@ -32,7 +32,8 @@ def rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRule]:
         case "ClusterRole", _ if obj.aggregation_rule is not None:
             yield rule("escalate", GROUP, "clusterroles")
         case "Role" | "ClusterRole", _:
-            # A user may only grant permissions it holds; `escalate` would be far broader.
+            # To write a role, a user must hold all the permissions that it grants. The alternative, the
+            # `escalate` verb, would allow far more.
             yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
             yield _rule_for_name("bind", GROUP, f"{obj.role_ref.kind.lower()}s", obj.role_ref.name)

@@ -225,8 +225,8 @@ class Instance:
             self.local = traces.TracedBackend(self.local, causes.tracer)
         client = TypedClient(self.transport(loopback_user()), resources=self.table)
         self.access.attach_stores(self.stores, client)
-        # The audit log must record every write, so with auditing the server's own objects use the normal
-        # create path.
+        # ``add_default_object`` is faster but bypasses the audit log. If auditing is enabled, the server's
+        # default objects are therefore created like any other object.
         add: Add = client.create
         if self._auditor is None:
             add = partial(
@@ -347,7 +347,9 @@ class Instance:
             yield ResourceHandlers(resource=resource, rest=LazyObject(partial(create_rest, resource.plural)))
 
     def _create_ip_repair_controller(self, client: TypedClient) -> IPAddressRepairController:
-        """Creates the controller that repairs IPAddresses, and adds them for Services of earlier releases."""
+        """Creates the controller that repairs IPAddress objects. It also creates the missing IPAddresses of
+        Services that earlier releases stored.
+        """
         services = self.stores["", "services"]
         assert isinstance(services.strategy, ServiceStrategy)
         return IPAddressRepairController(
@@ -515,7 +517,8 @@ class Instance:
         context = tls.create_server_context(
             pair, self._client_authorities + (proxies.client_ca if proxies else b"")
         )
-        if not options.authentication.client_ca and not proxies:  # user-supplied CAs may have intermediates
+        # A user-supplied CA may have intermediate certificates, whose dates only the handshake checks.
+        if not options.authentication.client_ca and not proxies:
             tls.skip_client_cert_date_check(context)
         if given is None:
             self._tasks.start(

@@ -132,8 +132,8 @@ class Interceptor:
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
         self.deadline: Deadline | None = None
-        """The HTTP write deadline, known after the first request. ``faults`` may suspend it to delay a
-        request for longer.
+        """The timeout for HTTP write requests, or None before the first request. The fault injector suspends
+        it to delay a request beyond the timeout.
         """
 
     async def filter(self, inner: Inner, exchange: RequestState) -> Answer:
@@ -181,8 +181,8 @@ async def _abort_connection(connection: UpgradableConnection, *_: object) -> Non
 
 
 class InterceptedBackend:
-    """A Backend (or DirectBackend) wrapper that logs requests and injects faults. An external request without
-    an observation comes from ``Cluster.client``.
+    """A Backend (or DirectBackend) wrapper that logs requests and injects faults. With ``is_outside``, a
+    request that has no ``observation`` argument is attributed to ``Cluster.client``.
     """
 
     def __init__(self, backend: Any, interceptor: Interceptor, *, is_outside: bool = True) -> None:
@@ -197,7 +197,8 @@ class InterceptedBackend:
         if interceptor.faults is not None:
             send = partial(self._call_backend, call, request, user, warnings, manager, **more)
             return await self._run_with_faults(call, send, None)
-        # Inlined version of `_run_with_faults` without faults, because every request takes this path.
+        # The rest of this method does what `_run_with_faults` does when no faults are active. It is inlined
+        # for speed, because almost every request takes this path.
         status = 0
         try:
             result: Result = await self._backend.call(request, user, warnings, manager, **more)

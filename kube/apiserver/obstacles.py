@@ -63,7 +63,9 @@ class FailureTrackingBackend:
         return result
 
     def find_failures(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
-        """Maps the description of each failed or stuck request that matches `concerns` to the reason."""
+        """Returns the failed or stuck requests for which `concerns` is true, as a map from the request's
+        description to the reason.
+        """
         found = {}
         if webhooks := self._unanswered():
             why = f"no answer to {', '.join(dict.fromkeys(webhooks))}"

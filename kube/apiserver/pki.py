@@ -52,8 +52,8 @@ _UNLIMITED_VALIDITY: Final = (
     datetime(1970, 1, 1, tzinfo=UTC),
     datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC),
 )
-"""The CA's validity period is unlimited (RFC 5280, 4.1.2.5), because its copies in kubeconfigs, pods and
-nodes could not be replaced on expiry.
+"""The CA never expires (RFC 5280, 4.1.2.5), because there is no way to replace the copies of its certificate
+in kubeconfigs, pods and nodes.
 """
 _RENEWAL: Final = 0.8
 """The fraction of a certificate's lifetime after which it is renewed."""
@@ -62,8 +62,8 @@ _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _REQUEST_BACKDATE: Final = timedelta(minutes=5)
 _SHORT: Final = timedelta(hours=8)
-"""Upstream's values for signing CSRs. Certificates that last at least ``_SHORT`` also expire earlier by the
-backdate.
+"""As upstream, a certificate for a CSR is backdated by ``_REQUEST_BACKDATE``. If its lifetime is at least
+``_SHORT``, its expiry is moved earlier by the same amount.
 """
 
 _FLAGS: Final = (
@@ -278,8 +278,9 @@ def _new_certificate_builder(
 def _sign_certificate(
     builder: x509.CertificateBuilder, begin: datetime, end: datetime, key: _PrivateKey
 ) -> x509.Certificate:
-    """Sets the validity period and signs. `cryptography` only accepts the ``datetime`` class it saw first,
-    which is a subclass if a test had frozen time then, so subclasses are tried too.
+    """Sets the certificate's validity period and signs it. `cryptography` accepts only the first ``datetime``
+    class that it has seen. If a test had frozen time at that point, that class is a subclass of ``datetime``,
+    so subclasses are tried too.
     """
     deterministic = True if IS_REPRODUCIBLE and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())

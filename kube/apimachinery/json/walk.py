@@ -1,4 +1,4 @@
-"""Tracks the decoder's current path in a body and the problems that it has found.
+"""Tracks the decoder's current path in a request body, and the unknown and duplicate fields found so far.
 
 Sources of the messages: Go's encoding/json, sigs.k8s.io/json (strict decoding).
 """
@@ -69,13 +69,13 @@ class Shape(ABC):
 
 
 class DecodeContext:
-    """The current path in the body, and the problems that were found."""
+    """The decoder's current path in a request body, and the unknown and duplicate fields found so far."""
 
     __slots__ = ("_fields", "converts", "cuts_numbers", "path", "problems")
 
     def __init__(self, *, cuts_numbers: bool = False, converts: bool = False) -> None:
-        """With ``cuts_numbers``, an IntOrString outside the int32 range is clamped. Earlier releases stored
-        such values.
+        """If ``cuts_numbers`` is true, an IntOrString outside the int32 range is clamped instead of rejected,
+        because earlier releases stored such values.
 
         With ``converts``, numbers are converted to integers as upstream does for unstructured objects, whose
         numbers are int64 or float64. Source: k8s.io/apimachinery/pkg/runtime/converter.go.
@@ -88,7 +88,9 @@ class DecodeContext:
         self._fields: list[tuple[type[msgspec.Struct], str]] = []
 
     def report_field(self, what: str, name: str) -> None:
-        """Records that the field `name` of the current object is `unknown` or `duplicate`, as given by `what`."""
+        """Records a problem with the field `name` of the current object. `what` is "unknown" or
+        "duplicate".
+        """
         if len(self.problems) < MAX_PROBLEMS:
             path = "".join((*self.path, f".{name}")).removeprefix(".")
             self.problems[f"{what} field {quote(path)}"] = None

@@ -57,7 +57,9 @@ class _CompareWalker:
             self._visit_unequal(node, after, old, new, path)
 
     def _visit_unequal(self, node: Node, form: str, old: JsonTree, new: JsonTree, path: Path) -> None:
-        """Compares two unequal values as a map, list or scalar (``form``). A value of another form counts as empty."""
+        """Compares two unequal values. ``form`` says whether to treat them as maps, lists or scalars. A value
+        that does not have this form counts as empty.
+        """
         if form == "map":
             kind = node.map
             old_map = old if isinstance(old, dict) else {}

@@ -41,7 +41,9 @@ def _format_conflicts(conflicts: Sequence[Conflict]) -> str:
 
 
 def _manager_sort_key(manager: Manager) -> tuple[str, str, str, bool, str]:
-    """Upstream sorts managers as JSON, so a subresource comes before the object itself."""
+    """Sorts managers as upstream does, by their JSON encoding. A manager of a subresource therefore comes
+    before a manager of the object itself.
+    """
     subresource = manager.subresource
     return manager.name, manager.operation, manager.api_version, not subresource, subresource
 

@@ -41,7 +41,9 @@ def value_element(value: Any) -> str:
 
 @memoize(_CACHE_SIZE)
 def _cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
-    """Returns the cache slot for a ``fieldsV1``: a list that gets the field set when it is encoded or decoded."""
+    """Returns the list that caches the decoded form of this ``fieldsV1``. The list is empty until the caller
+    appends the field set.
+    """
     return []
 
 
@@ -85,7 +87,9 @@ def _sort_tree(tree: dict[str, Any]) -> dict[str, Any]:
 
 
 def _element_sort_key(element: str) -> tuple[Any, ...]:
-    """Returns a sort key. It is flat because garbage collecting nested tuples would pause all threads."""
+    """Returns the sort key of a path element. The key is a flat tuple, because garbage collecting many nested
+    tuples would pause all threads.
+    """
     if element == _SELF:
         return (-1,)
     kind, text = element[0], element[2:]

@@ -43,8 +43,9 @@ _END: Final = b'\\"}"'
 Entries = tuple[ManagedFieldsEntry, ...]
 
 RESET: Final[Entries] = (ManagedFieldsEntry(),)
-"""An update with this single empty entry clears the managed fields. So does an empty list, but a decoded
-object can't distinguish that from an absent one, so request decoding substitutes this value.
+"""An update that sets managedFields to this single empty entry clears the managed fields. An empty list means
+the same, but after decoding it looks like an absent list. Request decoding therefore replaces an empty list
+with this value.
 """
 
 _UNOWNED: Final[FieldSet] = frozenset(
@@ -155,8 +156,8 @@ class FieldManager:
         self._subresource = subresource
 
     def try_fast_update(self, entries: Entries, changed: FieldSet, manager: str, now: Time) -> Entries | None:
-        """Returns the entries with the manager's timestamp updated, or None unless it solely owns all changed
-        fields.
+        """Returns the entries with the manager's timestamp updated, if that manager is the only owner of all
+        changed fields. Otherwise returns None.
 
         This is a fast path that gives the same result as ``update``.
         """
@@ -258,8 +259,9 @@ class FieldManager:
 def _decode_without_owner_uid(text: bytes) -> FieldSet | None:
     """Decodes a ``fieldsV1`` with the owner reference's UID removed. Returns None if it is malformed.
 
-    Without the UID, the objects that thousands of nodes renew share one cached set. A change to an owner
-    reference never matches this set, so it takes the slow path.
+    Objects that differ only in their owner's UID, such as the Leases of thousands of nodes, then share one
+    cached field set. An update that changes an owner reference never matches this set, so that update takes
+    the slow path.
     """
     try:
         return decode_fields_v1(_strip_owner_uid(text))

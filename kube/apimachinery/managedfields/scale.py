@@ -1,7 +1,7 @@
 """Converts managed fields between an object and its ``scale`` subresource.
 
-They share only the replicas field. Source of the semantics, including entries without a timestamp:
-k8s.io/apimachinery/pkg/util/managedfields (scalehandler.go).
+The only field that an object and its Scale have in common is replicas. Source of the semantics, including
+entries without a timestamp: k8s.io/apimachinery/pkg/util/managedfields (scalehandler.go).
 """
 
 from __future__ import annotations

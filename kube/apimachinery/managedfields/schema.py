@@ -1,6 +1,6 @@
 """The schema used for merging: the allowed forms of each value, and which lists and maps are atomic.
 
-A built-in kind gets its schema from the field table, and a custom resource from its CRD.
+A built-in kind gets its schema from ``fields.tsv``, and a custom resource from its CRD.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ class Map:
         *,
         atomic: bool = False,
     ) -> None:
-        """``fields`` may be a function, which is called on first use, because types refer to each other."""
+        """``fields`` may be a function that returns the fields. It is called on first use, which allows types
+        to refer to each other.
+        """
         self.element = element
         self.atomic = atomic
         if callable(fields):

@@ -1,9 +1,9 @@
 """Caches the effect of updates on managed fields, because objects from one template all go through the same
 changes.
 
-Such changes differ only in IP addresses, timestamps, container IDs and token volume names. The cache key
-replaces these strings with numbers, so a cached result can be reused for another object by substituting that
-object's strings.
+The updates of these objects differ only in per-object strings: IP addresses, timestamps, container IDs and
+token volume names. The cache key replaces each such string with a number. A cached result is reused for
+another object by filling in that object's strings.
 """
 
 from __future__ import annotations
@@ -27,7 +27,9 @@ _VARYING_STRING: Final = (
 """Matches a per-object string: a timestamp, an IP address, a token volume name or a container ID."""
 
 _VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
-"""Matches a per-object string that is a field's value. Items of sets are never substituted."""
+"""Matches a per-object string, such as an IP address, where it is the value of a JSON field. Strings that are
+list items are not matched.
+"""
 
 _KEY_VALUE: Final = b'\\":\\"'
 _VARYING_KEY: Final = re.compile(re.escape(_KEY_VALUE) + _VARYING_STRING)
@@ -45,7 +47,7 @@ _Key = tuple[str | bytes | int, ...]
 
 
 class _EntryTemplate(NamedTuple):
-    """The cached recipe for one managedFields entry after a change."""
+    """A cached template from which one managedFields entry is built after an update."""
 
     same_as: int
     """The index of the old entry if this entry is unchanged, otherwise -1."""
@@ -53,8 +55,8 @@ class _EntryTemplate(NamedTuple):
     """The index of the old entry whose timestamp is kept, or -1 to use the time of the change."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """The ``fieldsV1`` as a template, in which an int is the index of a per-object string. Empty if there are
-    no such strings.
+    """The ``fieldsV1`` in pieces. An int is a placeholder for the per-object string (such as an IP address)
+    with that index. The tuple is empty if there are no placeholders.
     """
 
 
@@ -67,8 +69,8 @@ class TransitionCache:
     def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
-        """Returns ``find(now)``, from the cache if possible. The result must depend only on this method's
-        arguments.
+        """Returns the managedFields entries after an update. On a cache miss, ``find(time)`` computes them,
+        and its result must depend only on this method's arguments.
 
         ``change`` is the cache key for the update, so equal updates must have equal bytes.
         """

@@ -45,13 +45,15 @@ class MissingVersionError(Exception):
 class RemovedVersionError(Exception):
     """Raised if a manager's entry refers to a version that has been removed from the CRD.
 
-    As in Kubernetes, an apply then fails, and an update clears the managed fields. Operators that migrate their CRDs
-    test that they prevent this.
+    As in Kubernetes, an apply then fails, and an update clears the managed fields. The behavior is reproduced
+    because operators test that their CRD migrations avoid this failure.
     """
 
 
 class VersionConverter(Protocol):
-    """The API versions of one kind. Both methods raise MissingVersionError."""
+    """Provides the merge schemas of a kind's API versions, and converts objects between them. Its methods
+    raise MissingVersionError for a version that is not served.
+    """
 
     def schema_for(self, api_version: str) -> Node:
         """Returns the merge schema of a version."""
@@ -88,7 +90,9 @@ class Updater:
     def __init__(
         self, versions: VersionConverter, api_version: str, keep: Filter, keep_elsewhere: Filter
     ) -> None:
-        """``keep_elsewhere`` is the filter for the fields of other API versions."""
+        """``keep`` drops the fields that writes in ``api_version`` cannot change. ``keep_elsewhere`` does the
+        same for all other API versions.
+        """
         self._versions = versions
         self._version = api_version
         self.keep = keep

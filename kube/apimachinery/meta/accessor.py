@@ -38,7 +38,8 @@ class ApiObject(HasMetadata, Protocol):
 def with_field(struct: S, field: str, value: Any) -> S:
     """Returns a copy of a struct with one field changed. This is twice as fast as ``replace``.
 
-    No ``__post_init__`` runs, so an empty map must be ``EMPTY_MAP``.
+    ``__post_init__`` is not called on the copy, so to set a map to empty, pass ``EMPTY_MAP`` instead of
+    ``{}``.
     """
     copy: S = struct.__copy__()  # type: ignore[attr-defined]  # msgspec's stubs lack it
     force_setattr(copy, field, value)

@@ -1,6 +1,7 @@
 """Errors that suggest the correct usage when code treats an API type like a dict or another client's model.
 
-A ``__getattr__`` would slow down every access to every attribute, so each wrong name gets a descriptor.
+Each commonly mistaken attribute name gets its own descriptor, because a ``__getattr__`` would slow down all
+attribute access.
 """
 
 import builtins
@@ -37,14 +38,17 @@ def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
 
 
 def add_hints(values: Iterable[Any]) -> None:
-    """Installs the hints on each API type in ``values``, because msgspec overrides an inherited ``__setattr__``."""
+    """Installs the error hints on each API type in ``values``. They cannot be inherited from the base class,
+    because msgspec overrides an inherited ``__setattr__``.
+    """
     for cls in values:
         if isinstance(cls, type) and issubclass(cls, ApiStruct) and cls is not ApiStruct:
             fields = cls.__struct_fields__
             hints = dict(_OBJECT_HINTS) if "metadata" in fields else {}
             hints.update(zip(cls.__struct_encode_fields__, [f".{each}" for each in fields], strict=True))
             for name, right in hints.items():
-                # Annotations are resolved in the class first, so a hint named ``int`` would hide that type.
+                # Skip the names of builtins. Type annotations are resolved in the class first, so a hint
+                # attribute named ``int`` would hide the type ``int``.
                 if (
                     name not in fields
                     and name.isidentifier()

@@ -89,7 +89,9 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         return f"{type(self).__name__}({', '.join(fields)})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Absent fields are left out, because the encoder recognizes their defaults by identity."""
+        """Pickles only the fields that are set. The encoder recognizes an absent field by the identity of its
+        default value, which pickling would lose.
+        """
         names, defaults = self.__struct_fields__, self.__struct_defaults__
         absent = dict(zip(reversed(names), reversed(defaults), strict=False))
         values = ((name, getattr(self, name)) for name in names)

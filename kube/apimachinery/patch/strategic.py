@@ -327,7 +327,9 @@ def _check_order(patch: list[Any], order: list[Any], key: str) -> None:
 
 
 def _apply_element_order(merged: list[Any], order: list[Any], live_order: list[Any], key: str) -> list[Any]:
-    """Sorts the items by ``order``. Items not in ``order`` stay ahead of those that follow them in the live list."""
+    """Sorts the items by ``order``. An item that ``order`` does not list is placed before the items that
+    follow it in the live list.
+    """
     wanted, live = _index_by_key(order, key), _index_by_key(live_order, key)
     keyed = [(_item_merge_key(item, key), item) for item in merged]
     named = sorted((each for each in keyed if each[0] in wanted), key=lambda each: wanted[each[0]])

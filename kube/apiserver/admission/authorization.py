@@ -12,7 +12,9 @@ from kube.cel.library.authorizer import AuthorizationQuery, Authorizer, Decision
 def authorizer_values(
     authorizer: interface.Authorizer, user: UserInfo, attributes: Attributes
 ) -> dict[str, Any]:
-    """Returns the CEL authorizer variables. Their functions raise UndecidedError if a webhook must be called first."""
+    """Returns the CEL authorizer variables. Their functions raise AuthorizationPendingError if a webhook
+    must be called first.
+    """
 
     def decide(question: AuthorizationQuery) -> Decision:
         who = user if question.service_account is None else service_account_user(*question.service_account)

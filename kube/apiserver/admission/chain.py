@@ -16,7 +16,9 @@ from kube.apiserver.storage.interface import EmptinessTracker
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
-"""Plans for deleted CRDs are never removed, so the cache is cleared when it reaches this size."""
+"""The plan cache is cleared when it reaches this size, because the plans for deleted CRDs are not removed
+otherwise.
+"""
 
 _Key = tuple[str, str, str, str]
 """Operation, group, plural and subresource."""
@@ -30,7 +32,9 @@ class _Plan(Struct, frozen=True):
 
 
 class Chain:
-    """The ordered admission plugins. A plugin can be both a mutator and a validator. ``stopwatch`` returns seconds."""
+    """Runs the admission plugins in order. A plugin can be both a mutator and a validator. ``stopwatch``
+    returns the time in seconds, for metrics.
+    """
 
     def __init__(
         self,
@@ -44,8 +48,8 @@ class Chain:
         self.validators = tuple(validators)
         self._plans: dict[Step, dict[_Key, _Plan]] = {"admit": {}, "validate": {}}
         self._times = cache(partial(StepLatencyRecorder, metrics or Metrics()))
-        """Plans with the same plugins share a StepTimes, so that their number does not grow with the number
-        of resources.
+        """Plans with the same plugins share one latency recorder, so that the number of recorders does not
+        grow with the number of resources.
         """
         self._stopwatch = stopwatch
         for plugin in {*self.mutators, *self.validators}:
@@ -68,7 +72,9 @@ class Chain:
         return self._run("validate", ctx, None)
 
     async def _run(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
-        """``result`` is what a plugin returns if it changes nothing."""
+        """Runs the plugins of one admission step. ``result`` is the value that a plugin returns if it changes
+        nothing.
+        """
         resource = ctx.resource
         key = ctx.operation, resource.group, resource.plural, ctx.subresource
         plan = self._plans[step].get(key) or self._build_plan(step, key)
@@ -94,8 +100,9 @@ class Chain:
         return result
 
     def _build_plan(self, step: Step, key: _Key) -> _Plan:
-        """Builds and caches the plan for an operation on a resource. Plugins without configuration objects
-        are skipped, and the plan is rebuilt when the first such object is created.
+        """Builds and caches the list of plugin calls for an operation on a resource. A plugin that is
+        configured by API objects is left out while there are none. The plan is rebuilt when the first such
+        object is created.
         """
         operation, group, plural, subresource = key
         calls = []

@@ -36,8 +36,9 @@ class BudgetError(Exception):
 
 
 def choose_runner(*, asks: bool) -> Runner:
-    """Returns the function that runs a request's expressions. Long ones run in a thread, unless they call
-    authorizers (``asks``), whose state is only safe to read on the event loop.
+    """Returns the function that evaluates a request's CEL expressions. Slow expressions normally run in a
+    thread. If ``asks`` is true, the expressions call the authorizer, so they must stay on the event loop,
+    where its state is safe to read.
     """
     return run_with_authz_webhooks if asks else offload
 

@@ -42,7 +42,9 @@ class MatchCriteria(Struct, frozen=True):
     excluded: Sequence[Rule] = ()
     """Requests that match any of these rules are excluded."""
     error: str = ""
-    """The error of a malformed selector. It only fails requests that match all other criteria."""
+    """The error message if a selector is malformed. A request fails with this error only if it matches all
+    other criteria.
+    """
 
 
 def build_criteria(
@@ -52,7 +54,7 @@ def build_criteria(
     objects: LabelSelector | None,
     excluded: Sequence[Rule] = (),
 ) -> MatchCriteria:
-    """An absent selector matches everything."""
+    """Builds the match criteria of a webhook, policy or binding. An absent selector matches everything."""
     selectors, error = [EVERYTHING, EVERYTHING], ""
     for index, selector in enumerate((namespaces, objects)):
         try:
@@ -145,7 +147,9 @@ class Matcher:
     async def _matches_namespace(
         self, selector: Selector, ctx: AdmissionContext, attributes: Attributes
     ) -> bool:
-        """Cluster-scoped objects always match, except for a Namespace, which is matched by its own labels."""
+        """Returns whether the request's namespace matches the selector. Cluster-scoped objects always match,
+        except for a Namespace, which is matched by its own labels.
+        """
         if selector.empty or not attributes.namespace:
             return True
         resource = attributes.resource

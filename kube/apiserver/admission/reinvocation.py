@@ -17,19 +17,23 @@ class PluginCalls(Struct):
 
     reinvocation: Reinvocation
     last: Any = None
-    """The object as the plugin left it in the first round."""
+    """The object as it was after this plugin's first admission pass."""
     seen_by: set[str] = field(default_factory=set)
     """The webhooks or policies with reinvocationPolicy IfNeeded that have seen the latest change."""
     due: set[str] = field(default_factory=set)
     """The webhooks or policies that must be reinvoked."""
 
     def begin_round(self, obj: Any) -> None:
-        """Starts a round. In the second round, a change made by a built-in plugin also triggers reinvocation."""
+        """Starts an admission pass. In the second pass (reinvocation), webhooks and policies are also called
+        again if a built-in plugin has changed the object.
+        """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require_reinvocation()
 
     def should_call(self, name: str) -> bool:
-        """Returns whether to call this webhook or policy. The second round only repeats calls from the first."""
+        """Returns whether to call this webhook or policy. During reinvocation, only those called in the first
+        admission pass can be called again.
+        """
         return not self.reinvocation.is_second or name in self.due
 
     def record_call(self, name: str, *, changed: bool, again: bool) -> None:

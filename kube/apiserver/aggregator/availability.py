@@ -19,7 +19,7 @@ from kube.base.offload import offload
 PASSED: Final = ("True", "Passed", "all checks passed")
 
 Discover = Callable[[APIService], Awaitable[WebhookResponse]]
-"""Fetches the extension server's discovery document. Raises OutgoingError."""
+"""Fetches the extension server's discovery document. Raises OutgoingRequestError."""
 
 
 async def check_availability(

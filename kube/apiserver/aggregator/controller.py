@@ -201,7 +201,10 @@ class Aggregator:
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
     def _remove_substitutes(self, remote_groups: Collection[str]) -> None:
-        """Removes every version of the group. Otherwise clients could prefer a newer one to the extension server's."""
+        """Stops serving the built-in substitutes of API groups that now have an extension server. All
+        versions of such a group are removed, because clients could otherwise prefer a substitute's newer
+        version.
+        """
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] in remote_groups and group_version in self._substituted:
                 self._substituted.remove(group_version)
@@ -237,7 +240,9 @@ class Aggregator:
             await self._clock.sleep(_BACKOFF.delay(attempt) if attempt else CHECK_SECONDS)
 
     def _update_discovery(self, group_version: GroupVersion, found: APIResourceList | None) -> None:
-        """Makes discovery list exactly the resources in `found` for this group version. None removes them all."""
+        """Makes discovery list exactly the resources in `found` for this group version, or no resources if
+        `found` is None.
+        """
         table = self._table
         rows = (
             {}

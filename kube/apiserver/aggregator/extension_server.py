@@ -49,7 +49,7 @@ class ExtensionServer:
         self._target = replace(self._target, trust=trust)
 
     async def discover(self, service: APIService) -> WholeAnswer:
-        """Fetches the discovery document. Raises OutgoingError."""
+        """Fetches the discovery document. Raises OutgoingRequestError."""
         return await self.request("GET", discovery_path(service), _AGGREGATOR)
 
     async def request(
@@ -62,7 +62,7 @@ class ExtensionServer:
         body: bytes = b"",
         limit: int = MAX_RESPONSE_BYTES,
     ) -> WholeAnswer:
-        """Raises OutgoingError."""
+        """Raises OutgoingRequestError."""
         sent = [("Accept", _JSON), *user_headers(user), *headers]
         if body:
             sent.append(("Content-Type", _JSON))

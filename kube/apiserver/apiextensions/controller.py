@@ -61,7 +61,9 @@ class CrdController:
         self._definitions: dict[str, CustomResourceDefinition] = {}
         self._is_started = False
         self._unchecked: set[str] = set()
-        """CRDs stored by another server, whose schemas might not be structural."""
+        """The names of CRDs that another API server stored. Their schemas have not been checked here and
+        might not be structural.
+        """
         self._due: dict[str, None] = {}
         """An ordered set of the CRDs whose status may need an update."""
         self._is_working = False

@@ -124,8 +124,8 @@ class VersionStorage:
     async def _to_storage_version(self, obj: Any) -> Any:
         """Returns the object as it would be read back from the store, which is what the watch cache needs.
 
-        Reading applies defaults, including to fields cleared after the request was defaulted, such as a new
-        object's status.
+        The storage version's defaults are applied again, as a read would do. Fields may have been cleared
+        since the request was defaulted, such as a new object's status.
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]
@@ -270,7 +270,7 @@ class _ConvertingSink:
         waiting = len(self._waiting)
         self._waiting += events
         self._ensure_worker()
-        if self.watch is None:  # the initial state may have any size
+        if self.watch is None:  # the queue limit does not apply to the initial events
             return True
         return len(self._waiting) <= MAX_WAITING and not self._limit.is_exceeded(waiting, events)
 

@@ -145,7 +145,7 @@ class _ConversionReview(msgspec.Struct, rename="camel"):
 
 
 def _parse_conversion_response(body: bytes, uid: str, version: str) -> list[msgspec.Raw]:
-    """Raises _BadAnswerError."""
+    """Raises _InvalidResponseError."""
     spend(len(body))
     try:
         review = msgspec.json.decode(body, type=ensure_decoder(_ConversionReview))
@@ -177,7 +177,7 @@ def _validate_converted_object(
     """Decodes and validates a converted object. The only metadata a webhook may change are labels and
     annotations.
 
-    Raises _BadAnswerError.
+    Raises _InvalidResponseError.
     """
     place, data = f"object at index {index}", bytes(got)
     spend(2 * len(data))

@@ -18,7 +18,7 @@ from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.subresources import ScaleRest, scale_metadata
 
 _UNSET: Final = -(2**31)
-"""The sentinel that upstream passes to patches and admission when an object has no replicas field."""
+"""The replica count that patches and admission see if the object has no replicas field, as upstream."""
 
 
 def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:
@@ -52,7 +52,9 @@ class CustomScaleRest(ScaleRest):
         return with_body(obj, _set_nested_value(body_of(obj), _split_replicas_path(ctx), replicas))
 
     def validate(self, ctx: Context, scale: Scale) -> None:
-        """Only checks that replicas is set. The updated object is validated against its own schema."""
+        """Checks only that the Scale sets replicas. The updated custom resource is validated separately,
+        against its own schema.
+        """
         if scale.spec.replicas == _UNSET:
             path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise bad_request(f"the spec replicas field {path} cannot be empty")

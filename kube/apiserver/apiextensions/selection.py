@@ -31,8 +31,8 @@ async def list_with_filter(
         at = [index for index, entry in enumerate(result.entries) if matches(entry.object)]
         missing = limit - len(found)
         if limit and len(at) > missing:
-            # Only the storage can create continue tokens, so repeat the read with a limit that stops at the
-            # last wanted object.
+            # Only the storage layer can create continue tokens. To get one, repeat the read with a limit that
+            # stops at the last object of this page.
             if not options.continue_:
                 options = replace(options, resource_version=result.resource_version, match="Exact")
             result = await read(replace(options, limit=at[missing - 1] + 1))

@@ -118,7 +118,7 @@ class CrdInstaller:
         by_webhook = stored.own_objects.is_converted_by_webhook
         convert = self._converters(definition) if by_webhook else convert_without_webhook
         table = self._registry.table
-        # Skip built-in resources.
+        # A CRD must not replace a built-in resource, so skip resources that are already served.
         rows = tuple(row for row in served_resources(definition) if table.get(*row.gvr) is None)
         strategies = []
         if not is_condition_true(definition, ESTABLISHED) and ca_bundle_error(

@@ -27,8 +27,8 @@ def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
 
 
 def strip_managed_fields(document: bytes) -> bytes:
-    """Strips managedFields from an object, a list or a table. Objects are decoded one at a time, so that a
-    thread running this does not starve the event loop.
+    """Strips managedFields from an object, a list or a table. Items are decoded one at a time, so that this
+    function does not hold the GIL for long when it runs in a thread.
     """
     spend(len(document))
     if "name" in decode_metadata(document):  # a single object, even if it has an `items` field

@@ -90,8 +90,8 @@ class AuditRecord(Struct):
         return Raw(await offload(strip_managed_fields, line) if self.rule.omit_managed_fields else line)
 
     def record_impersonation(self, user: UserInfo, constraint: str) -> None:
-        """Records impersonation. ``constraint`` is the verb that authorized it, or "" for the legacy
-        `record_impersonation` verb.
+        """Records the impersonated user. ``constraint`` is the verb that authorized the impersonation, or ""
+        for the legacy "impersonate" verb.
         """
         self.event["impersonatedUser"] = _user_to_dict(user)
         if constraint:
@@ -255,8 +255,8 @@ class Auditor:
 
 
 def _is_long_running(attributes: Attributes) -> bool:
-    """Returns whether this is a watch or streaming request. Its ResponseStarted event is logged even if it is
-    rejected.
+    """Returns whether this is a watch or streaming request. Such a request logs a ResponseStarted event even
+    if it is rejected.
     """
     return attributes.resource_request and (
         attributes.verb == "watch" or attributes.subresource in _CONNECTIONS

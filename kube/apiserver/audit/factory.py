@@ -22,7 +22,9 @@ def create_auditor(
     clock: Clock,
     metrics: Metrics,
 ) -> Auditor:
-    """``client`` returns the HTTP client for the audit webhook. Raises OSError if the log file cannot be opened."""
+    """Builds the Auditor. ``client`` returns the HTTP client for the audit webhook. Raises OSError if the log
+    file cannot be opened.
+    """
     backends: list[Backend] = []
     if options.log is not None:
         backends.append(LogFile(options.log, clock))

@@ -28,8 +28,8 @@ _SECONDS: Final = 30.0
 """The timeout for requests to a provider."""
 _REFETCH_INTERVAL: Final = 10.0
 _MAX_KEY_FETCHES: Final = 5
-"""The maximum number of key fetches (one per key ID) in each ``_REFETCH_INTERVAL`` interval, so that forged
-tokens cannot flood the provider.
+"""The maximum number of times that a provider's keys are fetched per ``_REFETCH_INTERVAL``, at most once per
+key ID. The limit stops forged tokens from flooding the provider with requests.
 """
 _GOOGLE: Final = "accounts.google.com"
 """The only issuer whose `iss` claim may omit the URL scheme."""
@@ -64,7 +64,7 @@ class _DistributedClaims(Struct):
 
 
 Get = Callable[[str], Awaitable[bytes]]
-"""Returns the document at a URL. Raises OutgoingError."""
+"""Returns the document at a URL. Raises OutgoingRequestError."""
 
 
 class ProviderKeys:
@@ -214,7 +214,7 @@ class OidcAuthenticator:
         return keys
 
     async def _fetch_url(self, url: str, token: str = "") -> bytes:
-        """Raises OutgoingError."""
+        """Raises OutgoingRequestError."""
         headers = (("Authorization", f"Bearer {token}"),) if token else ()
         target = Target(url=url, trust=self._trust, headers=headers, is_guarded=False)
         answer = await self._client().request(target, "GET", seconds=_SECONDS)

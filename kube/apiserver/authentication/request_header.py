@@ -36,8 +36,9 @@ class RequestHeader(Struct, frozen=True, kw_only=True):
 class ProxyAuthenticator:
     """Wraps the client certificate authenticator on a server that also trusts authenticating proxies.
 
-    The TLS handshake accepts both the client CAs and the proxy CAs, and does not report which CA signed. A
-    certificate therefore counts as a user or a proxy only if a CA of that kind signed it directly.
+    The TLS handshake accepts certificates from both the client CAs and the proxy CAs, and does not report
+    which CA signed. This class therefore checks the issuer itself. A user's certificate must be signed
+    directly by a client CA, and a proxy's certificate directly by a proxy CA.
     """
 
     def __init__(self, options: RequestHeader, certificates: Authenticator, client_ca: bytes) -> None:

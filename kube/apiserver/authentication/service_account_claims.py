@@ -14,7 +14,9 @@ from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 """The default issuer that kubeadm configures."""
 POD_TOKEN_SECONDS: Final = 3607
-"""The lifetime of the projected tokens that admission mounts into pods. This exact value identifies those tokens."""
+"""The lifetime of the projected tokens that admission mounts into pods. A token request with exactly this
+lifetime is recognized as being for such a token.
+"""
 
 
 class Reference(Struct, frozen=True, omit_defaults=True):

@@ -27,7 +27,7 @@ def pop_subprotocol_token(headers: CIMultiDict[str]) -> str:
     if not tokens:
         return ""
     others = [each for each in offered if not each.startswith(PREFIX)]
-    if len(tokens) > 1 or not others:  # the response must select a real subprotocol
+    if len(tokens) > 1 or not others:  # the client must also offer a real subprotocol
         raise unauthorized_error()
     headers[_HEADER] = ", ".join(others)
     try:

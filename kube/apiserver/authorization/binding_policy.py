@@ -1,6 +1,6 @@
 """The default role bindings and the default namespaced roles.
 
-These tables use the same format and upstream source as the `policy` module.
+The tables in this module have the same format and upstream source as those in the `policy` module.
 """
 
 from collections.abc import Mapping

@@ -87,7 +87,9 @@ def aggregate_rules(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[Po
 
 
 def _selector_matches(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
-    """Only supports matchLabels, which is enough for the default roles."""
+    """Returns whether the labels match the selector. Only matchLabels is supported, which is enough for the
+    default roles.
+    """
     return not selector.match_expressions and selector.match_labels.items() <= labels.items()
 
 
@@ -125,7 +127,7 @@ def _build_cluster_roles(rules: _Rules, controllers: _Rules) -> tuple[ClusterRol
     roles = [_build_cluster_role(name, given) for name, given in rules.items()]
     roles += [_build_cluster_role(CONTROLLER_PREFIX + name, given) for name, given in controllers.items()]
     for name in reversed(policy.AGGREGATED):
-        # The order is `view`, `edit`, `admin`, because each includes the one before.
+        # Build `view`, then `edit`, then `admin`, because each role aggregates the rules of the previous one.
         selector = LabelSelector(match_labels={policy.AGGREGATE_LABEL + name: "true"})
         role = replace(
             _build_cluster_role(name, ()),

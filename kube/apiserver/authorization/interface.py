@@ -57,7 +57,9 @@ class Verdict(Struct, frozen=True):
 
 
 _ALLOW: Final = Decision.ALLOW
-"""Cached because every request uses it and enum member lookup is slow in Python 3.11."""
+"""A module-level alias, because every request needs this value and enum member lookup is slow in Python
+3.11.
+"""
 NO_OPINION: Final = Verdict(Decision.NO_OPINION)
 ALLOWED: Final = Verdict(Decision.ALLOW)
 
@@ -72,14 +74,16 @@ class AuthorizationPendingError(Exception):
 
 class Authorizer(Protocol):
     def authorize(self, attributes: Attributes, /) -> Verdict:
-        """Decides from in-memory state without blocking. Raises UndecidedError if a webhook must be called
+        """Decides from in-memory state without blocking. Raises AuthorizationPendingError if a webhook must be called
         first; see ``run_with_authz_webhooks``.
         """
         ...
 
 
 async def run_with_authz_webhooks(decide: Callable[[], T]) -> T:
-    """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever it raises UndecidedError."""
+    """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever ``decide`` raises
+    AuthorizationPendingError.
+    """
     while True:
         try:
             return decide()
@@ -182,8 +186,8 @@ class AuthorizationDeniedError(ForbiddenError):
 
 
 class DecisionTimer:
-    """Tracks one request's total authorization time and the metric label of its latest decision ("" until
-    there is one).
+    """Tracks how long one request has spent in authorization. It also holds the metric label of the latest
+    decision, which is "" before the first decision.
     """
 
     __slots__ = ("_began", "_stopwatch", "result", "seconds")

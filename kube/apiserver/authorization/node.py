@@ -233,7 +233,7 @@ class NodeAuthorizer:
         return None if entry is None else entry.object
 
     def _get_synced_cache(self, group: str, resource: str) -> Cache:
-        """Returns a resource's watch cache. Raises UndecidedError if the cache has not been filled yet."""
+        """Returns a resource's watch cache. Raises AuthorizationPendingError if the cache has not been filled yet."""
         cache = self._caches(group, resource)
         if not cache.is_populated:
             raise AuthorizationPendingError(cache.start)

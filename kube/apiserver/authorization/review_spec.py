@@ -17,7 +17,9 @@ _OPERATORS: Final = {
     labels.EXISTS: "Exists",
     labels.DOES_NOT_EXIST: "DoesNotExist",
 }
-"""Requirements with other operators are dropped, which only broadens the access being checked."""
+"""Maps label selector operators to their SubjectAccessReview names. Requirements with other operators are
+dropped, which is safe because the webhook is then asked about more objects, not fewer.
+"""
 
 
 def build_cel_spec(attributes: Attributes) -> dict[str, Any]:

@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 
 _CACHE_SIZE: Final = 8192
 _MIN_CACHE_SECONDS: Final = 1.0
-"""The minimum time in seconds that a response is cached, so that the waiting request finds it when it retries."""
+"""The minimum time in seconds that a webhook response is cached. The request that triggered the call reads
+the response from the cache when it retries authorization.
+"""
 
 
 class WebhookAuthorizer:
@@ -49,7 +51,7 @@ class WebhookAuthorizer:
         self._log = get_logger(__name__)
 
     def authorize(self, attributes: Attributes) -> Verdict:
-        """Raises UndecidedError if no webhook response is cached for this request."""
+        """Raises AuthorizationPendingError if no webhook response is cached for this request."""
         if self._matcher is not None:
             matches, error = self._matcher.matches(build_cel_spec(attributes))
             if error:

@@ -1,7 +1,7 @@
 """Webhook conversions for managedFields, where each manager's fields are recorded in the API version it used.
 
-The field manager is synchronous and cannot await a webhook. When it needs a conversion it is aborted, and
-then rerun once the result is available.
+The field manager is synchronous and cannot await a webhook. If it needs a conversion, an exception aborts the
+field manager, the webhook is called, and the field manager runs again with the result.
 """
 
 from collections.abc import Callable

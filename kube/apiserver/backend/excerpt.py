@@ -1,7 +1,7 @@
 """Extracts only the top-level and metadata fields that a merge patch touches.
 
-Patching just this excerpt makes patches 10 % faster in the apiserver/custom benchmark. The other fields are
-not decoded again, so later steps can tell by identity that they are unchanged.
+Patching only this excerpt is 10 % faster in the apiserver/custom benchmark. The other fields remain the same
+Python objects, so later steps can detect with ``is`` that they are unchanged.
 """
 
 from typing import Any, Final

@@ -46,8 +46,9 @@ from kube.base.on_demand import cached_property
 class _KindVersions:
     """Implements ``updater.VersionConverter`` for the API versions of one kind.
 
-    Upstream cannot compare fields across API groups. An Event written through ``events.k8s.io/v1`` therefore
-    loses those managedFields entries when it is next written through ``v1``, and vice versa.
+    Upstream cannot compare fields across API groups. If an Event is written through ``events.k8s.io/v1`` and
+    then through ``v1``, the managedFields entries from the first write are therefore lost. The same holds in
+    the other direction.
     """
 
     def __init__(
@@ -113,8 +114,8 @@ class ManagedFields:
         self._transitions = TransitionCache()
         """Caches the results of pod status updates. Saves 12 % in the cluster/rollout benchmark."""
         self._cached_entries_for_content = memoize(256)(self._entries_for_content)
-        """Caches entries for new objects with identical content. Saves 0.13 ms per pod of a template, over 10
-        % in the apiserver/create benchmark.
+        """Caches the managedFields entries of new objects with identical content, such as the pods of one
+        template. This saves 0.13 ms per pod, or over 10 % in the apiserver/create benchmark.
         """
 
     def record_write(self, old: Any, new: Any, manager: str, now: float) -> Any:
@@ -124,7 +125,8 @@ class ManagedFields:
             if given:
                 return self.record_update(old, new, manager, now, given)
         elif new.__class__ is Pod and new.status.resource_claim_statuses is EXPLICIT_EMPTY:
-            # No field manager owns this empty list, but the strategy has to see it.
+            # An explicitly empty resourceClaimStatuses list gets no owner, so hide it while managed fields
+            # are computed. Restore it afterwards, because it tells the pod strategy to clear the field.
             cleared = replace(new, status=replace(new.status, resource_claim_statuses=()))
             return replace(self.record_write(old, cleared, manager, now), status=new.status)
         return (
@@ -146,7 +148,7 @@ class ManagedFields:
 
     def _entries_for_new_object(self, new: Any) -> Entries:
         """Returns the managedFields entry for a new object, without manager name and time."""
-        if self._resets_status:  # a Node is created with a large status
+        if self._resets_status:  # skip the status, which is large for a new Node
             new = replace(new, status=self._objects.zero.status)
         # Label and annotation values often contain the object's name and do not affect ownership. Blanking
         # them lets more objects share a cache entry, which speeds up creates by 10 % in the apiserver/custom
@@ -171,8 +173,8 @@ class ManagedFields:
     def record_update(
         self, old: Any, new: Any, manager: str, now: float, given: Sequence[ListPath] = ()
     ) -> Any:
-        """The general implementation of ``record_write``. ``record_create`` is a fast path for new objects
-        without managed fields.
+        """Returns ``new`` with its managed fields. This handles every write, whereas ``record_create`` is a
+        fast path for new objects that have no managed fields yet.
 
         ``given`` holds the paths of lists that the client explicitly sent as empty.
         """
@@ -195,8 +197,8 @@ class ManagedFields:
     def _update_entries_cached(
         self, held: Entries, left: Any, right: Any, manager: str, time: Time
     ) -> Entries:
-        """Returns the entries after ``left`` is replaced by ``right``, using caches. For requests that do not
-        set managedFields.
+        """Returns the managedFields entries after the object ``left`` is replaced by ``right``, from a cache
+        if possible. Use this only for requests that do not set managedFields themselves.
         """
         changed = self._objects.replaced_values(left, right)
         entries = None if changed is None else self._manager.try_fast_update(held, changed, manager, time)

@@ -13,8 +13,8 @@ def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
     """Converts a store failure to an ApiError. It includes a retry delay if the request certainly had no
     effect.
 
-    ``error`` is one of ``STORE_FAILURES``. A corrupt object is reported here when the request needed it only
-    indirectly, such as a Service's IP allocations or an eviction's PodDisruptionBudgets.
+    ``error`` is one of ``STORE_FAILURES``. It reports a corrupt object if the request read that object
+    indirectly, as an eviction reads PodDisruptionBudgets and a Service write reads IP allocations.
     """
     if isinstance(error, CorruptObjectError | CorruptListError):
         return internal_error(error)

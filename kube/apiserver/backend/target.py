@@ -125,7 +125,7 @@ class ResourceTarget:
     def _track_fields_unconverted(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
         if self.objects.has_defaults:
             given, new = new, self.objects.default(new)
-            # don't default feature-gated fields that are disabled.
+            # Remove the defaults that were just set for fields whose feature gate is disabled.
             if ctx.features is not LATEST and not self.resource.is_custom:
                 new = gated_fields.disabled_field_matcher(new.__class__, ctx.features).drop_from(new, given)
         return fields.record_write(old, new, ctx.field_manager, ctx.now)
@@ -139,8 +139,8 @@ class ResourceTarget:
                     ctx, partial(fields.record_write, old, new, ctx.field_manager, ctx.now)
                 )
             except ApiError:
-                # The write itself does not need the webhook, so drop managedFields and continue, as upstream
-                # does.
+                # The conversion webhook failed, but only managedFields needed it. As upstream does, store the
+                # object without managedFields.
                 return with_managed_fields(new, ())
         convert = self.objects.convert
         before, after = None if old is None else convert(old), convert(new)

@@ -192,14 +192,15 @@ class VerbDispatcher:
             raise store_error_to_api_error(error, request) from error
 
     def _get_target(self, resource: Resource, subresource: str) -> ResourceTarget:
-        """Returns the cached Target for a resource and subresource. Raises ApiError (404)."""
+        """Returns the cached ``ResourceTarget`` for a resource and subresource. Raises ApiError (404)."""
         if self._targets_revision != self._registry.revision:
             self._targets.clear()
             self._targets_revision = self._registry.revision
         key = (resource.group, resource.version, resource.plural, subresource)
         target = self._targets.get(key)
         if target is None:
-            # An in-process client may still hold an outdated description of a custom resource.
+            # Look up the current definition of the resource, because an in-process client may pass one from
+            # before its CRD changed.
             row = self._registry.table.get(*resource.gvr) or resource
             target = self._targets[key] = ResourceTarget(self._registry, row, subresource)
         return target

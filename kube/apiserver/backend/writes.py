@@ -109,8 +109,8 @@ class WriteHandler:
     async def _try_update_scale(
         self, rest: ScaleRest, ctx: Context, change: Change, update: Update, undo: Undo
     ) -> ObjectResult:
-        """Attempts one update of the scale subresource. The client and admission see a Scale, while the store
-        sees the whole object.
+        """Makes one attempt to update the scale subresource. The client and admission work with a Scale, but
+        the whole parent object is stored.
         """
         stored = await update.read()
         assert stored is not None  # a subresource update never creates the object

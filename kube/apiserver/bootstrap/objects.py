@@ -196,8 +196,8 @@ class Bootstrap:
         )
 
     async def _ensure_objects(self, wanted: Sequence[Any], merge: Merge) -> None:
-        """Creates or updates the wanted objects. Tasks are only started for writes, because this runs on
-        every namespace change and rarely finds work.
+        """Creates or updates the wanted objects. A task is started only for an object that needs a write,
+        because this method runs on every namespace change and usually has nothing to do.
         """
         found = [(obj, await self._get_existing(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]

@@ -46,7 +46,9 @@ from kube.store.errors import StoreError
 _SOURCE: Final = "ipallocator-repair-controller"
 _CHANGES: Final = WatchOptions(send_initial_events=False)
 _UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
-"""List options that match nothing. The list returns once the cache has reached the store's latest revision."""
+"""List options that match no objects. Listing with them is a cheap way to wait until the watch cache has
+reached the store's latest revision.
+"""
 _BATCH: Final = 500
 """The number of Services repaired concurrently."""
 GRACE_SECONDS: Final = 60.0
@@ -139,16 +141,16 @@ class IPAddressRepairController:
             self._enqueue_if_inconsistent(entry.object)
             if not all(map(self._ips.is_in_any_range, cluster_ips(entry.object))):
                 self._due[entry.object.metadata.namespace, entry.object.metadata.name] = None
-        # On the first pass, Services without IPAddresses come from earlier releases, so no warnings are
-        # recorded.
+        # At startup, a Service without IPAddresses was written by an earlier release. That is expected, so no
+        # Warning event is recorded.
         await self._repair_queued_services(warns=self._was_complete)
         for entry in self._addresses.storage.peek_all():
             meta = entry.object.metadata
             if is_managed(entry.object) and not service_owns_address(
                 self._get_parent_service(entry.object), entry.object
             ):
-                # A sole API server has served no requests yet, so no request can be about to write the
-                # Service.
+                # If this is the only API server and it is just starting, no request can be about to store the
+                # Service. The IPAddress has therefore leaked and needs no grace period.
                 is_left_over = self._is_alone and not self._was_complete
                 self._orphaned_since[meta.name] = 0.0 if is_left_over else to_seconds(meta.creation_timestamp)
         await self._delete_leaked_addresses()
@@ -199,8 +201,8 @@ class IPAddressRepairController:
                 self._orphaned_since.pop(address.metadata.name, None)
 
     def _schedule_leak_check(self, name: str) -> None:
-        """Schedules a recheck of a possibly leaked IPAddress for when the request that created it must have
-        finished.
+        """Schedules another check of an IPAddress that has no Service. The check runs after the grace period,
+        when the request that created the IPAddress must have finished.
         """
         self._orphaned_since[name] = self._clock.now()
         if self._leak_timer is None:
@@ -211,8 +213,8 @@ class IPAddressRepairController:
     def _ensure_worker(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
-            # Use a fresh context, so the worker is tied neither to the triggering client nor to a leader that
-            # may lose its Lease.
+            # Start the worker with empty context variables. Otherwise it would inherit those of the
+            # triggering request, and its writes could fail when that request's sender loses its leader Lease.
             self._worker = contextvars.Context().run(self._start_worker)
 
     def _start_worker(self) -> asyncio.Task[None]:

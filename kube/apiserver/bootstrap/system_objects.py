@@ -17,7 +17,9 @@ from kube.base.logging import get_logger
 from kube.store.errors import StoreError
 
 PERIOD: Final = 10.0
-"""Upstream's DefaultEndpointReconcilerInterval. Upstream checks namespaces once a minute."""
+"""The interval between checks of the system objects, in seconds (upstream's
+DefaultEndpointReconcilerInterval). Upstream checks namespaces only once a minute.
+"""
 NO_SERVER: Final = Address(port=6443, ip=PLACEHOLDER_IP)
 """A placeholder, because the Endpoints need an address even if no API server is listening."""
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
@@ -73,7 +75,7 @@ class SystemObjects:
             self._alive = alive
 
     async def run_repair_loop(self) -> None:
-        """Runs until cancelled, restoring the system objects at the end of each period in which any of them changed."""
+        """Runs until cancelled. Once per period, restores the system objects if any of them has changed."""
         began = self._clock.monotonic()
         repairs = (
             self._bootstrap.ensure_namespaces,

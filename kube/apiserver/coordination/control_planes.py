@@ -1,9 +1,9 @@
 """A registry of the control planes that share a store, with their leader election identities and simulated
 node numbers.
 
-A new control plane gets the next free node numbers. A restarted control plane gets its old numbers back,
-which stay reserved while their Nodes exist. A restart is recognized by its `place`: the host and listen
-address.
+Simulated nodes are numbered. A new control plane gets the next free numbers. A restarted control plane gets
+its old numbers back, which stay reserved while their Nodes exist. A restart is recognized by the control
+plane's `place`, which is its host and listen address.
 """
 
 import math
@@ -23,7 +23,9 @@ from kube.store.kv import KeyValue, Store, prefix_end
 
 TABLE: Final = b"/kube-actors/control-planes"
 ALIVE: Final = b"/kube-actors/alive/"
-"""The prefix of the liveness keys. Each running control plane holds this prefix followed by its identity."""
+"""The prefix of the liveness keys. Each running control plane holds a key that consists of this prefix and
+its identity.
+"""
 AT_THE_STORE: Final = "store"
 """The `place` of the control plane that runs in the store's process. At most one exists at a time."""
 _MAX_PREDECESSORS: Final = 4
@@ -49,7 +51,7 @@ class ControlPlane(Struct, frozen=True, kw_only=True):
 def to_ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
     """Compresses numbers into the inclusive ranges used by ``ControlPlane.nodes``, preserving their order.
 
-    >>> ranges([0, 1, 2, 7, 5, 6])
+    >>> to_ranges([0, 1, 2, 7, 5, 6])
     ((0, 2), (7, 7), (5, 6))
     """
     found: list[tuple[int, int]] = []
@@ -70,7 +72,7 @@ def add_control_plane(
     alive: Collection[str],
     existing: Collection[int],
 ) -> tuple[ControlPlane, ...]:
-    """Returns the table with ``new`` appended in place of ``before``.
+    """Returns the list of control planes with ``new`` added and its predecessor ``before`` removed.
 
     ``alive`` holds the identities of running control planes, and ``existing`` the numbers that have a Node. A
     control plane that is not running and has no Nodes is dropped.
@@ -108,8 +110,9 @@ class ControlPlaneRegistry:
             found = await self._store.range(TABLE)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
             before = await self._find_predecessor(new, table)
-            # A store without this table predates it and had a single control plane, whose Nodes the new
-            # control plane takes over.
+            # If the store has no list of control planes yet, an earlier release wrote it and ran a single
+            # control plane. Treat the numbers of its Nodes as free, so that the new control plane takes over
+            # those Nodes.
             nodes = await existing() if found.kvs else ()
             entered = add_control_plane(
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes
@@ -134,8 +137,8 @@ class ControlPlaneRegistry:
         return None
 
     async def _has_exited(self, other: ControlPlane, own_process: str) -> bool:
-        """Returns whether a control plane has exited. On the same host this checks its process; otherwise it
-        waits until its liveness key expires or is renewed.
+        """Returns whether another control plane has exited. If it ran on this host, its process is checked.
+        Otherwise this waits until its liveness key either expires or is renewed.
         """
         ended, is_here = has_exited(other.process), other.process == own_process != ""
         if ended is not None and not is_here:

@@ -1,8 +1,8 @@
 """Keeps the CAs and the service account signing key of a persistent cluster in its store.
 
-This adds no exposure, because anyone who can read the store can already control the cluster through its
-Secrets. All processes that share a store use the same CAs and key, so kubeconfigs and tokens work with all of
-them and survive restarts.
+Storing these keys is no additional risk, because anyone who can read the store can already control the
+cluster through its Secrets. All processes that share a store use the same CAs and key, so kubeconfigs and
+tokens work with every API server and survive restarts.
 """
 
 from typing import Final

@@ -265,8 +265,8 @@ def _encode_protobuf_message(entry: Entry) -> bytes:
 def _encode_protobuf_list(
     head: bytes, entries: Sequence[Entry], message: Callable[[Entry], bytes]
 ) -> Iterator[Piece]:
-    """Yields a protobuf list. It starts with its total size, so empty chunks are yielded until all items are
-    encoded.
+    """Yields a protobuf list in chunks. The list begins with its total size, so nothing can be sent until all
+    items are encoded. Until then, empty chunks are yielded to let other tasks run.
     """
     made: dict[int, bytes] = {}
 
@@ -313,7 +313,9 @@ def _coalesce_chunks(parts: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def type_meta_prefix(resource: Resource) -> bytes:
-    """Returns the kind and apiVersion prefix of an object's JSON. List items omit it, except for the opening brace."""
+    """Returns the start of an object's JSON: the opening brace, kind and apiVersion. Items of a list omit the
+    kind and apiVersion.
+    """
     return b'{"kind":%b,"apiVersion":%b,' % (encode(resource.kind), encode(resource.api_version))
 
 

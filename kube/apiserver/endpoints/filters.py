@@ -76,8 +76,8 @@ _NO_CREDENTIAL: Final = StatusCause(
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
     "The manual's page 'The watch API' has the rest.",
 )
-"""This hint goes in the error's details rather than its message, because clients compare the message with
-upstream's.
+"""A hint for requests without credentials. It goes in the error's details, because clients expect the error's
+message to be exactly upstream's.
 """
 
 
@@ -104,9 +104,9 @@ class RequestState(Struct, frozen=True):
     headers: list[tuple[str, str]]
     """Headers to add to the response, even if it is an error."""
     deadline: Deadline
-    """The timeout for writes. A handler that deliberately takes longer suspends it."""
+    """The timeout for write requests. A handler that is meant to take longer can suspend the timeout."""
     user: UserInfo = UserInfo()
-    """Empty before authentication."""
+    """The authenticated user. It is empty until the authentication filter has run."""
 
 
 Inner = Callable[[RequestState], Awaitable[Answer]]

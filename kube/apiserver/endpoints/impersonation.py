@@ -101,8 +101,8 @@ _CACHE_SIZE: Final = 10_000
 class Impersonator:
     """Tries each impersonation mode in order, starting with the mode that last succeeded for the same caller.
 
-    A caller that uses the legacy ``impersonate`` verb therefore needs few authorization checks and gets that
-    verb's errors.
+    A caller that relies on the legacy ``impersonate`` verb therefore skips the authorization checks of the
+    other modes, and gets the legacy error messages.
     """
 
     def __init__(self, authorizer: Authorizer) -> None:
@@ -145,7 +145,7 @@ async def _authorize_impersonation(
 ) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
-    if mode.name == "associated-node":  # all pods of the service account must get the same decision
+    if mode.name == "associated-node":  # drop pod-specific values, so all pods get one decision
         caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})
     if mode.name:
         verb = f"impersonate-on:{mode.name}:{request.verb}"

@@ -36,9 +36,9 @@ class _RequestSeries(Struct):
     total: Counter
     duration: Histogram
     own_duration: Histogram | None
-    """None for a dry run."""
+    """The request duration without the time spent in webhooks and queues. None for dry-run requests."""
     sizes: Histogram | None
-    """None for write requests."""
+    """The response sizes. None for write requests."""
     open: Gauge | None
     """The gauge of open long-running requests. None for other requests."""
 

@@ -86,8 +86,8 @@ def negotiate(
 ) -> Representation:
     """Returns the response format that best matches the Accept header. Raises ApiError 406.
 
-    A watch (`streaming`) cannot use YAML. `transforms` is False for responses that cannot be Tables, such as
-    a Status. `protobuf` is False for custom resources.
+    If `streaming` is true, the response is a watch, which cannot use YAML. `transforms` is False for
+    responses that cannot be Tables, such as a Status. `protobuf` is False for custom resources.
     """
     if not accept:
         return PLAIN

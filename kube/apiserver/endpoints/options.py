@@ -27,7 +27,7 @@ from kube.client.interface import NO_OPTIONS, Options
 
 if TYPE_CHECKING:
     from kube.apiserver.registry import deletion
-else:  # the kubelet server also parses options but never deletes
+else:  # imported lazily, because the kubelet server also uses this module but never deletes
     deletion = LazyModule("kube.apiserver.registry.deletion")
 
 T = TypeVar("T", bound=Struct)
@@ -69,8 +69,8 @@ def validate_and_default_options(verb: str, options: Options, features: Features
 
 
 def _with_watch_defaults(options: Options) -> Options:
-    """Treats a watch that starts with the existing objects as a streaming list. The only visible difference
-    is in its bookmarks.
+    """Sets sendInitialEvents for a watch that allows bookmarks and would start with the existing objects
+    anyway. The client only notices this in the bookmarks that it receives.
     """
     is_implied = options.send_initial_events is None and options.resource_version in (None, "", "0")
     if is_implied and options.allow_watch_bookmarks:
@@ -180,7 +180,8 @@ def _validate_watch(options: Options, field: Field) -> None:
 
 
 def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, field: Field) -> None:
-    # Skip the other checks, whose errors would repeat the long name.
+    # If the field manager is too long, skip its other checks, whose error messages would quote the whole
+    # name.
     if len(manager.encode()) > MAX_FIELD_MANAGER:
         field.child("fieldManager").too_long(MAX_FIELD_MANAGER)
     else:

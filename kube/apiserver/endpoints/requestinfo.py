@@ -47,7 +47,9 @@ class RequestInfo(Struct, frozen=True, kw_only=True):
     """The name that a list or watch selects with `metadata.name=`. RBAC resourceNames are matched against it."""
     label_selector: str = ""
     field_selector: str = ""
-    """The field selector of a list, watch or deletecollection. Authorization may depend on both selectors."""
+    """The field selector of a list, watch or deletecollection. Authorizers may take it and the label selector
+    into account.
+    """
     rest: tuple[str, ...] = ()
 
     @property

@@ -46,7 +46,9 @@ _WITHOUT_TABLE_OF_STATUS: Final = frozenset(
         "resourceclaims.resource.k8s.io",
     )
 )
-"""The status subresources of these resources have no Table form, so clients that also accept JSON get JSON."""
+"""The resources whose status subresource cannot be returned as a Table. A client that asks for a Table but
+also accepts JSON gets JSON.
+"""
 
 
 class ResourceHandler:
@@ -144,8 +146,8 @@ class ResourceHandler:
         return patch
 
     async def _get_stored_json(self, info: RequestInfo, route: Route, user: UserInfo) -> bytes:
-        """Returns the JSON of the object being updated, or b"" if it does not exist. It may already exceed
-        the body size limits.
+        """Returns the stored JSON of the object being updated, or b"" if it does not exist. The caller needs
+        it because a stored object may already exceed the limits for request bodies.
 
         The user needs no read permission, because only the object's size is used.
         """

@@ -1,4 +1,5 @@
-"""Watch streams over HTTP. Streams share encoded event frames, and each stream writes once per flush round.
+"""Sends watch events over HTTP. Each event is encoded once for all streams, and each stream sends its pending
+events in batches.
 
 Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers/watch.go. Each event is encoded once per
 representation, when the first stream writes it. A stream with a slow client only queues references to shared
@@ -41,7 +42,7 @@ _TIME_SLICE_SECONDS: Final = 0.001
 _TIME_SLICE_PER_EVENT: Final = 0.00002
 """Extra time budget per queued event, so that streams with a large backlog can catch up."""
 _CHEAP_SECONDS: Final = 0.001
-"""A flush round shorter than this is not followed by a pause."""
+"""If flushing all streams takes less than this many seconds, the next flush starts without a pause."""
 _MAX_PAUSE_SECONDS: Final = 0.02
 
 
@@ -176,10 +177,10 @@ class FrameEncoder:
 class WatchFlusher:
     """Schedules the writes of all watch streams so that they do not starve other tasks.
 
-    Under light load, streams write in the next event loop iteration. If many streams have events, a round
-    spans several iterations, each with a time budget. If more events arrive during a round, it is followed by
-    a pause as long as the round took. The next round sends everything that accumulated in one write per
-    stream, so the cost per event falls as load rises.
+    A round flushes every stream that has pending events. Under light load, a round starts in the next event
+    loop iteration. If many streams have events, the round spans several iterations, each with a time budget.
+    If more events arrive during a round, the flusher then pauses for as long as the round took. The next
+    round sends all accumulated events in one write per stream, so the cost per event falls as load rises.
     """
 
     def __init__(self, *, watches_first: bool = False) -> None:
@@ -205,8 +206,8 @@ class WatchFlusher:
     def must_flush_before_response(self, call: Request) -> bool:
         """Returns whether pending watch events must be flushed before responding to this request.
 
-        Operators such as Kueue ignore objects whose namespace is not in their cache yet. A new Namespace's
-        event must therefore be sent before the events of its first objects, not in the same round.
+        Operators such as Kueue ignore objects whose namespace is not in their cache yet. The watch event for
+        a new Namespace is therefore sent before its creator gets the response and can create objects in it.
         """
         return self._watches_first or (call.verb == "create" and call.resource.kind == "Namespace")
 
@@ -248,7 +249,9 @@ class WatchFlusher:
             self._scheduled = False
 
     def next_write(self, frames: FrameEncoder, events: list[StoredEvent]) -> _WriteBatch:
-        """Returns the next write for these events. Consecutive streams with the same format and events share it."""
+        """Returns the encoded batch that a stream should write next. If the previous stream had the same
+        format and events, its batch is reused.
+        """
         key = frames.shared
         if key is None:
             return frames.encode_batch(events)

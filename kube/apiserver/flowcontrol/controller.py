@@ -2,9 +2,9 @@
 
 The configuration is read from the server's watch caches and reloaded when they change.
 
-Seats alone cannot detect CPU overload, because a GET releases its seat before the next request starts. Each
-level therefore also has a work limit per event loop iteration. Requests over that limit wait in the same
-queues.
+Seats alone cannot detect CPU overload, because a GET runs without yielding and releases its seat before the
+next request starts. Each priority level therefore also has a work limit per event loop iteration. Requests
+over that limit are queued as if no seat were free.
 """
 
 import asyncio
@@ -42,8 +42,8 @@ WAIT_SECONDS: Final = 15.0
 OVERLOAD_WAIT_SECONDS: Final = 0.5
 """The maximum queue wait during overload. It is short so that little backlog remains when the overload ends."""
 BURST_SECONDS: Final = 2.0
-"""A level is overloaded if its requests are still being queued after this much CPU time. Waiting for a slow
-webhook uses almost no CPU time.
+"""A priority level counts as overloaded if it has kept queuing requests for this many seconds of CPU time.
+CPU time is used so that waiting for a slow webhook does not count as overload.
 """
 _CALM_SECONDS: Final = 1.0
 """A burst or overload ends when no request has been queued for this long."""
@@ -68,7 +68,9 @@ class Flow:
             ("X-Kubernetes-PF-FlowSchema-UID", schema.metadata.uid),
             ("X-Kubernetes-PF-PriorityLevel-UID", level.uid),
         )
-        """Headers added to every response. They carry UIDs, because names could reveal a client's priority."""
+        """The response headers that identify the FlowSchema and priority level. They carry UIDs, because
+        names could reveal a client's priority.
+        """
 
 
 class RejectedError(Exception):
@@ -155,8 +157,8 @@ class FlowController:
         return waiter
 
     def meter_response_chunks(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
-        """Yields the chunks of a long response, counting each toward the level's work limit. They hold no
-        seat, because a client may stop reading.
+        """Yields the chunks of a long response, counting each toward the priority level's work limit. No seat
+        is held meanwhile, because a client that stops reading would never release it.
         """
         for piece in pieces:
             if not flow.level.exempt:

@@ -20,7 +20,9 @@ class _Queue:
     def __init__(self, service: float) -> None:
         self.requests: deque[Waiter] = deque()
         self.service = service
-        """The service time received so far, in seconds. A new queue starts from the value of the last queue served."""
+        """The total execution time of this queue's requests, in seconds. A new queue starts with the value of
+        the queue that was served last.
+        """
 
 
 class Waiter:

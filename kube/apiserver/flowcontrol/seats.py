@@ -70,8 +70,8 @@ class SeatAllocator:
     """Allocates seats to priority levels. Each level is guaranteed its lower limit and may borrow unused seats."""
 
     def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
-        """After `steps_per_turn` steps, a level's requests wait for ``start_iteration`` even if seats are
-        free.
+        """``steps_per_turn`` limits a priority level's work per event loop iteration. Once it is reached, the
+        level's requests wait for ``start_iteration`` even if seats are free.
         """
         self._steps_per_turn = steps_per_turn
         self._seats = seats
@@ -80,7 +80,7 @@ class SeatAllocator:
         self._committed = 0
         """The sum of max(lower limit, seats in use) over all levels."""
         self._is_crowded = False
-        """Whether a request may be waiting."""
+        """Whether any priority level may have queued requests."""
 
     def configure(self, configs: Iterable[PriorityLevelConfiguration]) -> Mapping[str, PriorityLevel]:
         """Applies the configurations and returns the levels by name. Running and queued requests are kept,
@@ -126,8 +126,8 @@ class SeatAllocator:
             self._dispatch()
 
     def start_iteration(self) -> bool:
-        """Resets the work counters for a new event loop iteration. Returns whether any level already has work
-        counted in it.
+        """Resets the work counters for a new event loop iteration. Returns whether any level's counter is
+        already above zero again afterwards.
         """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0

@@ -34,14 +34,15 @@ def split_into_chunks(body: bytes) -> Iterator[bytes]:
 
 
 def gzip_member(data: bytes) -> bytes:
-    """Encodes one stream write as a complete gzip member, so that an idle stream needs no compressor state.
+    """Compresses one write to a stream as a complete gzip member, so that an idle stream does not have to
+    keep a compressor in memory.
 
     Small writes are stored uncompressed. So are very large writes, because compressing them would block the
     event loop.
     """
     packer = zlib.compressobj(_LEVEL if THRESHOLD < len(data) <= 2 * _PIECE else 0, zlib.DEFLATED, _GZIP)
-    # Go's reader withholds a final block's data until the next member begins, so the final block must be
-    # empty.
+    # Flush the data first, so that the final deflate block is empty. Go's gzip reader would hold back any
+    # data in the final block until the next gzip member arrives.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 

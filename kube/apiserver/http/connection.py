@@ -49,8 +49,8 @@ HEAD_SECONDS: Final = 32.0
 _MAX_HEAD: Final = 1024 * 1024 + 4096
 """The maximum size of the request line and headers, as in Go's server."""
 _SLICE: Final = 96 * 1024
-"""The maximum bytes per transport write, because a connection's TLS buffer stays as large as its largest
-write. A limit of 32 KB slows down bursts to 1,000 watchers.
+"""The maximum bytes per transport write. The limit saves memory, because a connection's TLS buffer never
+shrinks after a large write. A lower limit of 32 KB made bursts of events to 1,000 watchers slower.
 """
 _ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
@@ -88,8 +88,8 @@ class Connection(asyncio.Protocol):
         self._headers: list[tuple[str, str]] = []
         self._originals: dict[tuple[str, str], bytes] = {}
         self._head_to_reparse = b""
-        """The headers of a request for an unsupported upgrade, without `Upgrade`. They are parsed again as an
-        ordinary request.
+        """The headers of a request that asked for an unsupported protocol upgrade, with `Upgrade` removed.
+        They are parsed again as an ordinary request.
         """
         self._is_http_1_0: bool | None = None
         """Whether the client uses HTTP/1.0, which has no chunked encoding. Such a connection is closed after
@@ -257,7 +257,7 @@ class Connection(asyncio.Protocol):
             self._head_to_reparse = encode_request_head(request, without="upgrade")
             return
         if self._waiter is None and self._transport is not None:
-            self._paused = True  # the next request has to wait
+            self._paused = True  # the worker is still busy with an earlier request
             self._transport.pause_reading()
         self._arriving = request
         self._requests.append(request)

@@ -1,6 +1,7 @@
-"""A shared timeout for all write requests, enforced by a single timer.
+"""Enforces the timeouts of all write requests with a single timer.
 
-A timer per request would cost more than most of the request's handling, and nearly all would be cancelled.
+Creating a timer for each request would be one of the most expensive steps in handling it, and almost every
+timer would be cancelled.
 """
 
 import asyncio

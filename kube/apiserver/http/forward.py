@@ -71,7 +71,7 @@ async def forward(
     dropped = _HOP_BY_HOP_HEADERS | _SERVER_SET_HEADERS
     fields = [(name, value) for name, value in received.headers if name.lower() not in dropped]
     pieces = _stream_body(reader, writer, received)
-    await anext(pieces)  # start the generator, or closing it would not close the connection
+    await anext(pieces)  # start the generator, so that closing it closes the connection
     if received.status in _BODILESS or 0 <= received.length <= THRESHOLD:
         with request.cancel_on_disconnect():
             return HttpResponse(received.status, b"".join([piece async for piece in pieces]), kind, fields)

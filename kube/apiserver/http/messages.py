@@ -180,8 +180,8 @@ class HttpResponse:
     An async generator body may run indefinitely. It is closed when the client disconnects, and may raise
     ConnectionError to abort the response.
 
-    Leave the content type empty if there is no body. Otherwise a client that receives a 304 would apply it to
-    its cached document.
+    Leave the content type empty if there is no body. Otherwise a client that receives a 304 would overwrite
+    the content type of its cached document.
 
     ``document`` is the API object in the body. The audit log records it as JSON regardless of the body's
     format.
@@ -229,7 +229,9 @@ class StreamWriter(Protocol):
 
 
 class Stream(Protocol):
-    """The source of a stream: it writes from `on_opened` until `on_lost`, or until it calls `finish`."""
+    """The source of a streamed response. It may start writing when `on_opened` is called, and stops when
+    `on_lost` is called or when it calls `finish`.
+    """
 
     def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
         """Called once the response headers are sent. Calling `finish` closes the stream normally."""

@@ -55,5 +55,5 @@ async def reload_renewed_certificate(
             try:
                 pem.load_chain(context, pair.certificate, pair.key)
                 loaded = pair
-            except OSError as error:  # loading needs a temporary file
+            except OSError as error:  # loading writes a temporary file, which can fail
                 get_logger(__name__).warning("server certificate not renewed", error=str(error))

@@ -46,7 +46,7 @@ async def accept_websocket(
             await socket.prepare(upgraded)
         except ConnectionError:
             refused()
-            return web.Response()  # aiohttp would log the error with a traceback
+            return web.Response()  # if re-raised, aiohttp would log a traceback
         except BaseException:
             refused()
             raise

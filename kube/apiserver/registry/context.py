@@ -38,7 +38,8 @@ def add_warnings(warnings: list[str], texts: Iterable[str]) -> None:
 
 
 class Context(Struct, frozen=True):
-    """The user, target and time of a request. The objects being written are passed from step to step instead.
+    """Describes who made a request, for which object, and when. It does not hold the objects being written,
+    which are passed as separate arguments.
 
     ``warnings`` and ``observation`` are owned by the caller, and the steps only append to them.
     """

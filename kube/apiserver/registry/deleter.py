@@ -18,8 +18,8 @@ class Deleter:
     """Deletes one object. The caller alternates between ``plan_step`` and ``execute_step``, running admission
     in between.
 
-    Each step applies only to the object version it was planned for. After a concurrent write, the step is
-    planned again.
+    Each step is valid only for the resourceVersion that it was planned for. If the object changes in the
+    meantime, the step is planned again.
     """
 
     def __init__(

@@ -1,9 +1,9 @@
 """Preserves the difference between explicitly empty and absent lists in a request body, which decoding would
 otherwise lose.
 
-An empty managedFields list is a request to clear it. A list without `omitempty` gets a field manager if the
-client sends it empty, although upstream stores and returns it as null. A pod's ``resourceClaimStatuses`` is
-kept if absent and cleared if empty.
+The difference matters in three cases. An empty managedFields list clears the managed fields. A list without
+`omitempty` gets an owner in managedFields if the client sends it empty, although upstream stores and returns
+it as null. A pod's ``resourceClaimStatuses`` is kept if absent and cleared if empty.
 """
 
 import re
@@ -35,7 +35,7 @@ _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 
 
 class _ExplicitEmptyList(tuple[Any, ...]):
-    """The type of GIVEN_EMPTY, so that it is distinguishable from ``()`` by identity."""
+    """The type of EXPLICIT_EMPTY, so that it is distinguishable from ``()`` by identity."""
 
     __slots__ = ()
 
@@ -50,7 +50,7 @@ _EMPTY: Final = re.compile(
 
 
 def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
-    """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or GIVEN_EMPTY."""
+    """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or EXPLICIT_EMPTY."""
     if _EMPTY.search(data) is None:
         return obj
     tree = parse(data)
@@ -65,7 +65,7 @@ def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
 
 
 def pop_explicit_empty_lists(obj: Any, paths: tuple[ListPath, ...]) -> tuple[Any, list[ListPath]]:
-    """Replaces each GIVEN_EMPTY with ``()``, and returns the new object and the paths of those lists."""
+    """Replaces each EXPLICIT_EMPTY with ``()``, and returns the new object and the paths of those lists."""
     found = []
     for path in paths:
         value = obj

@@ -53,7 +53,7 @@ class JobStrategy(Strategy):
         """A Job without its own labels inherits its template's labels, including the generated labels."""
         obj = super().prepare_for_create(ctx, obj)
         own = obj.metadata.labels
-        # Defaulting reuses the template's dict.
+        # If the Job had no labels, defaulting has set them to the very dict that its template uses.
         has_none = not own or own is obj.spec.template.metadata.labels
         job = with_generated_selector(obj)
         if not has_none:

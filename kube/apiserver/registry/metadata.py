@@ -69,8 +69,8 @@ def without_duplicate_owners(obj: Any, warnings: list[str], *, after_admission: 
 
 
 def preserve_immutable_metadata(obj: Any, before: ObjectMeta, namespace: str) -> Any:
-    """Returns ``obj`` with the request's namespace and the old timestamps and generation, and the old UID if
-    it has no UID. Raises ApiError (400).
+    """Returns ``obj`` with the request's namespace, and with the timestamps and generation of ``before``. A
+    missing UID is also copied from ``before``. Raises ApiError (400).
     """
     meta: ObjectMeta = obj.metadata
     if (

@@ -45,8 +45,8 @@ def default_chain(
     optional: Iterable[Any] = (),
     disabled: Collection[str] = (),
 ) -> Chain:
-    """``stores`` come from ``registry.table.install_all_resources``, and ``dynamic`` from
-    ``admission.dynamic``.
+    """Builds the admission chain. ``stores`` comes from ``registry.table.install_all_resources``, and the
+    ``dynamic`` plugins (webhooks and policies) come from ``admission.dynamic``.
     """
     plugins: tuple[Any, ...] = (
         NamespaceLifecycle(stores),

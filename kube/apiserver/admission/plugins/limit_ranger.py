@@ -142,8 +142,8 @@ def _limit_violations(item: LimitRangeItem, requests: Quantities, limits: Quanti
 def _bound_violations(
     extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities
 ) -> Iterator[str]:
-    """Yields an error for the first of ``given`` that violates the bound, or if the first of them lacks the
-    resource.
+    """Yields at most one error for a LimitRange minimum or maximum. ``given`` holds the requests and limits,
+    in the order to check them. The first of them is required to specify the resource.
     """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):

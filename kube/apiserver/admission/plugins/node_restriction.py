@@ -202,7 +202,9 @@ def _mounts_signer(pod: Pod, signer: str) -> bool:
 
 
 def _has_audience(pod: Pod, audience: str) -> bool:
-    """Any audience is accepted if the pod may have a CSI volume, because CSI drivers can request tokens too."""
+    """Returns whether one of the pod's volumes uses this token audience. If the pod may have a CSI volume,
+    any audience is accepted, because CSI drivers can request tokens too.
+    """
     for volume in pod.spec.volumes:
         if (
             volume.csi is not None

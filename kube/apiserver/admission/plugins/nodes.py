@@ -20,8 +20,8 @@ NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule"
 
 class TaintNodesByCondition:
     """Taints new nodes until the node lifecycle controller sees that they are ready. In-process nodes that
-    register as ready are not tainted: with thousands of nodes, removing the taints would take half of the
-    startup time.
+    register as ready are not tainted, because removing the taints from thousands of nodes would take half of
+    the startup time.
     """
 
     name = "TaintNodesByCondition"

@@ -134,7 +134,9 @@ def _check_priority_matches(ctx: AdmissionContext, spec: PodSpec, found: Priorit
 
 
 def _preserve_old_priority(pod: Pod, old: Pod) -> Pod:
-    """Keeps the priority in updates by clients that don't know the field."""
+    """Keeps the old priority and preemption policy if an update omits them, as clients that don't know these
+    fields do.
+    """
     changes: dict[str, Any] = {}
     if pod.spec.priority is None and old.spec.priority is not None:
         changes["priority"] = old.spec.priority

@@ -70,7 +70,9 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._chance = chance
         self._completed = memoize_recent_calls(self._apply_service_account)
-        """Pods from the same template share the resulting spec, including the random name of the token volume."""
+        """Memoized so that pods from the same template share one spec object. They therefore also share the
+        random name of the token volume.
+        """
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:
         pod: v1.Pod = ctx.object

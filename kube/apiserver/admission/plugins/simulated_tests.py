@@ -17,7 +17,9 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, Lookup, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""Returns the images of a pod for which a simulated node has neither a script nor a program."""
+"""A function that returns those images of a pod for which a simulated node has no script or program to
+run.
+"""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 

@@ -50,8 +50,8 @@ class PolicyHookCache(Generic[Compiled]):
     def get_hooks(
         self, policies: Sequence[Policy], bindings: Sequence[Binding]
     ) -> tuple[PolicyHook[Compiled], ...]:
-        """Returns the policies that have a binding. The result is cached until either argument is a different
-        list object.
+        """Returns the policies that have a binding. The result is reused as long as the caller passes the
+        same two list objects.
         """
         if self._seen is None or self._seen[0] is not policies or self._seen[1] is not bindings:
             bound: dict[str, list[tuple[Binding, MatchCriteria]]] = {}

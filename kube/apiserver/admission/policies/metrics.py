@@ -24,7 +24,9 @@ class PolicyMetrics:
         )
 
     def observe(self, policy: str, binding: str, seconds: float, fault: str, *labels: str) -> None:
-        """``fault`` is the error message of a failed check, or empty if the check passed."""
+        """Records one policy check. ``fault`` is the error message if the check failed, or empty if it
+        passed.
+        """
         error = "no_error"
         if fault:
             found = (kind for start, kind in _ERRORS.items() if fault.startswith(start))

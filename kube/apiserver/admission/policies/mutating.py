@@ -82,7 +82,7 @@ class Dispatcher:
         self, ctx: AdmissionContext, subject: Attributes, invocation: Invocation, namespace: Any
     ) -> tuple[AdmissionContext, list[str] | None]:
         """Applies all mutations of a policy. Returns the context with the mutated object, and a list of
-        errors, or None instead of the list if the match conditions exclude the request.
+        errors. The list is None if the match conditions exclude the request.
         """
         mutator: Mutator = invocation.hook.compiled
         row, faults, run = invocation.row, [], choose_runner(asks=mutator.uses_authorizer)

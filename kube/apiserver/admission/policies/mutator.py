@@ -43,7 +43,9 @@ class Mutator(CompiledPolicy):
 
 
 def _compile_mutations(compiler: Compiler, mutations: Iterable[Mutation]) -> Iterator[tuple[str, Expression]]:
-    """As in Kubernetes, a mutation without a patch of its type is skipped."""
+    """Compiles a policy's mutations. As in Kubernetes, a mutation is skipped if it lacks the patch that its
+    patchType names.
+    """
     for each in mutations:
         patch = each.apply_configuration if each.patch_type == _APPLY else each.json_patch
         if patch is not None and each.patch_type in (_APPLY, "JSONPatch"):

@@ -49,7 +49,7 @@ class Validator(CompiledPolicy):
         ]
 
     def validate(self, values: Mapping[str, Any]) -> Outcome:
-        """`values` has all CEL bindings except the policy's own `variables`."""
+        """Evaluates the policy. `values` holds all CEL variables except for the policy's own `variables`."""
         try:
             if not self.matches(values):
                 return Outcome()

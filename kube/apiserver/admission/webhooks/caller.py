@@ -75,7 +75,7 @@ class WebhookCaller:
         return verdict
 
     async def _send_review(self, hook: Hook, versioned: VersionedRequest) -> ReviewResult:
-        """Raises ReviewError, OutgoingError."""
+        """Raises ReviewError, OutgoingRequestError."""
         webhook = hook.webhook
         version = reviews.negotiate_version(webhook.admission_review_versions)
         uid = self._rng.uid()

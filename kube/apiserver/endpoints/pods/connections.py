@@ -1,4 +1,4 @@
-"""Requests that open a stream to a pod: ``serve_log``, ``exec``, ``attach`` and ``portforward``.
+"""Handles the pod subresources that open a stream: log, exec, attach and portforward.
 
 The backend authorizes the request and finds the pod. If the pod's kubelet runs in this process, this module
 serves its stream directly. Otherwise the request is proxied to the kubelet's server.

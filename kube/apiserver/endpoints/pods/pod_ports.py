@@ -26,7 +26,7 @@ class PodPorts:
         self._remote = remote
 
     async def resolve_port(self, namespace: str, pod: str, port: int) -> Address:
-        """Raises OutgoingError if nothing is listening on the port. The message explains how to start a
+        """Raises OutgoingRequestError if nothing is listening on the port. The message explains how to start a
         server there.
         """
         found: Pod | None = await self._pods.get(namespace, pod)

@@ -29,8 +29,8 @@ _READ: Final = 32 * 1024
 
 
 class PortForward:
-    """One client's port-forward session. ``pod`` is used in error messages, and ``ports`` by WebSockets
-    without SPDY.
+    """One client's port-forward session. ``pod`` names the pod in error messages. ``ports`` is only needed
+    for WebSocket clients that do not tunnel SPDY.
     """
 
     def __init__(self, connect: Connect, pod: str, ports: Sequence[int], protocol: str) -> None:
@@ -60,7 +60,9 @@ class PortForward:
 
     async def _serve_spdy(self, connection: UpgradableConnection, pipe: Pipe) -> None:
         halves: dict[str, Channel] = {}
-        """Maps each request ID to a channel that is still waiting for the other half of its pair."""
+        """Each connection needs a data channel and an error channel. This maps a request ID to whichever of
+        the two was opened first.
+        """
         work = _ConnectionTasks(connection)
 
         async def serve(data: Channel, error: Channel, port: int) -> None:

@@ -141,7 +141,9 @@ class RemoteKubelets:
         return f"https://{_format_address(await self._kubelet_address(node))}"
 
     async def _dial(self, host: str, port: int, *, insecure: bool = False) -> Streams:
-        """``insecure`` is for ``kubectl logs --insecure-skip-tls-verify-backend``."""
+        """Connects to a kubelet. ``insecure`` skips certificate verification, for ``kubectl logs
+        --insecure-skip-tls-verify-backend``.
+        """
         trust = self._trust()
         tls = await self._contexts.get(replace(trust, ca=b"", insecure=True) if insecure else trust)
         inside = None if self._dial_inside is None else await self._dial_inside(host, port)
@@ -155,8 +157,8 @@ class RemoteKubelets:
             raise not_found("nodes", name)
         status = node.status
         port = status.daemon_endpoints.kubelet_endpoint.port
-        # A node that has an address but no kubelet port is simulated, and its address may belong to an
-        # unrelated machine.
+        # A node that has an address but no kubelet port is simulated. Do not connect to that address, because
+        # it may belong to an unrelated machine.
         if not port and status.addresses:
             raise service_unavailable(f"the kubelet of node {name} runs in another process and has no server")
         for wanted in _ADDRESS_TYPES:

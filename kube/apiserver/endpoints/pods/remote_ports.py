@@ -16,8 +16,8 @@ from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import PORTS, Dial, Streams, forward_port, open_spdy_channels
 
 REFUSAL_SECONDS: Final = 0.1
-"""A kubelet reports a failed port connection but not a successful one, so the first connection to a port
-waits this long for an error.
+"""How long the first connection to a pod's port waits for an error, in seconds. A kubelet reports only failed
+connections, so silence is taken as success.
 """
 _CACHE_SIZE: Final = 1024
 

@@ -64,7 +64,9 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """Restores the stored conditions of type `kind`, unless their number has changed, which validation rejects."""
+    """Replaces the conditions of type `kind` in ``new`` with those from ``old``. If the update adds or
+    removes such a condition, ``new`` is returned unchanged so that validation rejects it.
+    """
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):
         return new

@@ -77,7 +77,8 @@ class EscalationGuard:
         except ApiError as error:
             if error.code != 404:
                 raise
-            # Upstream names the binding's resource here.
+            # As upstream, the error names the binding's resource type, although it is the role that is
+            # missing.
             raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
         self._require_rules_held(ctx, binding.metadata.name, role.rules)
 

@@ -30,7 +30,9 @@ from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_SECONDS: Final = 365 * 86400
-"""The extended lifetime of the tokens that admission mounts into pods, for clients that never reload their token."""
+"""The actual lifetime of the tokens that admission mounts into pods. It is longer than requested, so that
+clients that never reload their token keep working.
+"""
 
 _BOUND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
 

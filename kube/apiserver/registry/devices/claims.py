@@ -41,7 +41,7 @@ class ResourceClaimStrategy(Strategy):
         self.authorizer = authorizer
 
     async def allocate(self, ctx: Context, new: Any, old: Any, _: Undo) -> Any:
-        if old is None:  # the spec is immutable
+        if old is None:  # the spec is immutable, so updates need no check
             claim: ResourceClaim | ResourceClaimTemplate = new
             spec = claim.spec.spec if isinstance(claim, ResourceClaimTemplate) else claim.spec
             exact = (each.exactly for each in spec.devices.requests)

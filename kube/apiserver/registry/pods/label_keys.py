@@ -33,7 +33,9 @@ def with_label_keys_merged(pod: Pod, *, in_constraints: bool = True) -> PodSpec:
 
 @memoize_recent_calls
 def _merge_keys_into_spec(spec: PodSpec, labels: Mapping[str, str]) -> PodSpec:
-    """Memoized, so that the pods of one template still share one spec."""
+    """Merges the label keys into the spec's selectors. The result is memoized, so that the pods of one
+    template share one spec object.
+    """
     affinity = spec.affinity
     if affinity is not None:
         affinity = replace(

@@ -76,7 +76,7 @@ def resolve_container_name(pod: Pod, container: str) -> str:
 
 
 def _log_option_errors(options: PodLogOptions) -> list[FieldError]:
-    """Corresponds to upstream's ``ValidatePodLogOptions``."""
+    """Validates the options of a log request, like upstream's ``ValidatePodLogOptions``."""
     errors: list[FieldError] = []
     if options.tail_lines is not None and options.tail_lines < 0:
         errors.append(

@@ -19,11 +19,11 @@ from kube.apiserver.storage.interface import ListOptions, Selection, Storage, St
 
 ALLOCATED_PORT: Final = "provided port is already allocated"
 _UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
-"""List options that match nothing. The list returns once the cache, and therefore every watch, has reached
-the store's latest revision.
+"""List options that match no objects. Listing with them is a cheap way to wait until the watch cache, and
+therefore every watch, has reached the store's latest revision.
 """
 _FIRST_EXAMPLE: Final = 32769
-"""The first placeholder node port that upstream returns in a dry run."""
+"""A dry run allocates no node ports. As upstream, it returns placeholder ports that start at this number."""
 
 
 class ServiceRange(msgspec.Struct, frozen=True):
@@ -35,7 +35,9 @@ class ServiceRange(msgspec.Struct, frozen=True):
 
 
 def _static_band_size(size: int) -> int:
-    """Returns the size of the static node port band: 1/32 of the range, between 16 and 128 ports (KEP-3668)."""
+    """Returns how many of the lowest node ports are assigned automatically only when the rest are taken. This
+    is 1/32 of the range, between 16 and 128 ports (KEP-3668).
+    """
     return 0 if size < 32 else min(max(16, size // 32), 128)
 
 
@@ -72,9 +74,9 @@ class _NodePortTracker:
 class ServiceAllocator:
     """Allocates the cluster IPs and node ports of a cluster.
 
-    Several API servers may write Services. Each watches all Services and catches up with earlier writes
-    before allocating a node port. Two servers can only allocate the same port if they do so within
-    milliseconds of each other.
+    Several API servers may write Services. Each server watches all Services, and waits for its watch to catch
+    up before it allocates a node port. Two servers can still allocate the same port, but only if they do so
+    within milliseconds of each other.
     """
 
     def __init__(self, ranges: ServiceRange, ips: IPAllocator, services: Storage) -> None:

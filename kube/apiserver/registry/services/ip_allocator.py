@@ -39,10 +39,11 @@ class InvalidAddressError(AllocationError):
 
 
 class IPAllocator:
-    """Allocates cluster IPs. ``default`` holds the comma-separated CIDRs of the `kubernetes` ServiceCIDR,
-    which some clusters do not store.
+    """Allocates cluster IPs. ``default`` holds the comma-separated CIDRs of the default ServiceCIDR,
+    `kubernetes`. They are passed in because some clusters do not store that object.
 
-    ``prepare`` waits until all stored Services have IPAddresses, which earlier releases did not create.
+    ``prepare`` waits until every stored Service has its IPAddresses. They can be missing, because earlier
+    releases did not create them.
     """
 
     def __init__(
@@ -158,8 +159,8 @@ def _ranges_contain(spans: _Spans, ip: str) -> bool:
 
 
 def cidr_to_range(cidr: str) -> NumberRange:
-    """Returns a CIDR's usable addresses. The static band at the bottom is 1/16 of them, between 16 and 256
-    (KEP-3070).
+    """Returns a CIDR's usable addresses. The lowest 1/16 of them (at least 16 and at most 256) form the
+    static band, which is assigned automatically only when the rest is full (KEP-3070).
     """
     network = ip_network(cidr)
     first, last = int(network.network_address) + 1, int(network.broadcast_address) - (network.version == 4)

@@ -24,7 +24,9 @@ class NumberRange(NamedTuple):
     static: int
 
     def iter_candidates(self, chance: SeededRandom) -> Iterator[int]:
-        """Yields all numbers in allocation order: the dynamic band, then the static band, each from a random offset."""
+        """Yields all numbers in allocation order: first the upper part of the range, then the lowest
+        ``static`` numbers. Each part starts at a random offset.
+        """
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):
             if size > 0:

@@ -81,7 +81,8 @@ class ServiceStrategy(Strategy):
         request = Context(
             ctx.user, endpoints.resource, ctx.now, ctx.chance, namespace=meta.namespace, name=meta.name
         )
-        # On failure, the endpoints controller deletes them.
+        # Errors are ignored, because the endpoints controller also deletes the Endpoints of a deleted
+        # Service.
         with suppress(StorageError, StoreError, ApiError):
             await endpoints.delete(request, DeleteOptions())
         for ip in cluster_ips(obj):
