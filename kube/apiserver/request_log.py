@@ -62,7 +62,9 @@ class RequestLog:
         """The number of older requests that have been dropped from the log."""
         self._requests: deque[LoggedRequest] = deque(maxlen=LIMIT)
         self._needs: dict[tuple[str, str, str, str, str], str] = {}
-        """Maps (user, agent, group, resource, verb) to the only namespace it was used in, or to _SEVERAL."""
+        """Maps each permission (user, agent, group, resource, verb) to the namespace in which it was needed,
+        or to _SEVERAL if there was more than one.
+        """
         self._rules: dict[tuple[str, str, str, PolicyRule], None] = {}
         """An ordered set of (user, agent, namespace, rule) for permissions that cannot be derived from a verb
         and resource.
@@ -93,7 +95,8 @@ class RequestLog:
         self._record_permission(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply or update created the object
             self._record_permission(request, "create")
-        elif request.verb == "watch":  # clients list first if the server has no streaming lists
+        # A watching client also needs `list` on servers without streaming lists.
+        elif request.verb == "watch":
             self._record_permission(request, "list")
         elif request.resource in _STREAMS:
             self._record_permission(request, "get")

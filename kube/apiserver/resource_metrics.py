@@ -242,7 +242,9 @@ def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context
 
 
 def _get_types_module(ctx: Context) -> Any:
-    """Returns the types module for the requested API version. Both versions have the same fields."""
+    """Returns the module with the metrics.k8s.io types of the requested API version. All versions have the
+    same fields.
+    """
     return metrics_v1 if ctx.resource.version == "v1" else metrics_v1beta1
 
 

@@ -1,7 +1,8 @@
 """The API server's post-start hooks. As in upstream, each hook has a health check with the same name.
 
-A stored object that blocks a hook, such as an admission policy, can only be removed through a running server.
-A blocked hook is therefore retried in the background, and the server becomes ready without waiting for it.
+A stored object, such as an admission policy, can block a hook, and that object can only be removed through a
+running server. A blocked hook is therefore retried in the background, and the server becomes ready without
+waiting for the hook.
 """
 
 import asyncio
@@ -71,8 +72,8 @@ _HOOK_ALIASES: Final[Mapping[Hook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Maps a hook to the other upstream hooks whose work it does. Those get health checks too, because monitoring
-tools query them.
+"""Maps each hook to the other upstream hooks that it replaces. The replaced hooks also get health checks,
+because monitoring tools query them.
 """
 
 
@@ -127,8 +128,8 @@ class StartHooks:
         await self._done.wait()
 
     async def _run_with_retries(self, name: Hook, work: Work, refusals: float) -> bool:
-        """Retries ``work`` and returns True on success, or False after ``refusals`` failures. Outages don't
-        count as failures.
+        """Retries ``work``. Returns True on success, or False after ``refusals`` failures. Store outages
+        don't count as failures.
         """
         attempt = 0
         while True:
@@ -146,8 +147,8 @@ class StartHooks:
 
     @asynccontextmanager
     async def _timeout_on_hung_webhook(self, name: Hook) -> AsyncIterator[None]:
-        """Times out only if the block is waiting for a webhook. Other work may be slow just because the store
-        is large.
+        """Times out the ``with`` block only if a webhook is not responding. There is no fixed timeout,
+        because a hook may be slow just because the store is large.
         """
         later = asyncio.get_running_loop().call_later
         timer: asyncio.TimerHandle

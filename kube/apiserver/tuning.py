@@ -12,14 +12,16 @@ class Tuning(Struct, frozen=True, kw_only=True):
 
     enable_priority_and_fairness: bool = True
     max_requests_inflight: int = 400
-    """With priority and fairness, the sum of both limits is the number of seats. Otherwise, 0 means unlimited."""
+    """With API Priority and Fairness, this limit plus ``max_mutating_requests_inflight`` is the total number
+    of seats. Without it, 0 means unlimited.
+    """
     max_mutating_requests_inflight: int = 200
     request_timeout: float | None = None
-    """Defaults to one minute."""
+    """The timeout for a request. Defaults to one minute."""
     min_request_timeout: float | None = None
     """A watch without timeoutSeconds lasts between one and two times this value. Defaults to 30 minutes."""
     event_ttl: int = EVENT_TTL
-    """0 keeps Events until they are deleted."""
+    """How long Events are kept, in seconds. With 0, they never expire."""
     service_node_port_range: tuple[int, int] = (30000, 32767)
 
     def __post_init__(self) -> None:

@@ -24,7 +24,7 @@ _SAFE_VOLUMES: Final = f"{_PREFIX}/safe-to-evict-local-volumes"
 _REPLICATED: Final = frozenset({"ReplicationController", "Job", "ReplicaSet", "StatefulSet"})
 
 RECHECK_TIMEOUT: Final = 300.0
-"""--unremovable-node-recheck-timeout"""
+"""The seconds before an unremovable node is checked again (--unremovable-node-recheck-timeout)."""
 SYSTEM_POD_TIMEOUT: Final = 3600.0
 """A kube-system pod without a PodDisruptionBudget blocks the removal of its node until the pod is this old."""
 _NEW_PER_SCAN: Final = 20
@@ -55,8 +55,8 @@ def utilization(snapshot: Snapshot, node: Node) -> float:
 
 
 def find_eviction_blocker(pod: Pod, budgets: Mapping[str, int], now: float) -> str:
-    """Returns why the pod must not be evicted, or "". ``budgets`` maps its PodDisruptionBudgets to their
-    allowed disruptions.
+    """Returns why the pod must not be evicted, or "". ``budgets`` maps the pod's PodDisruptionBudgets to
+    their allowed disruptions.
     """
     annotations, owner = pod.metadata.annotations, controller_of(pod.metadata)
     if annotations.get(SAFE_TO_EVICT) == "true":
@@ -95,7 +95,8 @@ class Planner:
             if node.metadata.annotations.get(SCALE_DOWN_DISABLED) != "true"
             and utilization(snapshot, node) <= self._threshold
         ]
-        # Earlier candidates go first, so that the same nodes stay unneeded from scan to scan.
+        # Nodes that were unneeded in the previous scan go first, so that the choice is stable from scan to
+        # scan.
         rank = {name: index for index, name in enumerate(before)}
         underused.sort(
             key=lambda name: (bool(pods_to_move(snapshot.pods_on(name))), rank.get(name, len(rank)))
@@ -122,8 +123,8 @@ class Planner:
     async def _simulate_removal(
         self, name: str, destinations: set[str], disrupted: Counter[str], now: float
     ) -> str:
-        """Moves the node's pods in the snapshot and counts them in ``disrupted``. Returns the reason if that
-        fails, or "".
+        """Simulates moving the node's pods to other nodes, and counts the evictions in ``disrupted``. Returns
+        the reason if that fails, or "".
         """
         snapshot = self._snapshot
         pods = pods_to_move(snapshot.pods_on(name))

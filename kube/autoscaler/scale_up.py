@@ -26,8 +26,8 @@ _BYTES_PER_MILLICORE: Final = 8_000_000
 
 
 class Option(Struct, frozen=True):
-    """A scale-up option that fits ``pods`` by adding a node in each of ``zones``. ``requested`` and
-    ``capacity`` are CPU and memory totals.
+    """A way to schedule ``pods``: add one node to ``group`` for each entry in ``zones``. ``requested`` and
+    ``capacity`` are the CPU and memory totals of the new nodes.
     """
 
     group: NodeGroup
@@ -135,7 +135,7 @@ _SCORES: Final[Mapping[str, Callable[[Option], float]]] = {
     ),
     "priority": lambda option: -option.group.priority,
 }
-"""Each expander keeps the options with the lowest score."""
+"""Maps each expander's name to a function that scores a scale-up option. The lowest score wins."""
 
 
 def choose_best_option(options: Sequence[Option], expanders: Iterable[str], chance: random.Random) -> Option:

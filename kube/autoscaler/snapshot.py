@@ -25,7 +25,9 @@ from kube.scheduler.schedule_one import RejectionResult, SchedulingCycle
 from kube.scheduler.scheduler import Scheduler
 
 EXPENDABLE_BELOW: Final = -10
-"""--expendable-pods-priority-cutoff"""
+"""Pods below this priority neither trigger a scale-up nor block a scale-down
+(--expendable-pods-priority-cutoff).
+"""
 
 
 def is_expendable(pod: Pod) -> bool:

@@ -16,13 +16,14 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
 ONE_ITERATION_SECONDS: Final = 1e-6
-"""A tiny sleep, in seconds, that resumes after the socket events of the same loop iteration. asyncio reports
-an error if a connection arrives in the iteration in which ``sock_accept`` is cancelled.
+"""A sleep of this many seconds resumes after the socket events of the same loop iteration. It is needed
+because asyncio reports an error if a connection arrives in the iteration in which ``sock_accept`` is
+cancelled.
 """
 
 PLAIN_CONNECT_ITERATIONS: Final = 4
-"""The number of loop iterations needed to attach a protocol to a non-TLS connection. If that is cancelled
-earlier, uvloop never notifies the protocol that the connection closed.
+"""The number of loop iterations needed to attach a protocol to a non-TLS connection. If the attaching task is
+cancelled sooner, uvloop never notifies the protocol that the connection closed.
 """
 
 WARNING_INTERVAL_SECONDS: Final = 10.0
@@ -34,7 +35,9 @@ _REMEDY: Final = (
     "give the client a valid certificate from this server's CA, such as the one in the cluster's current kubeconfig;"
     " a client with a token must send no certificate"
 )
-"""Python's ssl module aborts the handshake for a certificate from an unknown CA, so the client never gets a 401."""
+"""The advice to log when a client certificate is rejected. The client itself gets no 401 response, because
+Python's ssl module aborts the handshake.
+"""
 
 log = get_logger(__name__)
 

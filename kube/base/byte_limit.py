@@ -9,7 +9,7 @@ T = TypeVar("T")
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
 """Items are not measured while the queue is at most this long. This avoids overhead for a reader that keeps
-up, and exempts a watch's initial state, which arrives first and can be of any size.
+up. It also exempts a watch's initial state, which is the first item and can be of any size.
 """
 
 

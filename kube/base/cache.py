@@ -27,7 +27,9 @@ _MEMOIZED: Final[WeakValueDictionary[int, "_MemoCache | _RecentCalls"]] = WeakVa
 
 
 def _encode_field_names(part: object) -> object:
-    """Counts a Struct class by its field names, because users choose those names for custom resources."""
+    """Encodes a Struct class as its field names, so that ``size_of`` counts them. Users choose these names
+    for custom resources.
+    """
     return getattr(part, "__struct_encode_fields__", None)
 
 
@@ -92,8 +94,8 @@ class LruCache(OrderedDict[K, V]):
 
 
 class _MemoCache(LruCache[Any, Any]):
-    """An LRU cache that computes missing values. A hit runs no Python code and mutates nothing, so only
-    misses take the lock.
+    """An LRU cache that computes missing values. Only cache misses take the lock, because a hit runs no
+    Python code and mutates nothing.
     """
 
     __slots__ = ("_compute", "_lock")

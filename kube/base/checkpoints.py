@@ -21,7 +21,9 @@ Queue = Literal["requests", "informers", "controllers", "scheduler", "pods"]
 """Each kind of work has its own queue, so that a list or an informer never waits behind thousands of pods."""
 
 STEP: Final = 32
-"""The default checkpoint cost in microseconds: that of the smallest unit of work that calls the API."""
+"""The default checkpoint cost in microseconds. It is the duration of the smallest unit of work that calls the
+API.
+"""
 _FEW: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
@@ -73,8 +75,8 @@ class _TimeSlice:
         """The task that was woken last. If few other tasks are waiting, it may use the rest of the slice."""
 
     def renew(self) -> None:
-        """Starts a new slice and wakes more tasks than fit in the previous one. Tasks that don't fit keep
-        their queue position.
+        """Starts a new time slice, and wakes more waiting tasks than ran in the previous slice. A woken task
+        that finds the slice used up keeps its queue position.
         """
         for woken in islice(self.waiting.values(), 2 * self.entered + _FEW):
             if not woken.done():
@@ -87,8 +89,8 @@ class LoopScheduler:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        # An asyncio loop's time may be virtual. uvloop's time is real, but does not advance during an
-        # iteration.
+        # Use an asyncio loop's own time, because it may be virtual. With uvloop, use perf_counter, because
+        # uvloop's time does not advance during an iteration.
         self.stopwatch: Callable[[], float] = (
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
@@ -140,7 +142,9 @@ class LoopScheduler:
 
 
 _SCHEDULERS: Final[WeakValueDictionary[int, LoopScheduler]] = WeakValueDictionary()
-"""The schedulers by loop id. Each is kept alive only by its scheduled callback, its waiting tasks and actor systems."""
+"""Maps each event loop's id to its scheduler. A scheduler is kept alive only by its scheduled callback, its
+waiting tasks and the actor systems that use it.
+"""
 
 
 def loop_scheduler() -> LoopScheduler:

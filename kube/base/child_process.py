@@ -1,7 +1,7 @@
 """Starts subprocesses quickly, even from a large process.
 
-uvloop forks the whole process to start a subprocess, which blocks the event loop for 10 ms at the size of a
-cluster. Python's subprocess module avoids the copy by using vfork.
+uvloop forks the whole process to start a subprocess, which blocks the event loop for 10 ms in a process that
+runs a cluster. Python's subprocess module avoids copying the process by using vfork.
 """
 
 import asyncio
@@ -131,7 +131,7 @@ async def start_process(*command: str, **options: Any) -> Process:
         await process.wait()
         for pipe in (running.stdin, running.stdout, running.stderr):
             if pipe is not None:
-                pipe.close()  # no stream may own this pipe yet
+                pipe.close()  # the pipe may not have a stream yet that would close it
         raise
     return process
 

@@ -208,10 +208,10 @@ class StallGuard:
     does not trigger elections, expire leases or evict pods. `now` remains the real wall-clock time, because
     it is written into objects.
 
-    Elapsed time alone cannot tell an idle loop from a blocked one, so a timer runs every half limit and is
-    late only if the loop was blocked. Only this timer advances the counted time, so several readings in one
-    long iteration count the stall once. `stop` cancels the timer and freezes the clock. Virtual time can't
-    stall, so a `LoopClock` needs no timer.
+    Elapsed time alone cannot distinguish an idle loop from a blocked loop. A timer therefore fires every
+    `limit / 2` seconds, and it is late only if the loop was blocked. Only this timer advances the counted
+    time, so a stall is counted once even if the clock is read several times. `stop` cancels the timer and
+    freezes the clock. Virtual time can't stall, so a `LoopClock` needs no timer.
     """
 
     __slots__ = ("_anchor", "_clock", "_counted", "_counting", "_limit", "_lost", "_read", "_timer", "now")
@@ -234,8 +234,8 @@ class StallGuard:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # These clocks look up the loop on every read, which costs a system call. Jumps are reported via
-            # `record_jump`.
+            # Read the loop's time directly, because these clocks look up the loop on every read, which costs
+            # a system call. Clock jumps are added separately by `record_jump`.
             if type(self._clock) in (SystemClock, JumpingClock):
                 self._read = loop.time
             self._anchor = self._read()
@@ -268,9 +268,12 @@ class StallGuard:
         return self._counted + min(self._read() - self._anchor, self._limit)
 
     async def sleep(self, seconds: float) -> None:
-        """Sleep until this clock has advanced by `seconds`. Time that is not counted extends the sleep."""
+        """Sleep until this clock has advanced by `seconds`. An event loop stall therefore extends the
+        sleep.
+        """
         deadline = self.monotonic() + seconds
-        # In virtual time a shorter sleep could be lost to rounding, and its caller would repeat it forever.
+        # Sleep for at least 2 ns. In virtual time a shorter sleep could round to zero, and the caller would
+        # then loop forever.
         remaining = 2e-9 if 0 < seconds < 2e-9 else seconds
         while True:
             await self._clock.sleep(remaining)

@@ -33,7 +33,7 @@ class WorkBudget:
         self.left = left
 
     def spend(self, units: int) -> None:
-        """Deducts work from the budget. Raises LengthyError when the budget is exhausted."""
+        """Deducts work from the budget. Raises TooSlowForLoopError when the budget is exhausted."""
         self.left -= units
         if self.left <= 0:
             raise TooSlowForLoopError
@@ -67,14 +67,16 @@ def remaining_budget() -> int | None:
 
 
 def spend(units: int) -> None:
-    """Charges work to the current budget. Raises LengthyError when the budget is exhausted."""
+    """Charges work to the current budget. Raises TooSlowForLoopError when the budget is exhausted."""
     found = ON_LOOP.get()
     if found is not None:
         found.spend(units)
 
 
 def import_off_loop(module: str) -> None:
-    """Imports a large module. On the event loop, the first import raises LengthyError to force a rerun in a thread."""
+    """Imports a large module. On the event loop, the first import raises TooSlowForLoopError to force a rerun
+    in a thread.
+    """
     if module not in _LOADED:
         spend(LOOP_BUDGET)
         import_module(module)

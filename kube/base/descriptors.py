@@ -15,10 +15,10 @@ _WITHOUT_HARD_LIMIT: Final = 2**20
 if sys.platform == "win32":
 
     def raise_limit() -> None:
-        """Does nothing, because Windows has no such limit."""
+        """Does nothing, because Windows has no open file limit to raise."""
 
     def are_scarce() -> bool:
-        """Returns False, because Windows has no such limit."""
+        """Returns False, because Windows has no open file limit."""
         return False
 else:
     import resource

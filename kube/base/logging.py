@@ -119,7 +119,7 @@ def configure(stream: IO[str] | None = None, level: int | str = logging.INFO) ->
     Only a program that owns the process (`kube up`) should call this, never an embedded cluster.
     `unconfigure` undoes it.
     """
-    _import_structlog()  # import now, in case the first log line reports that descriptors ran out
+    _import_structlog()  # import now, because importing fails once file descriptors run out
     unconfigure()
     handler = _KubeStreamHandler(stream if stream is not None else sys.stderr)
     handler.setFormatter(logging.Formatter("%(asctime)s %(levelname).1s %(name)s: %(message)s"))

@@ -147,7 +147,7 @@ class Family(Generic[C]):
     def child(self, *values: str) -> C:
         """Returns the child with these label values, creating it if needed. Hot paths should keep the result.
 
-        If the family is full, the child works but is not exported.
+        If the metric has reached ``MAX_FAMILY_BYTES``, a new child can be used but is not exported.
         """
         child = self._children.get(values)
         if child is None:
@@ -210,7 +210,7 @@ class Metrics:
     def histogram(
         self, name: str, help_: str, labels: Sequence[str] = (), buckets: Sequence[float] = DEFAULT_BUCKETS
     ) -> Family[Histogram]:
-        """`buckets` are the upper bounds in ascending order; +Inf is added."""
+        """Registers a histogram. `buckets` are the upper bounds in ascending order, and +Inf is added."""
         bounds = tuple(buckets)
         if list(bounds) != sorted(bounds):
             raise ValueError(f"{name}: bounds must ascend, not {bounds}")
@@ -239,8 +239,8 @@ class Metrics:
         self._readings[name] = (kind, help_, tuple(labels), read)
 
     def collect(self, name: str, add: Callable[[], None]) -> None:
-        """Registers ``add``, which records lazily derived values before each flush. It replaces any collector
-        of the same name.
+        """Registers ``add``, a callback that brings metrics up to date before they are flushed or scraped. It
+        replaces any callback with the same name.
         """
         if name in self._collectors:
             self._collectors[name]()

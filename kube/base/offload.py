@@ -26,22 +26,24 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE: Final = LOOP_BUDGET // 8
-"""Ordinary objects cost less than this. Such computations need no checkpoint in a client request, because
-priority and fairness already limits the requests per loop iteration.
+"""A computation that costs less than this needs no checkpoint during a client request, because API Priority
+and Fairness already limits the requests per loop iteration. Ordinary objects stay below this cost.
 """
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
-"""Allows one offloaded computation at a time per loop. More threads would compete with the event loop for the GIL."""
+"""One lock per event loop, so that only one offloaded computation runs at a time. More threads would compete
+with the loop for the GIL.
+"""
 _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 """The number of pending `run_in_thread` calls per loop."""
 
 
 async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
-    """Returns ``check(*values)``, run in a thread if it is slow. Its cost is charged to the time slice, so
-    this may yield.
+    """Returns ``check(*values)``, which is run in a thread if it is slow. The cost is charged to the current
+    time slice, so the call may yield to the event loop.
     """
     if not IS_LENGTHY.get():
         work = ON_LOOP.get()
-        if work is None:  # reuse one Work per task, because setting a ContextVar costs more than most checks
+        if work is None:  # reuse one budget per task, because setting a ContextVar is slow
             ON_LOOP.set(work := WorkBudget())
         work.left = LOOP_BUDGET
         try:

@@ -12,10 +12,10 @@ platform-specific, or is listed in this table. The figures show how much CPU tim
     logs, commands, ports and statistics of pods                                                           3 %
     the users' client, kubeconfig files, ``kube why``                                                      3 %
 
-The pytest plugin and the commands ``up``, ``simulate``, ``shake`` and ``envtest`` (with their flags) import
-the cluster only when they run one. Otherwise their help, the parent process of ``kube up --detach`` and every
-pytest run would each take longer by 80 % of a cluster start. ``kube --help`` imports no command, and the
-resource table imports no API type.
+The pytest plugin and the commands ``up``, ``simulate``, ``shake`` and ``envtest`` import the cluster's
+modules only when they start a cluster. That import takes 80 % as long as a cluster start, and it would
+otherwise slow down their help, the parent process of ``kube up --detach`` and every pytest run. ``kube
+--help`` imports no command, and the resource table imports no API type.
 """
 
 import sys
@@ -51,7 +51,7 @@ class LazyModule:
     if TYPE_CHECKING:
         from kube.api import protobuf
     else:
-        protobuf = OnDemand("kube.api.protobuf")
+        protobuf = LazyModule("kube.api.protobuf")
     """
 
     def __init__(self, name: str) -> None:

@@ -99,7 +99,7 @@ class TaskOwner:
 async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None) -> bool:
     """Waits for a task to finish, for at most ``seconds``. Returns whether it finished.
 
-    Cancelling the wait does not cancel the task, and its exception is not raised here.
+    Cancelling the wait does not cancel the task, and the task's exception is not raised here.
     """
     if not task.done():
         loop = asyncio.get_running_loop()
@@ -134,8 +134,9 @@ async def lenient_timeout(seconds: float) -> AsyncIterator[None]:
 
 
 class _LenientTimer:
-    """Calls a function once both a delay and several loop iterations have passed. When thousands of tasks
-    finish together, one iteration takes so long that a plain timer would expire before they have run.
+    """Calls a function once both a delay and several loop iterations have passed. With thousands of ready
+    tasks, one iteration can take so long that a plain timer would expire before the awaited task has had a
+    chance to run.
     """
 
     __slots__ = ("_call", "_left", "_step", "_timer")

@@ -102,7 +102,7 @@ class Timers:
     async def _run(self) -> None:
         while self._heap:
             self._sleeping_until = self._heap[0][0]
-            # Sleep even for 0 s, so that timers that set each other without a delay do not block the loop.
+            # Sleep even for 0 s, so that a chain of zero-delay timers cannot block the event loop.
             await self._clock.sleep(max(self._sleeping_until - self._clock.monotonic(), 0.0))
             self._fire_due_timers(self._clock.monotonic(), next(self._sequence))
         self._sleeping_until = None

@@ -144,7 +144,9 @@ class Checker:
             if overload.member != member:
                 continue
             if _obviously_incompatible(given, overload.arguments):
-                self.fresh += len(overload.parameters)  # Keep the numbering that error messages show.
+                # Use up the type variable numbers that this overload would get, because error messages show
+                # the numbering.
+                self.fresh += len(overload.parameters)
                 continue
             wanted, returned = self.instantiate_signature(overload)
             if not self.bindings.unify(given, wanted):

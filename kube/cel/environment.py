@@ -60,7 +60,7 @@ class Program:
         """Returns the value and its cost. Raises EvaluationError, or CostExceeded if the budget is too small.
 
         The variables are JSON values, which are neither copied nor modified. Inside `offload`, raises
-        LengthyError if the evaluation would block the event loop for too long.
+        TooSlowForLoopError if the evaluation would block the event loop for too long.
         """
         short = remaining_budget()
         if short is None:
@@ -125,7 +125,7 @@ class Environment:
         """Compiles an expression. Raises CompileError for a syntax or type error, or a call to a function in
         ``without``.
 
-        Inside `offload`, raises LengthyError if compiling would block the event loop for too long.
+        Inside `offload`, raises TooSlowForLoopError if compiling would block the event loop for too long.
         """
         spend(_COMPILATION * len(source))
         tree = parse(source, binds=self._binds)

@@ -1,6 +1,7 @@
 """Limits for functions whose result or running time can be far larger than their arguments.
 
-Upstream charges for a call only after it returns, which is too late for `text.replace('', text)`.
+Upstream charges the cost of a call only after it returns. That is too late for a call such as
+`text.replace('', text)`, whose result is quadratic in size.
 """
 
 from collections.abc import Mapping, Sequence

@@ -220,7 +220,9 @@ _ARITHMETIC: Final = sorted(
     ),
     key=lambda row: row.id,
 )
-"""The arithmetic overloads, in cel-go's order. The order matters because the first match binds an unknown type."""
+"""The arithmetic overloads, in cel-go's order. The order matters because an operand of unknown type gets its
+type from the first matching overload.
+"""
 
 FUNCTIONS: Final = (
     Overload("_?_:_", "conditional", (BOOL, _A, _A), _A, placeholder_implementation),

@@ -116,8 +116,8 @@ class VisitedPairs:
         self.pairs: dict[tuple[int, int], tuple[Any, Any]] = {}
 
     def check_and_add(self, left: Any, right: Any) -> bool:
-        """Records the pair and returns whether it was already visited. It keeps a reference so that the ids
-        are not reused.
+        """Records the pair and returns whether it was already visited. Both values are kept alive so that
+        their ids are not reused.
         """
         key = id(left), id(right)
         if key in self.pairs:

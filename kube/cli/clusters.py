@@ -68,8 +68,9 @@ class NamedCluster:
 
     @contextlib.contextmanager
     def _hold_guard_lock(self) -> Iterator[None]:
-        """Holds a short-lived guard lock. ``is_running`` probes the name's lock by acquiring it, and the
-        guard keeps a starting cluster from mistaking that for another cluster. Raises CommandError.
+        """Holds a short-lived second lock. ``is_running`` tests the name's lock by briefly acquiring it.
+        Without the second lock, a starting cluster could conclude from that test that its name is taken.
+        Raises CommandError.
         """
         with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_SECONDS * 100)):
@@ -85,7 +86,6 @@ class NamedCluster:
             yield
 
     def release_name(self) -> None:
-        """Releases the name."""
         if self._lock is not None:
             self._lock.close()
 
@@ -110,9 +110,7 @@ class NamedCluster:
         (self.directory / INFO_FILE).unlink(missing_ok=True)
 
     def read_info(self) -> Facts | None:
-        """Returns the recorded cluster info. Returns None unless the cluster is running or died without being
-        stopped.
-        """
+        """Returns the recorded info of a cluster that is running or has crashed, and otherwise None."""
         try:
             facts: Facts = json.loads((self.directory / INFO_FILE).read_bytes())
         except FileNotFoundError:
@@ -216,7 +214,7 @@ def down(names: tuple[str, ...], everything: bool) -> None:
 
 
 def _stop_cluster(cluster: NamedCluster) -> None:
-    """Raises CommandError."""
+    """Stops the cluster and waits for it to exit. Raises CommandError."""
     facts = cluster.read_info()
     if facts is None:
         others = ", ".join(each["name"] for each in list_running_clusters())
@@ -230,7 +228,7 @@ def _stop_cluster(cluster: NamedCluster) -> None:
         return
     pid = facts["pid"]
     ended = has_exited(facts["process"]) if facts["process"] else False
-    if ended is None:  # with a shared home directory, the PID may belong to an unrelated local process
+    if ended is None:  # the PID is from another host that shares this home directory
         raise CommandError(f'"{cluster.name}" runs on another machine or in another container: stop it there')
     if not ended:
         with contextlib.suppress(ProcessLookupError):

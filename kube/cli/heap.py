@@ -1,8 +1,8 @@
 """Tunes the garbage collector and returns freed memory to the OS, in a process that is dedicated to the
 cluster.
 
-The C allocator retains free memory between live objects, which is a large share after the store's history is
-compacted. An embedded cluster leaves its host program's heap alone.
+The C allocator retains the free memory between live objects. After the store's history is compacted, that is
+a large share of the heap. An embedded cluster leaves its host program's heap alone.
 """
 
 import asyncio

@@ -153,7 +153,7 @@ def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
 
 
 def _run_with_image_store(folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: Any) -> T:
-    """Raises CommandError."""
+    """Calls ``use`` with the image store and returns the result. Raises CommandError."""
     from kube.cri.images.store import ImageStore  # noqa: PLC0415  # needs aiohttp, and fcntl, which Windows lacks
 
     store = ImageStore(folder.expanduser(), **settings)
@@ -168,7 +168,7 @@ def _run_with_image_store(folder: Path, use: Callable[["ImageStore"], Awaitable[
 
 
 def _load_credentials(authfile: Path | None, name: str) -> tuple[AuthConfig, ...]:
-    """Raises CommandError."""
+    """Returns the registry credentials for an image. Raises CommandError."""
     parsed = parse_image_name(name)
     if authfile is None or parsed is None:
         return ()

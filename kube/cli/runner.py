@@ -23,8 +23,8 @@ def exit_on_ctrl_c() -> None:
     """Makes Ctrl-C kill the process immediately, until ``install_stop_handlers`` is called. Nothing needs
     cleanup before then.
 
-    A KeyboardInterrupt could be lost, because Python ignores exceptions in import system callbacks. Windows
-    still uses KeyboardInterrupt.
+    The default KeyboardInterrupt could be lost, because Python ignores exceptions in import system callbacks.
+    This function has no effect on Windows.
     """
     if sys.platform != "win32":
         signal.signal(signal.SIGINT, signal.SIG_DFL)

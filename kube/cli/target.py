@@ -64,7 +64,8 @@ def _kubeconfig_from_environment() -> Path | None:
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)
-    if is_own and len(config.files) == len(config.contexts) == 1:  # kube list omits clusters without a name
+    # An unnamed cluster is not in the list above.
+    if is_own and len(config.files) == len(config.contexts) == 1:
         return config.files[0]
     warn(
         [f"$KUBECONFIG is not used, because its context {config.current_context} is not a cluster of kube up"]

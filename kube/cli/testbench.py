@@ -116,7 +116,7 @@ def settled(quiet: str, timeout: str, kubeconfig: Path | None) -> None:
     call_testbench(kubeconfig, "GET", "settled", {"quiet": quiet, "within": timeout})
 
 
-# So that -5m is reported as a negative duration.
+# Without this setting, click would treat a negative duration such as -5m as an unknown option.
 @click.command(context_settings={"ignore_unknown_options": True})
 @click.argument("duration", nargs=-1, required=True)
 @kubeconfig_option
@@ -146,7 +146,9 @@ def snapshot(file: Path, kubeconfig: Path | None) -> None:
 def call_testbench(
     path: Path | None, method: str, route: str, query: Mapping[str, object] | None = None, body: bytes = b""
 ) -> bytes:
-    """Call a route of the test bench and return its response. None parameters are omitted. Raises CommandError."""
+    """Calls a route of the test bench and returns its response. Query parameters that are None are omitted.
+    Raises CommandError.
+    """
     path = find_kubeconfig(path)
     given = tuple((name, str(value)) for name, value in (query or {}).items() if value is not None)
 

@@ -51,7 +51,7 @@ async def request_certificate(
     client: TypedClient, purpose: CertificatePurpose, node: str, addresses: Iterable[str] = ()
 ) -> Credential:
     """Generates a key and waits until its certificate is signed. ``addresses`` are the DNS names and IP
-    addresses for a serving certificate. Raises ApiError or RequestRefusedError.
+    addresses for a serving certificate. Raises ApiError or CSRRejectedError.
     """
     try:
         request, key = generate_key_and_csr(node, tuple(addresses))
@@ -96,7 +96,8 @@ def renewal_time(certificate: str, chance: SeededRandom) -> float:
 async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRandom) -> None:
     """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
     due = renewal_time(certificate, chance)
-    # Renewing would not help a node whose clock always lags behind the signer's clock.
+    # If the node's clock is already before notBefore, it lags behind the signer's clock, and renewing would
+    # not help. Renew early only if the clock is set back from now on.
     begin = min(validity_period(certificate)[0], clock.now() - _CHECK_SECONDS)
     while begin <= (now := clock.now()) < due:
         await clock.sleep(min(due - now, _CHECK_SECONDS))

@@ -25,8 +25,8 @@ _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 _MAX_REPORTED_ERRORS: Final = 20
 """Limits the reported errors, because each one takes a pass over the whole input."""
 _MAX_GROWTH: Final = 8
-"""The maximum ratio of JSON size to YAML size, which only aliases can exceed. The per-document limit does not
-bound an input with many documents.
+"""The maximum ratio of JSON size to YAML size. Only YAML aliases can exceed it. It is needed because the
+per-document size limit does not bound an input with many documents.
 """
 
 
@@ -111,7 +111,7 @@ def _scan_json_values(
     ``end``. The error's position is relative to ``start``.
     """
     values: list[tuple[int, int]] = []
-    part = text[start:end]  # slice, or each JSONDecodeError would count the lines of all earlier documents
+    part = text[start:end]  # slice the text, or JSONDecodeError would count all earlier lines
     position = _skip_whitespace(part, 0)
     while position < len(part) and (values or part[position] == "{"):
         try:

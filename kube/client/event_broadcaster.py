@@ -37,11 +37,13 @@ from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 
 MAX_QUEUED: Final = 30_000
-"""This is enough for the events of 10,000 pods that start simultaneously on nodes that share a broadcaster."""
+"""The maximum number of queued events. It is enough for 10,000 pods that start simultaneously on nodes that
+share a broadcaster.
+"""
 CONCURRENT_WRITES: Final = 16
 WRITES_BEFORE_CONCURRENCY: Final = 64
-"""A single writer is used, as in client-go, until this many writes have started without a new event arriving.
-This keeps event writes from slowing down the startup of thousands of pods.
+"""Events are written one at a time, as in client-go, until this many writes have started since the last event
+was recorded. Delaying concurrent writes keeps them from slowing down the startup of thousands of pods.
 """
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
@@ -94,14 +96,16 @@ class EventBroadcaster:
     ) -> None:
         self._client = client
         self._clients: dict[str, TypedClient] = {}
-        """The clients of hosts that have their own identity."""
+        """Maps a host name to the client that writes its events, for hosts that have their own
+        credentials.
+        """
         self.clock = clock
         self.chance = chance
         self._names = EventNameGenerator(chance)
         self._max_queued = max_queued
         self._correlator = EventCorrelator()
         self._queue: deque[_EventRecord] = deque()
-        """Events that have not been correlated yet."""
+        """Recorded events that have not been through the ``EventCorrelator`` yet."""
         self._writes: dict[str, _PendingWrite] = {}
         """The pending and in-flight writes, by event name."""
         self._ready_writes: deque[_PendingWrite] = deque()
@@ -296,7 +300,7 @@ class EventBroadcaster:
             try:
                 await self._send(write)
             except ConnectionFailedError as error:
-                write.is_new = write.is_new and error.refused  # else it may already exist
+                write.is_new = write.is_new and error.refused  # unless refused, the create may have succeeded
                 raise
             except ApiError as error:
                 self._drop_event(written, error)

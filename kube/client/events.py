@@ -185,8 +185,8 @@ class EventCorrelator:
 
 
 class _TimedEvent(Struct, frozen=True, gc=False):
-    """One of the first events about an object. Most objects have only a few distinct events and need no full
-    history.
+    """An event and its time. The first few events about an object are stored in this form, because most
+    objects never need a full ``_EventHistory``.
     """
 
     event: Event
@@ -226,7 +226,9 @@ class _EventHistory(Struct, eq=False, gc=False):
         return event if self._try_take_token(now) else None
 
     def _aggregate(self, event: Event, now: float) -> tuple[Event, Any]:
-        """Returns the event, aggregated if its group has many messages, and a key that identical events share."""
+        """Returns the event and a key that identical events share. If many similar events had different
+        messages, a combined event is returned instead.
+        """
         key, message = (event.type, event.reason), event.message
         if event.action:
             return event, (*key, message)

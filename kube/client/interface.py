@@ -104,8 +104,8 @@ class WatchSink(Protocol):
     """The receiver of a watch. Both methods are called on the event loop and must not block."""
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
-        """Receives a batch of events in order. A receiver that has fallen behind returns False and resumes
-        later. That closes the stream without calling ``closed``.
+        """Receives a batch of events in order. A receiver that has fallen behind returns False, which closes
+        the stream without calling ``closed``. The receiver can start a new watch later.
         """
 
     def closed(self, error: ApiError | None) -> None:

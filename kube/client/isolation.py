@@ -1,7 +1,7 @@
 """Copies all objects that pass between a program and its in-process cluster, as a network connection would.
 
-The cluster's components share objects by reference. An embedding program could change their maps, or pass
-objects that no decoder would accept. Its client therefore uses this transport.
+The cluster's components share objects by reference. An embedding program could mutate the dicts in those
+objects, or pass objects that no decoder would accept. The program's client therefore uses this transport.
 """
 
 import asyncio

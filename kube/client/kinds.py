@@ -66,7 +66,7 @@ def resolve_resource(resources: ResourceTable, kind: Kind[Any]) -> Resource:
 
 
 def resource_for_kind(resources: ResourceTable, api_version: str, kind: str) -> Resource:
-    """Raises LookupError if the table does not have the kind."""
+    """Returns the resource for an apiVersion and kind. Raises LookupError if the table does not have it."""
     row = resources.by_api_version(api_version, kind)
     if row is None:
         near = get_close_matches(kind.lower(), [each.kind.lower() for each in resources], 1)

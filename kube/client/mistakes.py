@@ -33,7 +33,7 @@ ARGUMENT_CONVERSIONS: Final[Conversions] = {
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    "name": models.to_manifest,  # receives the patch in patch(obj, model)
+    "name": models.to_manifest,  # in patch(obj, model), the model is passed as `name`
     "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
@@ -42,7 +42,9 @@ ARGUMENT_CONVERSIONS: Final[Conversions] = {
     "label_selector": no_conversion,
     "patch": no_conversion,
 }
-"""The ``Client`` arguments for which a value of the wrong type is not rejected immediately."""
+"""Maps ``Client`` argument names to conversion functions. For these arguments, a value of the wrong type is
+converted or passed on instead of being rejected.
+"""
 
 
 def explain_invalid_object(obj: Any, kind: type) -> ApiError | None:

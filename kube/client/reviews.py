@@ -36,7 +36,7 @@ class DelegatingAuth:
     def __init__(self, client: TypedClient, clock: Clock) -> None:
         self._client = client
         self._clock = clock
-        # The keys are hashes, because any client can send megabyte-sized tokens and paths.
+        # The cache keys are hashes, because any client can send megabyte-sized tokens and paths.
         self._users: LruCache[bytes, tuple[UserInfo | None, float]] = LruCache(_CACHE_SIZE)
         self._decisions: LruCache[bytes, tuple[bool, float]] = LruCache(_CACHE_SIZE)
 

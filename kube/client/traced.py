@@ -8,7 +8,7 @@ from kube.client.interface import Request, Transport
 
 
 class TracedTransport:
-    """Implements Transport."""
+    """A Transport that can start a trace for each request."""
 
     def __init__(self, inner: Transport, tracer: Tracer) -> None:
         self._inner = inner

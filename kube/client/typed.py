@@ -35,7 +35,7 @@ Selector = str | Mapping[str, str]
 """A selector string in kubectl's syntax, or a mapping of the required label or field values."""
 
 Warnings = list[str] | None
-"""See ``Request.warnings``."""
+"""A list that collects the server's warnings, or None. See ``Request.warnings``."""
 
 _SELECTORS: Final = (("label_selector", "app=web,tier!=cache"), ("field_selector", "metadata.name=web"))
 
@@ -78,8 +78,8 @@ def _build_write_options(dry_run: bool, field_manager: str = "", field_validatio
 
 
 def _normalize_field_validation(field_validation: str) -> str:
-    """Normalizes and checks the mode, because an in-process server does not parse a query. kubectl's
-    lower-case spelling is accepted.
+    """Normalizes and validates the fieldValidation mode, and accepts kubectl's lower-case spelling. The
+    client does this because an in-process server skips query parsing.
     """
     mode = field_validation.capitalize()
     if mode not in ("", "Ignore", "Strict", "Warn"):

@@ -142,7 +142,7 @@ async def wait_until_observed(
     """
     waiting = dict.fromkeys(names)
     request = Request(verb="watch", resource=client.resource(kind))
-    if len(waiting) == 1:  # a node may watch only its own objects
+    if len(waiting) == 1:  # select by name, since a node may watch only its own objects
         ((namespace, name),) = waiting
         options = Options(field_selector=fields.equality_selector("metadata.name", name))
         request = replace(request, namespace=namespace, options=options)

@@ -60,15 +60,16 @@ from kube.apiserver.storage.interface import (
 from kube.store.errors import RequestTooLargeError
 
 _NOT_WRITTEN: Final = (ApiError, StorageError, RequestTooLargeError)
-"""Errors that mean the write definitely failed. After any other error it may have succeeded, so its
-reservations (quota, IPs) must be kept.
+"""Errors that mean that a write definitely failed. After any other error the write may have succeeded, so the
+quota and IPs reserved for it must be kept.
 """
 
 
 class Store:
     """Serves a stored resource or, with a different strategy, a subresource such as status.
 
-    ``unattended`` lists the disabled controllers that this resource's objects would need.
+    ``unattended`` lists the disabled controllers that this resource's objects need. Creating such an object
+    returns a warning.
     """
 
     def __init__(
@@ -167,8 +168,8 @@ class Store:
         return [*own, *[each.warning for each in self._unattended if each.concerns(new)]]
 
     async def create(self, ctx: Context, new: Any, undo: Undo) -> ObjectResult:
-        """Stores a validated object. Clears ``undo`` unless the object was definitely not written. Raises
-        ApiError (409).
+        """Stores a validated object. Raises ApiError (409). The rollback callbacks in ``undo`` are removed if
+        the object was or may have been written.
         """
         name = new.metadata.name
         try:
@@ -262,8 +263,8 @@ class Store:
     async def finish_update(
         self, ctx: Context, update: Update, new: Any, old: Any, undo: Undo
     ) -> ObjectResult:
-        """Stores a validated object, or deletes it if its last finalizer was removed. Clears ``undo`` unless
-        the write definitely failed.
+        """Stores a validated object, or deletes it if its last finalizer was removed. The rollback callbacks
+        in ``undo`` are removed unless the write definitely failed.
         """
         is_over = (
             old is not None
@@ -321,7 +322,8 @@ class Store:
     ) -> ListResult:
         """Lists the objects that a deletecollection request will delete."""
         ctx.warn(*self.strategy.warnings_on_delete(options))
-        # Upstream always lists with a limit here, which makes a given resourceVersion an exact match.
+        # Upstream always lists with a limit here. With a limit, the list is read at exactly the requested
+        # resourceVersion.
         return await self.list(ctx, replace(list_options, limit=list_options.limit or sys.maxsize))
 
     async def delete(self, ctx: Context, options: DeleteOptions) -> None:

@@ -28,7 +28,9 @@ from kube.apiserver.registry.reset_fields import metadata_for_status_update
 from kube.base.chance import SeededRandom
 
 _LEFT_TO_REGISTRY: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
-"""Kinds whose upstream validation leaves the metadata to the generic registry."""
+"""Kinds whose own validation in upstream does not check the metadata. Only the generic metadata validation
+applies to them.
+"""
 _NOT_COMPARED: Final = frozenset(
     (
         "CSINode",
@@ -46,7 +48,9 @@ _NOT_COMPARED: Final = frozenset(
         "VolumeAttachment",
     )
 )
-"""Kinds whose upstream validation checks the metadata, but does not compare it with the old object's."""
+"""Kinds whose own validation in upstream checks the new metadata, but does not compare it with the old
+metadata.
+"""
 _ONCE_ACCEPTED: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
 )
@@ -160,9 +164,9 @@ class Strategy:
         """Combines the errors from ``validate_update``, passed as ``faults``, with the generic metadata
         errors.
 
-        Many kinds' rules do not check finalizers, so this is also called with no errors when finalizers
-        change. Upstream validates metadata generically and most kinds validate it again, so those errors
-        appear twice.
+        Many kinds' rules do not check finalizers, so this is also called with an empty ``faults`` when
+        finalizers change. A metadata error can appear twice, as in upstream, where both the generic code and
+        most kinds validate the metadata.
         """
         if (ctx.resource.group, self.resource.kind) in _LEFT_TO_REGISTRY:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
@@ -174,14 +178,14 @@ class Strategy:
     def blocking_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
         """Returns the errors that should reject the update.
 
-        An object imported from a dump may already be invalid. Controllers must still be able to write its
-        status and remove its finalizers, or its namespace could never be deleted. Custom resources have their
-        own ratcheting.
+        An object imported from a dump may already be invalid. Errors that it already had do not stop
+        controllers from writing its status or removing its finalizers, or its namespace could never be
+        deleted. Custom resources are exempt because they have their own validation ratcheting.
         """
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        if old.metadata.generation < 0:  # controllers copy it to observedGeneration
+        if old.metadata.generation < 0:  # controllers copy the invalid generation to observedGeneration
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.with_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
         return [

@@ -43,7 +43,7 @@ class ScaleRest:
         return REPLICAS
 
     def validate(self, ctx: Context, scale: Scale) -> None:
-        """Raises ApiError (400, 422)."""
+        """Validates a Scale that a client sent. Raises ApiError (400, 422)."""
         field = Field()
         validate_object_meta(scale.metadata, True, name_is_dns_subdomain, field)
         field.child("spec", "replicas").check_non_negative(scale.spec.replicas)
@@ -77,7 +77,7 @@ class ScaleRest:
         version = ctx.resource.api_version
         paths = {version: self.replicas_path(ctx)}
         meta = replace(
-            old.metadata,  # falls back to the old resourceVersion, which some kinds require
+            old.metadata,  # some kinds reject an update without a resourceVersion
             resource_version=scale.metadata.resource_version or old.metadata.resource_version,
             managed_fields=to_parent_entries(
                 old.metadata.managed_fields, scale.metadata.managed_fields, version, paths
@@ -113,7 +113,7 @@ def build_scale(obj: Any) -> Scale:
 
 
 def _check_uid_precondition(ctx: Context, scale: Scale, uid: str) -> None:
-    """Raises ApiError (409)."""
+    """Raises ApiError (409) if the request requires a UID other than ``uid``."""
     if scale.metadata.uid and scale.metadata.uid != uid:
         why = f"Precondition failed: UID in precondition: {scale.metadata.uid}, UID in object meta: {uid}"
         raise conflict(ctx.resource.group_resource, ctx.name, why)

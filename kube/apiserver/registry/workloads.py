@@ -23,7 +23,7 @@ class DeploymentStrategy(Strategy):
 
 
 class DaemonSetStrategy(Strategy):
-    """Tracks the template generation in an annotation. It was a field in older API versions."""
+    """Tracks the pod template's generation in an annotation, which replaces a field of older API versions."""
 
     def prepare_for_create(self, ctx: Context, obj: DaemonSet) -> DaemonSet:
         asked = _template_generation(obj)

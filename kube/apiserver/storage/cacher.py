@@ -103,7 +103,9 @@ class Cacher:
         self._watchers.dispatch(changes)
 
     def _entry_from_event(self, event: Event) -> Entry:
-        """Returns the writer's entry if this process made the write, and otherwise decodes the stored value."""
+        """Returns the entry for a store event. If this process made the write, its entry is reused. Otherwise
+        the stored value is decoded.
+        """
         note = event.note
         if type(note) is Entry and note.key == event.kv.key:
             note.set_revision(event.kv.mod_revision, event.kv)
@@ -119,7 +121,9 @@ class Cacher:
 
     @property
     def is_populated(self) -> bool:
-        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the cache."""
+        """Whether the cache holds the current state, or the last state before an undecodable value stopped
+        its updates.
+        """
         return self._follower.is_populated
 
     @property
@@ -170,7 +174,8 @@ class Cacher:
 
     async def get(self, key: bytes, resource_version: str = "") -> Entry:
         if not resource_version:
-            self._follower.start_in_background()  # the object is likely to be read again, and the cache keeps it decoded
+            # Start the cache, because the object is likely to be read again.
+            self._follower.start_in_background()
             return await self._storage.get(key)
         revision = continue_token.parse_watch_or_get_revision(resource_version)
         try:
@@ -228,10 +233,10 @@ class Cacher:
     # -- watches
 
     async def watch(self, options: WatchOptions, sink: EventSink) -> Watcher:
-        """Initial events are delivered before this returns.
+        """Starts a watch, and delivers its initial events before returning.
 
-        A watch that starts before the cache's history reads the store's history, so 410 is raised only after
-        a compaction.
+        If the requested revision is older than the cache's history, the missing events are read from the
+        store. A 410 error is therefore raised only if the store has compacted them.
         """
         await self.start()
         asked = continue_token.parse_watch_or_get_revision(options.resource_version)

@@ -37,7 +37,8 @@ class Codec:
         """Returns the object's JSON in an exactly sized buffer. The encoder's own result can use up to 50%
         more memory.
         """
-        if obj.__class__ is Pod and not obj.spec.node_name:  # bound pods don't share their spec
+        # Only unscheduled pods share a spec whose JSON can be cached.
+        if obj.__class__ is Pod and not obj.spec.node_name:
             obj = replace(obj, spec=_encode_pod_spec(obj.spec))
         buffer, self._buffer = self._buffer, bytearray()  # another thread may encode concurrently
         encode_into(obj, buffer)

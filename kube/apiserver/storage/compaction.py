@@ -54,8 +54,8 @@ class Compactor:
     async def run(self, grown: asyncio.Event | None = None) -> None:
         """Compacts until cancelled. Store errors are logged, and the next check retries.
 
-        The caller sets ``grown`` after a large volume of writes. If it is given, the size of a small history
-        is not polled.
+        If the event ``grown`` is given, the history size is not polled while it is small. The caller must
+        then set the event after each large volume of writes.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:

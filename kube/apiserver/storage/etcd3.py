@@ -1,8 +1,8 @@
 """Stores the objects of one resource as JSON in the key-value store (k8s.io/apiserver/pkg/storage/etcd3).
 
-Stored values contain no resourceVersion, because that is the key's mod revision. A write passes its object to
-the watch cache in the put's ``note``, and a read reuses the cached object if the revisions match. As a
-result, no version of an object is decoded twice.
+Stored values contain no resourceVersion, because that is the key's mod revision. No version of an object is
+decoded twice: a write passes the decoded object to the watch cache in the put's ``note`` argument, and a read
+reuses the cached object if the revisions match.
 """
 
 from __future__ import annotations
@@ -90,8 +90,8 @@ class Etcd3Storage:
         value, is_current = kv.value, True
         try:
             if self._encryption is not None:
-                # If an older key encrypted the value, the entry omits the bytes so that the next write
-                # re-encrypts it.
+                # If the value was encrypted with an older key, the entry does not keep the stored bytes. The
+                # next update then counts as a change and re-encrypts the value.
                 value, is_current = self._encryption.from_storage(value, kv.key)
             obj, exact = self._codec.decode(value)
         except DecodeError as error:
@@ -103,13 +103,13 @@ class Etcd3Storage:
 
     async def read(self, key: bytes, *, dry_run: bool = False) -> Entry | None:
         """Returns the current entry for a key, or None if the key does not exist."""
-        if dry_run:  # yield, because one request can dry-run thousands of deletions without blocking
+        if dry_run:  # yield to the event loop, since a request can dry-run thousands of deletions
             await checkpoint()
         result = await self._kv.range(key)
         return self.decode_entry(result.kvs[0]) if result.kvs else None
 
     async def get(self, key: bytes) -> Entry:
-        """Raises KeyNotFoundError."""
+        """Returns the current entry for a key. Raises KeyNotFoundError."""
         found = (await self._kv.range(key)).kvs
         if not found:
             raise KeyNotFoundError(key)

@@ -1,8 +1,8 @@
 """Makes writes leave headroom below the store's value size limit.
 
-An object at the limit could not be labelled or marked for deletion, so each kind of write leaves room for
-more urgent kinds. etcd does not report its limit, so with etcd an object may reach the limit, as in
-Kubernetes.
+An object at the size limit could not be labelled or marked for deletion, so a creation must leave room for
+updates, and an update must leave room for the deletion. etcd does not report its limit, so with etcd an
+object may reach the limit, as in Kubernetes.
 """
 
 from typing import Any, Final
@@ -17,7 +17,9 @@ from kube.store.kv import MAX_REQUEST_BYTES, Store
 AFTER_CREATION: Final = 16 * 1024
 AFTER_GROWTH: Final = 8 * 1024
 AFTER_METADATA: Final = 1024
-"""The room reserved for a deletion, which adds a timestamp, a grace period and a finalizer."""
+"""The bytes reserved for marking an object as deleted, which adds a timestamp, a grace period and a
+finalizer.
+"""
 
 MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
 """Values up to this size always leave enough headroom under the default limit."""

@@ -33,7 +33,9 @@ _UP_TO_UID: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
-"""Matches this server's encoding of an object up to the uid. Upstream's JSON has the resourceVersion right after it."""
+"""Matches the start of an object's JSON, as this server encodes it, up to the uid. The resourceVersion is
+inserted after the match, which is where upstream puts it.
+"""
 
 
 def with_resource_version(obj: Any, revision: int) -> Any:
@@ -42,7 +44,7 @@ def with_resource_version(obj: Any, revision: int) -> Any:
 
 
 class ViewCache(msgspec.Struct, eq=False, kw_only=True):
-    """A base class for objects that cache values derived from them."""
+    """A base class that gives each instance a cache for its derived forms, such as its encodings."""
 
     _views: dict[Hashable, Any] | None = None
 
@@ -80,11 +82,12 @@ class Entry(ViewCache, eq=False, gc=False):
     def set_revision(self, revision: int, stored: KeyValue | None = None) -> None:
         """Sets the revision at which this entry was written. Later calls do not change the revision.
 
-        While a write is in flight, its entry has revision 0 and is passed as the put's ``note``. Nothing else
-        references the object yet, so its resourceVersion can be set in place.
+        While a write is in flight, its entry has revision 0 and travels in the ``note`` argument of the
+        store's put. No other code references the object yet, so the object's resourceVersion can be set in
+        place.
 
-        ``stored`` is the store's record. If it holds the same bytes, the entry shares its key and value to
-        save memory.
+        ``stored`` is the store's key-value record. If the record holds the same bytes as this entry, the
+        entry shares the record's key and value to save memory.
         """
         if not self.revision:
             self.revision = revision
@@ -143,7 +146,7 @@ class StoredEvent(ViewCache, eq=False):
 
     @property
     def watch_event(self) -> AnyWatchEvent:
-        """The event in the form that in-process watchers receive. They all share one instance."""
+        """The event in the form that in-process watchers receive. All watchers share one instance."""
         if self._watch_event is None:
             self._watch_event = WatchEvent(self.type, self.entry.object, self.entry.cause)
         return self._watch_event
@@ -174,7 +177,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a list or a watch selects.
 
     ``namespace`` and ``name`` select by key, and ``matches`` applies all other criteria. ``index`` is a
-    (field, value) pair. If the cache indexes that field, it looks up the value and filters the result with
+    (field, value) pair. If that field is indexed, the cache looks up the value and filters the result with
     ``residual`` instead of ``matches``.
     """
 
@@ -196,8 +199,8 @@ EVERYTHING: Final = Selection()
 
 
 class ListOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """``resource_version`` is "" for the latest state and "0" for any state. ``match`` is "", "Exact" or
-    "NotOlderThan".
+    """The options of a list request. ``resource_version`` is "" for the latest state and "0" for any state.
+    ``match`` is "", "Exact" or "NotOlderThan".
     """
 
     selection: Selection = EVERYTHING
@@ -208,7 +211,9 @@ class ListOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """A ``resource_version`` of "" or "0" first sends the current state, unless ``send_initial_events`` is False."""
+    """The options of a watch request. If ``resource_version`` is "" or "0", the watch first sends the current
+    state, unless ``send_initial_events`` is False.
+    """
 
     selection: Selection = EVERYTHING
     resource_version: str = ""
@@ -240,12 +245,12 @@ class Update(Protocol):
         ...
 
     async def write(self, obj: Any) -> Entry:
-        """Replaces the state that was read, unless the object is unchanged. Raises LostRaceError."""
+        """Replaces the state that was read, unless the object is unchanged. Raises WriteConflictError."""
         ...
 
     async def delete(self) -> Entry | None:
         """Deletes the object that was read. Returns None if another request already deleted it. Raises
-        LostRaceError.
+        WriteConflictError.
         """
         ...
 
@@ -295,8 +300,8 @@ class StorageWatch(WatchHandle, Protocol):
 
 
 class Storage(Protocol):
-    """The storage of one resource, as used by the registry and admission. They import only this storage
-    module, so they do no I/O of their own.
+    """The storage interface of one resource. The registry and admission depend only on this interface, so
+    they do no I/O of their own.
 
     Methods raise the errors in ``kube.apiserver.storage.errors``, or ApiError for errors that go to clients
     unchanged (410 Gone, invalid continue tokens).
@@ -312,7 +317,9 @@ class Storage(Protocol):
 
     @property
     def is_populated(self) -> bool:
-        """Whether ``peek`` returns the current state, or the last state before a corrupt value stopped the cache."""
+        """Whether the cache holds the current state, or the last state before an undecodable value stopped
+        its updates.
+        """
         ...
 
     async def start(self) -> None:
@@ -336,7 +343,7 @@ class Storage(Protocol):
         ...
 
     async def get(self, key: bytes, resource_version: str = "") -> Entry:
-        """Raises KeyNotFoundError."""
+        """Returns the entry for a key. Raises KeyNotFoundError."""
         ...
 
     async def get_list(self, options: ListOptions) -> ListResult: ...

@@ -27,8 +27,8 @@ MAX_EXPIRING: Final = 50_000
 
 
 class _GrantedLease(msgspec.Struct):
-    """A granted lease. ``objects`` is the number of writes that used it or, if ``counted``, the key count
-    from the store.
+    """A lease that the store has granted. ``objects`` is the number of writes that used the lease. Once
+    ``counted`` is true, it is instead the number of attached keys that the store reported.
     """
 
     id: int
@@ -68,7 +68,7 @@ class LeaseManager:
             except StoreError as error:
                 log.debug(
                     "could not free space for objects that expire", error=str(error)
-                )  # the next grant tries again
+                )  # revocation is retried when the next lease is granted
             return granted.id
 
     def _try_reuse_lease(self, ttl: int) -> int:

@@ -1,8 +1,8 @@
 """Handles the empty lists and zero timestamps that upstream serializes as null.
 
-The list fields are never omitted from their objects. Upstream's storage format cannot represent an empty
-list, so they are returned as null, and clients must expect that. The timestamp fields are present only if a
-client has set them.
+Some list fields are serialized even if they are empty. Upstream's storage format cannot represent an empty
+list, so it returns these fields as null, and this server does the same. The timestamp fields are present only
+if a client has set them.
 
 Fields are matched by their full path, because free-form values may have keys with the same names.
 """
@@ -101,7 +101,7 @@ def nulls_to_zero_values(zero: Any, data: bytes) -> bytes:
     """Replaces nulls with empty lists, which the fast decoder requires, and with zero timestamps, which
     differ from unset ones.
 
-    ``zero`` is any object of the kind.
+    ``zero`` is an object of the same kind as ``data``. Only its apiVersion and kind are used.
     """
     for swap in _READ.get((zero.api_version, zero.kind), ()):
         if swap.hint in data:

@@ -6,7 +6,7 @@ from kube.apiserver.storage.interface import Entry
 
 
 def check_preconditions(key: bytes, preconditions: Preconditions | None, entry: Entry | None) -> None:
-    """Raises PreconditionError."""
+    """Raises PreconditionError if the entry's uid or resourceVersion does not match the preconditions."""
     if preconditions is not None and (complaint := find_failed_precondition(preconditions, entry)):
         raise PreconditionError(key, complaint)
 

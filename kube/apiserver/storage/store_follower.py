@@ -1,7 +1,7 @@
 """Keeps a watch cache in sync with the store: lists, watches, and restarts the watch after an error.
 
-An in-process store delivers each revision before reporting it as the latest, so a consistent list does not
-have to wait for the cache.
+An in-process store sends each change to the cache before it reports that change's revision as the latest. A
+consistent list therefore never has to wait for the cache.
 """
 
 import asyncio
@@ -79,7 +79,9 @@ class StoreFollower:
 
     @property
     def is_populated(self) -> bool:
-        """Whether the cache has the current state, or the last state before a corrupt value stopped it."""
+        """Whether the cache holds the current state, or the last state before an undecodable value stopped
+        its updates.
+        """
         return self._stream is not None or (self._corrupt is not None and self._cache.revision > 0)
 
     @property
@@ -105,7 +107,7 @@ class StoreFollower:
             task = self._start_task()
             try:
                 async with asyncio.timeout(self._wait_seconds):
-                    # gather() keeps a cancellation of the task from propagating to this caller.
+                    # If the start task is cancelled, gather() keeps that from cancelling this caller too.
                     await asyncio.gather(asyncio.shield(task), return_exceptions=True)
             except TimeoutError:
                 raise too_many_requests("storage is (re)initializing", 1) from None
@@ -227,7 +229,7 @@ class StoreFollower:
 
     def _handle_batch(self, batch: WatchBatch) -> None:
         """Handles a batch of events. The store calls this in the same event loop iteration in which it
-        applies the revision.
+        applies the changes.
         """
         try:
             if batch.events:

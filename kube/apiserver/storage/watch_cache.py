@@ -16,7 +16,9 @@ MIN_HISTORY: Final = 100
 MAX_HISTORY: Final = 10_000
 """The maximum number of events in the history. A watch that starts earlier reads the store's history."""
 MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
-"""The limit on the stored size of the history's objects. The decoded objects use at least as much memory again."""
+"""The limit on the total stored size of the objects in the history. Their decoded forms use at least as much
+additional memory.
+"""
 FRESH_SECONDS: Final = 75.0
 """Events older than this are dropped (upstream's eventFreshDuration), down to a minimum history size."""
 MIN_HISTORY_BYTES: Final = 256 * 1024

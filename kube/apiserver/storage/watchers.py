@@ -21,7 +21,9 @@ Filter = Callable[[Any], bool]
 Place = bytes | tuple[str, str]
 """What a watcher is indexed by: an object key, a namespace, a (field, value) pair, or ``ANY`` for all objects."""
 ANY: Final = ("", "")
-"""The index key for watchers of all objects. It is an empty field name, because clients may send any namespace name."""
+"""The index key for watchers of all objects. It is a (field, value) pair with an empty field, so that it
+cannot collide with a namespace name that a client sends.
+"""
 
 _Change = tuple[ChangeEvents, bool, bool]
 """A change, and whether its object matched a ``Place`` before and after the change."""

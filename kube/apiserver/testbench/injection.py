@@ -21,8 +21,8 @@ MAX_DELAYED_BATCHES: Final = 10_000
 
 
 class Fault(Struct, frozen=True, kw_only=True):
-    """The fault to inject into one request. ``error`` is awaited, and its result is raised instead of
-    returning the response.
+    """The fault to inject into one request. If ``error`` is set, the client gets the ApiError that this
+    function returns instead of the response.
     """
 
     delay: float = 0.0
@@ -33,8 +33,8 @@ class Fault(Struct, frozen=True, kw_only=True):
 async def inject(
     fault: Fault, send: Callable[[], Awaitable[T]], sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
 ) -> T:
-    """Sends a request with an injected fault. If the server itself rejects the request, that error is raised
-    instead.
+    """Sends a request with an injected fault. If the server itself rejects the request, the server's error is
+    raised instead of the injected error.
     """
     if fault.delay:
         await sleep(fault.delay)

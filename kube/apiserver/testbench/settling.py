@@ -13,7 +13,7 @@ _MAX_REPORTED_WRITES: Final = 10
 
 
 async def wait_for_settling(interceptor: Interceptor, quiet: Span, limit: Span) -> None:
-    """See ``Cluster.settled``."""
+    """Waits until no write has happened for the duration ``quiet``. See ``Cluster.settled``."""
     quiet, limit = parse_positive_duration(quiet, "quiet"), parse_positive_duration(limit, "timeout")
     if limit < quiet:
         raise ValueError(f"the timeout of {limit:g} s is shorter than the quiet time of {quiet:g} s")

@@ -1,7 +1,7 @@
 """The HTTP client for external servers: webhooks, extension API servers and identity providers.
 
-If a server hangs, redirects or sends too much data, the caller gets an OutgoingError. Other requests are
-unaffected.
+If a server hangs, redirects or sends too much data, the caller gets an OutgoingRequestError. Other requests
+are unaffected.
 """
 
 import asyncio
@@ -45,8 +45,8 @@ OVERDUE_SECONDS: Final = 0.5
 
 
 class WebhookClient:
-    """Sends requests to external servers, without forwarding client credentials. For a guarded target, it
-    connects to the exact address that passed the check.
+    """Sends requests to external servers, without forwarding client credentials. If ``Target.is_guarded`` is
+    set, the resolved IP address is checked, and the connection goes to exactly that address.
 
     aiohttp is imported lazily, on the first request.
     """
@@ -84,7 +84,7 @@ class WebhookClient:
         """Returns the complete response, whatever its status. `path` is appended to the target's path and may
         have a query.
 
-        Raises OutgoingError if no response arrives within `seconds` or the body exceeds `limit` bytes.
+        Raises OutgoingRequestError if no response arrives within `seconds` or the body exceeds `limit` bytes.
         """
         await self._import_transport()
         with self._track_and_wrap_errors(target, method, path):
@@ -105,7 +105,7 @@ class WebhookClient:
     ) -> "aiohttp.ClientResponse":
         """Returns a streaming response with no time or size limit. The caller must close it.
 
-        Raises OutgoingError if the request fails.
+        Raises OutgoingRequestError if the request fails.
         """
         await self._import_transport()
         with self._track_and_wrap_errors(target, method, path):
@@ -114,7 +114,7 @@ class WebhookClient:
     async def connect(self, target: Target) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Opens a raw connection on which the caller speaks HTTP itself (`kube.apiserver.http.forward`).
 
-        Raises OutgoingError.
+        Raises OutgoingRequestError if the connection fails.
         """
         await self._import_transport()
         with self._track_and_wrap_errors(target, "GET", ""):
@@ -139,13 +139,13 @@ class WebhookClient:
 
     async def _import_transport(self) -> None:
         if self._library is None:
-            # The import takes 0.2 s, which would block the event loop.
+            # Import in a thread, because the import takes 0.2 s and would block the event loop.
             self._library = await run_in_thread(lambda: import_module("kube.apiserver.webhook.transport"))
 
     async def _send_with_redirects(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
-        """Sends a request and, unless the target is guarded, follows redirects as Go's client does."""
+        """Sends a request and, unless ``target.is_guarded`` is set, follows redirects as Go's client does."""
         for _ in range(_MAX_REDIRECTS):
             response = await self._send(target, method, path, headers, body)
             location = response.headers.get("Location")
@@ -160,7 +160,9 @@ class WebhookClient:
     async def _send(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
-        """Raises TimeoutError or one of ``transport.FAILURES``."""
+        """Sends one request without following redirects. Raises TimeoutError or one of
+        ``transport.FAILURES``.
+        """
         url, host, name = await self._resolve_target(target)
         trust = target.trust
         if not trust.server_name:
@@ -202,7 +204,9 @@ class WebhookClient:
 
     @contextmanager
     def _track_and_wrap_errors(self, target: Target, method: str, path: str) -> Iterator[None]:
-        """Tracks the request, and converts any failure to an OutgoingError that starts with the method and URL."""
+        """Tracks the request, and converts any failure to an OutgoingRequestError that starts with the method
+        and URL.
+        """
         subject = f'{method.capitalize()} "{target.display_url}{path}"'
         entry = subject, asyncio.get_running_loop().time()
         self._in_flight.append(entry)

@@ -15,7 +15,7 @@ class Resolver(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        """Raises OSError."""
+        """Returns the host's addresses. Raises OSError if the lookup fails or an address is forbidden."""
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(host, port, family=family, type=socket.SOCK_STREAM)
         return check_addresses(host, [(kind, str(where[0]), port) for kind, _, _, _, where in found])
@@ -25,7 +25,9 @@ class Resolver(AbstractResolver):
 
 
 def check_addresses(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveResult]:
-    """Checks the resolved addresses and converts them to aiohttp's format. Raises RefusedAddressError."""
+    """Converts resolved addresses to aiohttp's format. Raises ForbiddenAddressError if a name other than
+    localhost resolves to a local address.
+    """
     results: list[ResolveResult] = []
     for family, address, port in found:
         if not is_localhost_name(host) and is_local(address):

@@ -39,7 +39,9 @@ class ReviewWebhook(Struct, frozen=True, kw_only=True):
 
 
 class Reviewer:
-    """Sends reviews of one kind. ``client`` returns the HTTP client, which is created lazily."""
+    """Sends reviews of one kind, such as TokenReview, to a webhook. ``client`` returns the HTTP client, which
+    is created lazily.
+    """
 
     def __init__(
         self, webhook: ReviewWebhook, group: str, kind: str, client: Callable[[], WebhookClient], clock: Clock
@@ -51,7 +53,7 @@ class Reviewer:
 
     async def send_review(self, spec: Mapping[str, Any], seconds: float = _SECONDS) -> dict[str, Any]:
         """Sends a review and returns the response's status field. ``seconds`` is the timeout per attempt.
-        Raises OutgoingError.
+        Raises OutgoingRequestError.
         """
         body = msgspec.json.encode({**self._head, "spec": spec, "status": {}})
         headers = (("Content-Type", "application/json"), ("Accept", "application/json"))

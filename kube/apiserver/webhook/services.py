@@ -34,13 +34,14 @@ class PodPortResolver(Protocol):
         """Returns the forwarding address for a pod's port, or None if the pod's own IP and port are
         reachable.
 
-        Raises OutgoingError if no program serves the port. The message tells the user how to start one.
+        Raises OutgoingRequestError if no program serves the port. The message tells the user how to start
+        such a program.
         """
         ...
 
 
 class SimulatedPods:
-    """Implements PodPorts for clusters whose pods run no real programs."""
+    """Implements PodPortResolver for clusters whose pods run no real programs. It rejects every port."""
 
     async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
         raise OutgoingRequestError(
@@ -64,7 +65,9 @@ class ServiceResolver:
         self._rng = chance
 
     async def resolve(self, namespace: str, name: str, port: int) -> Address:
-        """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or OutgoingError."""
+        """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or
+        OutgoingRequestError.
+        """
         service: Service | None = await self._services.get(namespace, name)
         if service is None:
             raise not_found("service", name)
@@ -93,7 +96,7 @@ async def list_service_slices(slices: ObjectLookup, namespace: str, service: str
 
 
 def find_service_port(service: Service, port: int) -> ServicePort:
-    """Raises ApiError (503)."""
+    """Returns the Service's port with this number. Raises ApiError (503) if there is no such port."""
     for each in service.spec.ports:
         if each.port == port:
             return each

@@ -37,10 +37,11 @@ class TlsContextCache:
         self._cache: LruCache[TlsConfig, ssl.SSLContext] = LruCache(_MAX_CONTEXTS, _MAX_BYTES)
 
     async def get(self, trust: TlsConfig) -> ssl.SSLContext:
-        """Raises TrustError for unusable certificates."""
+        """Returns the TLS context for these settings. Raises TrustError for unusable certificates."""
         found = self._cache.get(trust)
         if found is None:
-            # Loading the system CAs takes 20 ms or more, which would block the event loop.
+            # A context that uses the system CAs is created in a thread, because loading them takes 20 ms or
+            # more.
             make = create_context if trust.ca or trust.insecure else None
             found = make(trust) if make is not None else await asyncio.to_thread(create_context, trust)
             self._cache[trust] = found
@@ -48,7 +49,7 @@ class TlsContextCache:
 
 
 def create_context(trust: TlsConfig) -> ssl.SSLContext:
-    """Raises TrustError."""
+    """Creates a client TLS context. Raises TrustError for unusable certificates."""
     try:
         made = pem.client_context(b"" if trust.insecure else trust.ca, insecure=trust.insecure)
         if trust.certificate:

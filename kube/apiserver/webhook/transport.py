@@ -18,10 +18,12 @@ from kube.base.outgoing.proxy import from_environment
 from kube.base.version import KUBERNETES_GIT_VERSION
 
 _LARGE_BODY: Final = 1 << 20
-"""Larger bodies are sent as a stream, which aiohttp writes in chunks. It warns about larger plain bytes."""
+"""Bodies larger than this many bytes are passed to aiohttp as a stream, because it warns about large
+``bytes`` bodies.
+"""
 KEEPALIVE_SECONDS: Final = 4.0
-"""The idle connection timeout. It is shorter than that of servers (5 s in Node.js), so they never close a
-connection in use.
+"""The idle connection timeout. It is shorter than common server timeouts (5 s in Node.js), so that a server
+does not close a connection just as it is being reused.
 """
 CONNECT_SECONDS: Final = 30.0
 
@@ -35,7 +37,8 @@ class Transport:
     """Pools connections. It does not follow redirects, store cookies or decompress responses."""
 
     def __init__(self) -> None:
-        # Two pools, so that a guarded request never gets a connection that was not checked.
+        # Use two pools, so that a request to a user-chosen address never reuses a connection whose IP address
+        # was not checked.
         self._guarded, self._others = _create_pool(resolver=Resolver()), _create_pool()
 
     async def send(
@@ -51,7 +54,8 @@ class Transport:
     ) -> aiohttp.ClientResponse:
         """Returns the response without reading its body. Raises one of ``FAILURES``.
 
-        Guarded requests bypass the proxy, because a proxy would resolve the host name without our check.
+        Requests with ``is_guarded`` bypass the proxy, because a proxy would resolve the host name without
+        checking for forbidden addresses.
         """
         return await (self._guarded if is_guarded else self._others).request(
             method,

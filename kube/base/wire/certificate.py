@@ -21,7 +21,7 @@ class Certificate(NamedTuple):
 
 
 def read(der: bytes) -> Certificate:
-    """Raises ValueError."""
+    """Parses a DER-encoded certificate. Raises ValueError."""
     try:
         found = x509.load_der_x509_certificate(der)
         return Certificate(
@@ -36,7 +36,9 @@ def read(der: bytes) -> Certificate:
 
 
 def is_issued_by(der: bytes, ca_bundle: bytes) -> bool:
-    """Whether the certificate is one of the CAs (PEM), or was signed by one of them. Raises ValueError."""
+    """Returns whether the certificate is in the PEM ``ca_bundle``, or was signed by a CA in the bundle.
+    Raises ValueError.
+    """
     found = x509.load_der_x509_certificate(der)
     for ca in x509.load_pem_x509_certificates(ca_bundle):
         with suppress(ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):

@@ -1,7 +1,7 @@
 """A minimal HTTP/1.1 server for health checks and metrics. It serves one request per connection.
 
-It exists because etcd shares one port between these pages and gRPC, and so that kube-proxy does not have to
-import aiohttp.
+It exists for two reasons: etcd serves these pages and gRPC on the same port, and kube-proxy should not have
+to import aiohttp.
 """
 
 import asyncio

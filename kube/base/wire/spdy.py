@@ -1,8 +1,8 @@
 """SPDY/3.1 framing, without I/O. Kubelets, container runtimes and older clients use it to multiplex exec,
 attach and port-forward.
 
-Only the features that those programs use are implemented: client-initiated streams, data, resets and pings.
-Like them, this has no per-stream flow control and relies on TCP.
+Only the features that Kubernetes uses are implemented: client-initiated streams, data, resets and pings. As
+in Kubernetes, there is no per-stream flow control, only that of TCP.
 """
 
 import zlib
@@ -161,7 +161,7 @@ class Parser:
         """The stream ID, remaining bytes and FIN flag of a partially received data frame."""
 
     def receive(self, data: bytes) -> Iterator[Event]:
-        """Raises SpdyError."""
+        """Yields the events that the received bytes complete. Raises SpdyError."""
         self._buffer += data
         while True:
             if self._data is not None:

@@ -137,8 +137,8 @@ def _plan_equality(node: Call, steps: list[Step]) -> Step:
 
 
 def _plan_addition(node: Call, steps: list[Step]) -> Step | None:
-    """Plans `+` for lists and dynamic types. The CEL cost is always 1, so the result's length is charged to
-    the work limit.
+    """Plans `+` for lists and dynamic types. The CEL cost is always 1, even for long lists, so the result's
+    length is charged to the separate work limit.
     """
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None
@@ -155,8 +155,8 @@ def _plan_addition(node: Call, steps: list[Step]) -> Step | None:
 
 
 def _plan_regex_find(node: Call, steps: list[Step]) -> Step | None:
-    """Plans `find` or `findAll`. A literal pattern is compiled now, and the step keeps a reference so that it
-    stays cached.
+    """Plans `find` or `findAll`. A literal pattern is compiled now, and the step references the compiled
+    pattern to keep it cached.
     """
     if type(steps[1].constant) is not str:
         return None

@@ -22,8 +22,8 @@ _OPERANDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""The kinds that each operator accepts as its first operand. For any other kind that is not in ``_TEXTS``,
-the error names the operator.
+"""Maps each operator to the type kinds that it accepts as its first operand. If the operand has another kind
+that is not in ``_TEXTS``, the "no such overload" error names the operator.
 """
 
 

@@ -245,4 +245,4 @@ SELECTOR: Final = _cost_rule(
     lambda sizes, _, selector: (_selector_cost(sizes.estimate_size(selector)), None),
 )
 AUTHORIZATION: Final = _cost_rule(350_000, lambda *_: (exact_range(350_000), None))
-"""This cost limits an expression to two authorization checks."""
+"""The cost of an authorization check. It is so high that an expression can make at most two checks."""

@@ -28,7 +28,9 @@ _START: Final = frozenset(("[", "{", "(", ".", "-", "!", *_TOKENS[11:-1]))
 _FOLLOWING: Final = frozenset(
     ("EOF", ")", "]", "}", "?", ":", "||", "&&", "in", *"<>+-*/%", "<=", ">=", "==", "!=")
 )
-"""The tokens that can follow a closing bracket. Seeing one of them instead means that the bracket is missing."""
+"""The tokens that can follow a closing bracket. If such a token appears where the bracket is expected, the
+bracket is reported as missing.
+"""
 
 
 def format_expected_tokens(*more: str, start: Collection[str] = _START) -> str:
@@ -76,7 +78,7 @@ class TokenStream:
 
     def skip_unexpected_token(self, expected: str, kinds: Collection[str]) -> None:
         """Reports the current token as unexpected. Skips it if the next token is one of ``kinds``, and
-        otherwise raises Abort.
+        otherwise raises ParseAborted.
         """
         if self.token.kind == "EOF" or self.peek_next_kind() not in kinds:
             raise self.report_fatal_error(f"mismatched input '{self.token.text}' expecting {expected}")

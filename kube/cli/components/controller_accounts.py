@@ -50,8 +50,8 @@ async def find_unbound_controllers(client: TypedClient, controllers: Sequence[st
 
 
 class AccountTransport(HTTPTransport):
-    """Authenticates each request as the service account that it names, or as the connection's user if it
-    names no account.
+    """A transport that authenticates each request as the service account named in the request. Other requests
+    are sent as the kubeconfig's user.
     """
 
     def __init__(self, manager: HTTPTransport, clock: Clock, metrics: Metrics) -> None:
@@ -102,7 +102,7 @@ class _AccountToken:
         self._lock = asyncio.Lock()
 
     async def credential(self) -> Credential:
-        """Raises ApiError."""
+        """Returns the service account's token as a credential. Raises ApiError."""
         async with self._lock:
             if self._current is None or self._clock.now() >= self._renew_at:
                 with ignoring(is_already_exists):

@@ -142,7 +142,7 @@ def _load_root_ca(kubeconfig: Path | None, file: Path | None) -> str:
 
 
 def _load_token_signer(file: Path | None) -> Any:
-    """The function for ``ControllerSettings.sign_token``, or None. Raises CommandError."""
+    """Returns the signing function for ``ControllerSettings.sign_token``, or None. Raises CommandError."""
     if file is None:
         return None
     try:
@@ -152,8 +152,8 @@ def _load_token_signer(file: Path | None) -> Any:
 
 
 def _load_certificate_signer(certificate: Path | None, key: Path | None) -> Any:
-    """The function for ``ControllerSettings.sign_certificate``, or None. Raises CommandError,
-    click.UsageError.
+    """Returns the signing function for ``ControllerSettings.sign_certificate``, or None. Raises CommandError
+    or click.UsageError.
     """
     if certificate is None and key is None:
         return None

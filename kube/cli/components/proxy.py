@@ -21,7 +21,7 @@ from kube.proxy.proxy_health import ProxyHealthServer
 
 
 def _parse_nodeport_addresses(_: object, __: object, text: str) -> tuple[str, ...]:
-    """Raises click.BadParameter."""
+    """Parses the flag's NodePort addresses. Raises click.BadParameter."""
     parts = tuple(part.strip() for part in text.split(",") if part.strip())
     if parts == ("primary",):
         return parts
@@ -32,7 +32,7 @@ def _parse_nodeport_addresses(_: object, __: object, text: str) -> tuple[str, ..
 
 
 def _validate_bind_address(_: object, __: object, text: str) -> str:
-    """Raises click.BadParameter."""
+    """Raises click.BadParameter if the bind address is invalid."""
     ip, _, port = text.rpartition(":")
     try:
         if text:

@@ -135,8 +135,8 @@ async def _has_network_permissions(client: TypedClient) -> bool:
 
 
 async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
-    """Returns the node's pod CIDRs. It registers the Node early to get them, because the node's own address
-    is in that range. Raises CommandError.
+    """Registers the Node early and returns the pod CIDRs that it is assigned. They are needed first, because
+    the node's own address is taken from them. Raises CommandError.
     """
     try:
         await client.create(Node(metadata=ObjectMeta(name=name)))

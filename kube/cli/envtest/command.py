@@ -114,4 +114,4 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
         raise CommandError("kube-api-test runs kubectl at each start: put kubectl on the PATH")
     return (
         _NO_KUBECTL if layout == "download-binary-assets" else ()
-    )  # if any binary is missing, envtest downloads all three
+    )  # without a kubectl file, envtest would download all the real binaries

@@ -1,7 +1,8 @@
 """The ``etcd`` replacement of ``kube envtest``. It serves ``/health`` and proxies all other connections to
 ``shared_store``.
 
-A test suite runs it twice on each start but rarely uses it, so it keeps imports minimal and avoids click.
+Each start of a test suite runs this program twice, but few suites use it. To start quickly, it imports little
+and avoids click.
 """
 
 import os
@@ -47,7 +48,8 @@ class _EtcdProxy:
     def handle(self, client: socket.socket) -> None:
         with client, suppress(OSError):
             head = b""
-            # The HTTP/2 preface also contains a blank line.
+            # Read up to the first blank line, which ends both HTTP/1 headers and the first part of the HTTP/2
+            # preface.
             while b"\r\n\r\n" not in head and len(head) < 65536:
                 if not (data := client.recv(65536)):
                     return

@@ -23,15 +23,15 @@ from kube.store.lease import LeaseSnapshot
 from kube.store.local import LocalStore
 
 SLACK_BYTES: Final = 64 << 20
-"""The file is rewritten when it exceeds twice the snapshot size by this many bytes."""
+"""The journal is rewritten when its size exceeds twice the snapshot size plus this many bytes."""
 LOCK_SECONDS: Final = 5.0
 """How long to wait for the previous owner to release the lock."""
 _LENGTH_BYTES: Final = 8
 
 
 class JournalRecord(msgspec.Struct, array_like=True):
-    """A journal record: a full snapshot, or changes in which a deleted key has version 0. ``time`` includes
-    any clock jumps.
+    """A journal record, which holds either a full snapshot or a batch of changes. A deleted key has version
+    0. ``time`` includes any clock jumps.
     """
 
     time: float

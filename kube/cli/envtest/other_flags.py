@@ -72,7 +72,9 @@ FLAGS: Final = {
     for why, flags in (*_HARMLESS.items(), ("", _FIXED))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
-"""Maps each flag to its fixed value and the reason why other values are harmless ("" if they are not)."""
+"""Maps each flag to the value that matches this server, and to the reason why other values can be ignored. An
+empty reason means that other values are rejected.
+"""
 
 
 def is_boolean_flag(name: str) -> bool:

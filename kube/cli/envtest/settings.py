@@ -27,9 +27,9 @@ _NODE_CONTROLLERS: Final = ("nodeipam", "nodelifecycle")
 
 
 def settings_from_flags(flags: Flags) -> dict[str, Any]:
-    """Raises UsageError, CommandError."""
+    """Returns the ``Cluster`` arguments for the flags. Raises UsageError or CommandError."""
     nodes = flags["nodes"]
-    # RBAC alone grants kubelets no permissions.
+    # Nodes need the Node authorizer, because RBAC alone grants kubelets no permissions.
     if nodes and "Node" not in split_comma_list(flags["authorization_mode"]):
         flags = flags | {"authorization_mode": f"Node,{flags['authorization_mode']}"}
     settings = features.build_feature_settings(

@@ -1,8 +1,8 @@
 """The store that the ``kube-apiserver`` and ``etcd`` replacements hand back and forth.
 
-The API server owns the store while it runs, so its requests need no socket. Otherwise ``etcd`` owns it, but
-only once a client connects. The owner writes the journal and serves the etcd API on a Unix socket, to which
-``etcd`` proxies its clients.
+The API server owns the store while it runs, so its requests need no socket. At other times the ``etcd``
+replacement takes the store as soon as an etcd client connects. The current owner writes the journal and
+serves the etcd API on a Unix socket, to which ``etcd`` proxies its clients.
 """
 
 import asyncio
@@ -31,7 +31,9 @@ from kube.store.local import LocalStore
 
 PREFIX: Final = "/registry"
 CONNECT_SECONDS: Final = 5.0
-"""Some launchers start the API server without waiting for etcd."""
+"""How long to keep trying to connect to etcd, because some launchers start the API server without waiting for
+etcd.
+"""
 
 
 class SharedStore:

@@ -246,7 +246,7 @@ def _build_audit_options(flags: Flags) -> AuditOptions:
 
 
 def load_review_webhook(path: Path, version: str) -> ReviewWebhook:
-    """Raises CommandError."""
+    """Loads an authentication or authorization webhook from a kubeconfig file. Raises CommandError."""
     return ReviewWebhook(target=load_webhook_target(path), version=version)
 
 

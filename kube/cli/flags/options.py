@@ -54,7 +54,7 @@ runtime_option: Final = click.option(
 
 
 def parse_controller_names(text: str) -> tuple[str, ...]:
-    """Raises BadParameter."""
+    """Parses a list of controller names. Raises BadParameter."""
     chosen = tuple(name.strip() for name in text.split(","))
     if chosen != ("*",):
         from kube.controllers.initializers import INITIALIZERS  # noqa: PLC0415  # not needed for the default
@@ -103,13 +103,13 @@ def registry_options(function: F) -> F:
 
 
 def _validate_plain_http_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
-    """Raises BadParameter."""
+    """Raises BadParameter if a host is invalid."""
     _check_registries(hosts, {})
     return hosts
 
 
 def _parse_mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
-    """Raises BadParameter."""
+    """Returns the mirrors of each registry. Raises BadParameter."""
     mirrors: dict[str, list[str]] = {}
     for text in texts:
         registry, _, url = text.rpartition("=")
@@ -119,7 +119,7 @@ def _parse_mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
 
 
 def _check_registries(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]) -> None:
-    """Raises BadParameter."""
+    """Raises BadParameter if the registry settings are invalid."""
     if plain_http or mirrors:
         from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # these flags are rarely used
 

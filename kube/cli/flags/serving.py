@@ -74,7 +74,7 @@ def serving_options(usual_port: int) -> Callable[[Callable[..., None]], Callable
 
 
 def _load_key_pair(certificate: Path | None, key: Path | None) -> KeyPair | None:
-    """Raises CommandError, click.UsageError."""
+    """Loads the server's TLS certificate and key, if given. Raises CommandError or click.UsageError."""
     if certificate is None and key is None:
         return None
     if certificate is None or key is None:
@@ -98,8 +98,8 @@ async def _start_metrics_server(
     port: int | None,
     usual_port: int,
 ) -> None:
-    """Starts the server. If no port was given and the default port is in use, the component runs without it.
-    Raises CommandError.
+    """Starts the metrics server. If no port was given and the default port is in use, the component runs
+    without a metrics server. Raises CommandError.
     """
     api = ComponentApi(TypedClient(transport), system.metrics, system.clock, connection.ca, pair)
     try:

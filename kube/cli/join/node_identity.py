@@ -48,7 +48,7 @@ class NodeIdentity:
         self.write()
 
     def write(self) -> None:
-        """Raises KubeconfigError."""
+        """Saves the identity as a kubeconfig file. Raises KubeconfigError."""
         connection, user = self.connection, f"system:node:{self._node}"
         cluster = {
             "server": connection.server,

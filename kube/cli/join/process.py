@@ -71,7 +71,7 @@ class JoinOptions(NamedTuple):
 
 
 async def serve(wanted: JoinOptions) -> None:
-    """Raises CommandError."""
+    """Runs the node until the process is asked to stop. Raises CommandError."""
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)
     async with run_joined_node(wanted) as system:
@@ -129,7 +129,7 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
 
 
 def _build_kubelet_config(wanted: JoinOptions) -> KubeletConfig:
-    """Raises CommandError."""
+    """Builds the node's kubelet configuration from the join options. Raises CommandError."""
     try:
         node_ip = wanted.node_ip or find_local_address(wanted.server)
         return KubeletConfig(

@@ -147,7 +147,7 @@ class KindConfig(_ConfigSection):
 
 
 def read(data: bytes, source: str) -> KindConfig:
-    """Raises ConfigFileError."""
+    """Parses a kind configuration file. Raises ConfigFileError."""
     return ConfigFile(data, source, verbatim=True).decode_kind(
         KindConfig, "Cluster", ("kind.x-k8s.io/v1alpha4",)
     )

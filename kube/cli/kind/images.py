@@ -16,7 +16,7 @@ from kube.cri.interface import RuntimeServiceError
 
 
 def load_docker_image(facts: Facts, image: str) -> None:
-    """Raises CommandError."""
+    """Copies an image from Docker to the nodes' image store. Raises CommandError."""
     if find_host_image(parse_host_images(facts["hostImages"]), image):
         click.echo(f'Image: "{image}" is not loaded, because this machine stands in for it.', err=True)
         return
@@ -41,7 +41,7 @@ def load_docker_image(facts: Facts, image: str) -> None:
 
 
 def load_archives(facts: Facts, archives: Sequence[Path]) -> None:
-    """Raises CommandError."""
+    """Imports image archives into the nodes' image store. Raises CommandError."""
     if facts["runtime"] != "oci":
         warn(
             f"{each} is not loaded, because the runtime {facts['runtime']} uses no image files"

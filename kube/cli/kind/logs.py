@@ -11,7 +11,7 @@ from kube.sdk.client import Client
 
 
 async def export_logs(kubeconfig: str, nodes: Sequence[str], folder: Path) -> None:
-    """Raises ApiError, OSError."""
+    """Writes the container logs to ``folder``. Raises ApiError or OSError."""
     for node in nodes:
         _write_file(folder / node / "kubernetes-version.txt", KUBERNETES_GIT_VERSION)
     async with Client.from_kubeconfig(kubeconfig) as client:

@@ -39,8 +39,8 @@ _VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platfor
 
 
 def _check_name(name: str) -> str:
-    """Validates a cluster name, which must still be valid for ``kube down`` once it is prefixed. Raises
-    CommandError.
+    """Validates a kind cluster name. With the ``kind-`` prefix, it must be a valid name for ``kube down``.
+    Raises CommandError.
     """
     if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,43}[a-z0-9])?", name):
         raise CommandError(

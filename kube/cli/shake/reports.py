@@ -13,8 +13,8 @@ from kube.shake.core.report import ShakeResult, format_report, format_skipped_tr
 
 
 class Reports:
-    """Writes the reports. The constructor raises ValueError for unusable files, so that this fails before the
-    trials run.
+    """Writes the reports. The constructor raises ValueError for unusable files, so that a bad path is
+    reported before the trials run.
     """
 
     def __init__(self, *, as_json: bool, junit: Path | None, known: Path | None, accept: bool) -> None:

@@ -131,7 +131,7 @@ def simulate(  # noqa: PLR0917  # click passes them by name
     if report is None and output == "text":
         report = Path(f"{'-'.join([path.stem for path in scenarios])}.html")
         _check_can_overwrite(report)
-    # Fail before the run rather than after it.
+    # Check the report path now, so that a long run does not fail at the end.
     if report is not None and not os.access(report.parent, os.W_OK):
         raise CommandError(f"cannot write the report {report}: {report.parent} is not a writable directory")
     runs = ScenarioRunner(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
@@ -149,7 +149,9 @@ def _explicitly_set_flags(names: Container[str]) -> list[str]:
 
 
 def _check_question(question: Mapping[str, Any], schedulers: Sequence[Path], output: str) -> None:
-    """Raises UsageError."""
+    """Raises UsageError unless the flags form exactly one valid question: --survive, --fit or
+    --fewest-nodes.
+    """
     if len(_explicitly_set_flags(("survive", "fit", "fewest_nodes"))) != 1:
         raise click.UsageError("Name a scenario, or ask one of --survive, --fit and --fewest-nodes.")
     if len(_explicitly_set_flags(("dump", "cluster"))) != 1:

@@ -110,7 +110,9 @@ class ScenarioRunner:
             return run(running.main()) if self._real_time else run_in_virtual_time(running)
 
     def _load_variants(self, scenarios: Sequence[Path], schedulers: Sequence[Path]) -> list[LoadedScenario]:
-        """Raises ConfigFileError."""
+        """Loads each scenario, plus a variant for each extra scheduler configuration. Raises
+        ConfigFileError.
+        """
         found = []
         for path in scenarios:
             loaded = load(path)
@@ -132,13 +134,13 @@ class ScenarioRunner:
 def configure_gc_and_signals() -> None:
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
-    # A shell script starts its background jobs with SIGINT ignored.
+    # Restore the SIGINT handler, because a shell script starts its background jobs with SIGINT ignored.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
 
 
 def _write_report(report: Path, text: str) -> None:
-    """Raises CommandError."""
+    """Writes the report file. Raises CommandError."""
     try:
         report.write_text(text, encoding="utf-8")
     except OSError as error:

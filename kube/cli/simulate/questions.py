@@ -54,7 +54,7 @@ _MARK: Final = "# Written by kube simulate.\n"
 
 
 class Question(Struct, frozen=True, kw_only=True):
-    """The command's flags."""
+    """The flags of ``kube simulate`` that describe a question, such as --survive."""
 
     survive: bool
     min_ready: str | None
@@ -68,7 +68,9 @@ class Question(Struct, frozen=True, kw_only=True):
 
 class QuestionRunner:
     def __init__(self, question: Question, scheduler: Path | None, seed: int | None) -> None:
-        """Raises CommandError."""
+        """Raises CommandError for an invalid scheduler configuration, and UsageError for an invalid
+        --min-ready.
+        """
         self._question = question
         self._common: dict[str, Any] = {} if seed is None else {"seed": seed}
         if scheduler is not None:

@@ -160,7 +160,7 @@ class BackupSource(NamedTuple):
     bump_revision: int
 
     def read(self) -> Backup:
-        """Raises CommandError, BackupError, OSError."""
+        """Reads and validates the backup. Raises CommandError, BackupError or OSError."""
         backup = read_backup(self.file, skip_hash_check=self.skip_hash_check)
         users = backup.contents.users
         if users.users or users.roles or users.enabled:

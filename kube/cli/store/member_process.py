@@ -59,7 +59,7 @@ MAX_ELECTION_MS: Final = 50_000
 
 
 def _parse_initial_cluster_flags(flags: dict[str, Any]) -> InitialCluster:
-    """Raises AddressError."""
+    """Parses the flags that describe the store's initial members. Raises AddressError."""
     name = flags["name"]
     if not name or set(name) & set(",="):
         raise AddressError(
@@ -93,7 +93,7 @@ def _peer_tls_files(flags: dict[str, Any]) -> TLSFiles | None:
 
 
 def _build_store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreConfig:
-    """Raises CommandError."""
+    """Builds the store configuration. Raises CommandError if the election timeout is out of range."""
     heartbeat, election = flags["heartbeat_interval"], flags["election_timeout"]
     if election > MAX_ELECTION_MS:
         raise CommandError(
@@ -135,8 +135,8 @@ async def run_member(flags: dict[str, Any]) -> None:
 
 
 class _StopEvent(asyncio.Event):
-    """An event that a signal sets. A signal during startup, which may include waiting for other members, also
-    cancels the startup without an error.
+    """An event that is set by a stop signal. If the signal arrives during startup, which can wait a long time
+    for other members, the startup is also cancelled, without an error.
     """
 
     def __init__(self) -> None:
@@ -162,7 +162,7 @@ class _StopEvent(asyncio.Event):
 
 class _Identity(NamedTuple):
     """A member's identity. ``stored`` is true if the data directory already has the member. Otherwise
-    ``initial`` is its first snapshot.
+    ``initial`` is the Raft snapshot that the member starts from.
     """
 
     cluster_id: int
@@ -226,7 +226,9 @@ class _MemberProcess:
         )
 
     async def _resolve_identity(self) -> _Identity:
-        """Raises AddressError, BootstrapError, DataDirectoryError, CommandError."""
+        """Reads the member's identity from the data directory, or obtains a new identity by joining or
+        bootstrapping a cluster. Raises AddressError, BootstrapError, DataDirectoryError or CommandError.
+        """
         path = self._flags["data_dir"]
         stored = read_store_info(path) if path is not None else None
         if stored is not None:
@@ -245,7 +247,7 @@ class _MemberProcess:
         return _Identity(new.cluster_id, new.member, new.snapshot, stored=False)
 
     def _create_network(self, identity: _Identity) -> TCPNetwork:
-        """Raises AddressError for bad certificates."""
+        """Creates the network for Raft messages between members. Raises AddressError for bad certificates."""
         network = TCPNetwork(
             cluster=identity.cluster_id,
             member=identity.member,
@@ -290,7 +292,9 @@ class _MemberProcess:
         return directory
 
     async def _bootstrap_memory_storage(self, identity: _Identity) -> MemoryStorage:
-        """Raises BootstrapError."""
+        """Announces this start to the other members, and returns new in-memory storage. Raises
+        BootstrapError.
+        """
         await announce_incarnation(
             NewMember(identity.cluster_id, identity.member, identity.initial),
             self._flags["name"],

@@ -44,7 +44,7 @@ class EtcdApiServer:
     """Serves etcd's API according to the validated flags. ``limits`` holds keyword arguments for StoreConfig."""
 
     def __init__(self, flags: dict[str, Any]) -> None:
-        """Raises CommandError."""
+        """Parses the flags. Raises CommandError if a flag is invalid."""
         self._clients = parse_listen_urls(flags["listen_client_urls"], _CLIENTS)
         if not self._clients:
             raise CommandError(f"{_CLIENTS} is empty: give http://HOST:PORT")
@@ -106,7 +106,9 @@ class EtcdApiServer:
 
 
 def _tls_files(flags: dict[str, Any], *, secure: bool) -> TLSFiles | None:
-    """As in etcd, clients need a certificate if --trusted-ca-file is given. Raises CommandError."""
+    """Returns the TLS files from the flags, or None. As in etcd, clients need a certificate if
+    --trusted-ca-file is given. Raises CommandError.
+    """
     names = ("cert_file", "key_file", "trusted_ca_file", "client_cert_auth")
     cert, key, authority, client_cert_auth = (flags[name] for name in names)
     if not secure:

@@ -143,7 +143,7 @@ async def list_tokens(client: TypedClient, now: float) -> list[dict[str, str]]:
 
 
 async def delete_tokens(client: TypedClient, ids: Sequence[str]) -> None:
-    """Raises ApiError, CommandError."""
+    """Deletes the bootstrap tokens with these IDs. Raises ApiError or CommandError."""
     for each in ids:
         try:
             await client.delete(Secret, f"{NAME_PREFIX}{each}", namespace=NAMESPACE)

@@ -318,7 +318,8 @@ def up(  # noqa: PLR0917  # click passes them by name
         if data_dir is not None or store is not None:
             raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
         settings = _apply_snapshot(original, settings)
-    # A merged context needs a name that is unique among running clusters.
+    # Reserve a name for --merge too, because the context in ~/.kube/config must be unique among running
+    # clusters.
     cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
         from kube.cli.up.detached import redirect_output_to_log  # noqa: PLC0415  # only needed with --detach
@@ -328,9 +329,10 @@ def up(  # noqa: PLR0917  # click passes them by name
     _check_writable(path.expanduser())
     exit_on_ctrl_c()
     gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
-    # Nothing here multiplies matrices, and starting OpenBLAS threads takes half as long as importing numpy.
+    # Disable OpenBLAS threads: nothing here multiplies matrices, and starting them takes half as long as
+    # importing numpy.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # gRPC's fork support would only log noise when real nodes start subprocesses.
+    # Disable gRPC's fork support, which would only log noise when real nodes start subprocesses.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
     from kube.base import logging  # noqa: PLC0415  # keeps --help and usage errors fast
     from kube.cli.up.process import serve  # noqa: PLC0415  # keeps --help and usage errors fast
@@ -371,7 +373,7 @@ def _parse_feature_gates(text: str) -> dict[str, bool]:
 
 
 def _parse_runtime_config(text: str) -> dict[str, bool]:
-    """Raises BadParameter."""
+    """Parses ``--runtime-config``. Raises BadParameter."""
     if not text:
         return {}
     from kube.api.resources.table import runtime_config_keys  # noqa: PLC0415  # keeps --help fast

@@ -14,7 +14,7 @@ from kube.cli.clusters import Facts, NamedCluster
 from kube.cli.up.announcement import print_ready_message
 
 FLAG: Final = "--is-detached"
-"""Replaces --detach in the arguments of the new process."""
+"""The flag that replaces --detach in the arguments of the background process."""
 _NAMED: Final = "cluster name: "
 
 if sys.platform == "win32":
@@ -71,7 +71,8 @@ def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
 def _read_cluster_name(process: subprocess.Popen[str]) -> NamedCluster:
     """Forwards the child's output until it reports its cluster name. Exits if the child exits first.
 
-    The child reserves the name itself, because another ``kube up`` could take the name during a handover.
+    The child reserves the name itself. If the parent reserved it, another ``kube up`` could take the name
+    while it was being passed to the child.
     """
     assert process.stdout is not None
     with process.stdout:

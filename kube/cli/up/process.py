@@ -113,7 +113,7 @@ def _owns_terminal() -> bool:
 
 
 async def _start_dashboard(running: Cluster) -> "Dashboard":
-    """Raises CommandError."""
+    """Starts the dashboard server. Raises CommandError."""
     from kube.dashboard.server import Dashboard  # noqa: PLC0415  # only --dashboard needs it
 
     page = Dashboard(running)
@@ -140,8 +140,8 @@ async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, pa
 def _write_kubeconfigs(
     config: kubeconfig.Kubeconfig, path: Path, cluster: NamedCluster, *, merge: bool
 ) -> None:
-    """Write the cluster's file, and its entry in ~/.kube/config. ``merge`` adds that entry and makes it current. Raises
-    CommandError.
+    """Writes the cluster's own kubeconfig file, and updates its entry in ~/.kube/config. With ``merge``, that
+    entry is added and becomes the current context. Raises CommandError.
     """
     try:
         kubeconfig.write(path.expanduser(), config)

@@ -100,7 +100,7 @@ async def _explain_pod(name: str, path: Path | None, context: str | None, option
         return (await transport.get_raw(where, tuple(query.items()))).decode(errors="replace")
 
     try:
-        # a cluster may serve the versions that are off by default
+        # Include the API versions that are off by default, because the cluster may serve them.
         client = TypedClient(
             transport, namespace=connection.namespace, resources=builtin_table({"api/all": True})
         )

@@ -1,4 +1,5 @@
-"""Delays the reconciliation of a key until the caches reflect the earlier writes for that key.
+"""Delays the reconciliation of a work queue key until the caches reflect the writes of its earlier
+reconciliations.
 
 The behavior follows pkg/controller/util/consistency (KEP-5647). Upstream, each controller reports its own
 writes. Here the transport records them, so no write is missed.
@@ -25,8 +26,8 @@ CONFLICT: Final = 409
 
 
 class PendingDeletion(Struct, frozen=True):
-    """A deletion that the cache must observe. A deletion returns no resource version to wait for. ``prefix``
-    is the resource's storage prefix.
+    """A deletion that the cache must observe. It is tracked by UID, because a deletion returns no resource
+    version to wait for. ``prefix`` is the resource's storage prefix.
 
     ``is_gone`` is False if the object may only have been marked for deletion.
     """
@@ -195,8 +196,8 @@ class ConsistencyStore:
         return [*self._behind, *self._doubtful]
 
     def record_writes(self, key: str, writes: RecordedWrites, *, failed: bool) -> None:
-        """Records the writes of a finished reconciliation. If it succeeded, it is assumed to have handled its
-        failed requests.
+        """Records the writes of a finished reconciliation. Failed requests are ignored if the reconciliation
+        succeeded, because it has then handled them.
         """
         if failed and writes.doubtful:
             self._doubtful[key] = writes.doubtful

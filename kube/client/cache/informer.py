@@ -173,7 +173,7 @@ class SharedInformer(Generic[T]):
                 if done is not None:
                     await done
         self._notifications += 1
-        if self._notifications % 16 == 0:  # a checkpoint per event would cost more than most events do
+        if self._notifications % 16 == 0:  # a checkpoint per event would cost more than handling the event
             await checkpoint(128, "informers")
 
     @staticmethod
@@ -285,7 +285,7 @@ class Informer(SharedInformer[T]):
                 result = None if delete is None else delete(old)
             return (
                 result if inspect.iscoroutine(result) else None
-            )  # don't await a task that the handler returns
+            )  # await only coroutines, not a task that the handler has started
 
         async def replay_cached_objects(first: Awaitable[Any], rest: Iterable[T]) -> None:
             await first

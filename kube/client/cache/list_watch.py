@@ -1,7 +1,7 @@
 """Sends a reflector's list and watch requests, and passes the results as messages to the stream's owner.
 
-The owner decides when to handle a message. An actor does so in its turn
-(``kube.actors.informer.WatchStream``), and an informer in its own task.
+The owner decides when to handle a message. An actor handles it like any other actor message
+(``kube.actors.informer.WatchStream``), and an informer handles it in its own task.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -63,10 +63,10 @@ class _RequestAttempt:
 class ListWatch(Generic[T]):
     """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
-    The ``tell`` callback passes each message to the owner, which must iterate over
+    The ``tell`` callback passes each message to the stream's owner, which must iterate over
     ``process_by_event(message)`` or ``receive(message)``. If ``tell`` returns False, the owner's queue is
-    full, and the owner calls ``start`` when there is room again. A reflector can outlive its stream, in which
-    case the next stream resumes from the reflector's resource version.
+    full, and the owner calls ``start`` when there is room again. A reflector can outlive its stream. The next
+    stream then resumes from the reflector's resource version.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")

@@ -53,8 +53,8 @@ class Lister(Generic[T]):
     def when_reached(self, resource_version: str | int, call: Callable[[], object]) -> None:
         """Calls ``call`` as soon as the cache has reached the resource version. ``call`` must not raise.
 
-        If the server's store is replaced and its resource versions start over, the version may never be
-        reached, so ``call`` is called at that point.
+        ``call`` is also called if the server's store is replaced and its resource versions start over,
+        because the version might then never be reached.
         """
         if self.reached(resource_version):
             call()

@@ -31,7 +31,9 @@ same UID, and ``(old, None)`` a deletion.
 _LOG: Final = get_logger(__name__)
 _LARGE_NAMESPACE_SIZE: Final = 500
 _MAX_INDEXES: Final = 12
-"""No more label indexes are added beyond this number of indexes, because every index slows down each change."""
+"""Label indexes are created automatically only while a cache has fewer indexes than this, because every index
+slows down each change.
+"""
 
 
 def _label_index_values(key: str, obj: HasMetadata) -> tuple[str, ...]:
@@ -78,8 +80,8 @@ class Indexer(Lister[T]):
         """Lists the matching objects. Large namespaces are searched with a label index, which is created on
         first use.
 
-        The disruption controller lists a PodDisruptionBudget's pods whenever one changes, so the cost must
-        not grow with unrelated pods.
+        The index is needed because the disruption controller lists a PodDisruptionBudget's pods on every pod
+        change, so the cost must not grow with unrelated pods.
         """
         if (
             not isinstance(selector, Selector)

@@ -47,12 +47,12 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 MAX_RETRIES: Final = 10
-"""The same limit as in client-go."""
+"""The maximum number of retries per request, as in client-go."""
 REQUEST_TIMEOUT: Final = 60.0
 CONNECT_TIMEOUT: Final = 30.0
 WATCH_TIMEOUT: Final = 1800
-"""The default watch timeout, which is the shortest that a server would choose. Without a timeout, a dead
-connection would be indistinguishable from an idle one.
+"""The default watch timeout in seconds, equal to the shortest that a server would choose. Without a timeout,
+a dead connection would look the same as an idle connection.
 """
 WATCH_GRACE: Final = 30.0
 """A watch is considered dead if it stays silent for this many seconds beyond its timeout."""
@@ -369,7 +369,8 @@ class HTTPTransport:
         self, credential: Credential | None, content_type: str, watch_of: Request | None
     ) -> Headers:
         headers = [*self._common_headers]
-        # A gzipped watch consists of many gzip members, and older aiohttp versions decode only the first.
+        # Don't request gzip for a watch. The stream would consist of many gzip members, and older aiohttp
+        # versions decode only the first.
         if watch_of is not None or not self._accepts_gzip:
             headers.append(("Accept-Encoding", "identity"))
         if self.tracer is not None:
@@ -379,7 +380,9 @@ class HTTPTransport:
         return headers + self._identity.headers(credential.token if credential is not None else "")
 
     def _tls_context(self, credential: Credential | None) -> ssl.SSLContext:
-        """Returns the TLS context, which all connections share until the plugin returns a new certificate."""
+        """Returns the TLS context, which all connections share until the credential has a new client
+        certificate.
+        """
         if self._tls is None or self._tls_credential is not credential:
             pair = (
                 (credential.client_certificate_data, credential.client_key_data) if credential else ("", "")
@@ -424,8 +427,8 @@ class _WatchStream:
             self.sink.closed(error)
 
     async def _deliver_events(self) -> tuple[bool, ApiError | None]:
-        """Delivers events until the stream ends. Returns whether the server, rather than the sink, ended it,
-        and any error.
+        """Delivers events until the stream ends. Returns (True if the server rather than the sink ended the
+        stream, the error or None).
         """
         import aiohttp  # noqa: PLC0415  # already imported at this point
 

@@ -137,7 +137,7 @@ def _suggest_fix(problem: str, entry: Mapping[str, Any]) -> str:
 
 def build_connection(context: Context, cluster: Cluster, user: User) -> Connection:
     """Builds the connection, reading the files that the entries refer to. Raises a single EntryError that
-    lists all problems and is located at the first.
+    lists all problems and points to the first invalid field.
     """
     in_cluster, in_user = ("clusters", context.cluster), ("users", context.user)
     problems = {

@@ -19,8 +19,9 @@ JITTER: Final = 1.2
 
 class ElectionConfig(Struct, frozen=True):
     """Leader election timings, in seconds. A candidate takes over a Lease that was not renewed for
-    ``lease_duration``. The leader renews it every ``retry_period``. It stops leading ``renew_deadline`` after
-    the start of its last successful renewal, which is before another candidate can take over.
+    ``lease_duration``. The leader renews the Lease every ``retry_period``. If renewals fail, the leader steps
+    down ``renew_deadline`` after its last successful renewal began, which is before another candidate can
+    take over.
     """
 
     lease_duration: float = 15.0
@@ -82,8 +83,8 @@ class Candidate:
             self.leads_until = 0.0
 
     def record_write(self, lease: Lease, began: float) -> None:
-        """Records a successful write of the Lease. Its duration counts from ``began``, the start of the
-        request, because no other candidate can have seen it earlier.
+        """Records a successful write of the Lease. The lease duration counts from ``began``, the start of the
+        request, because no other candidate can have seen the write earlier.
         """
         self.lease = lease
         self._seen_at = began

@@ -97,7 +97,7 @@ class LeaderElector:
         return self._elapsed() < self._candidate.leads_until
 
     async def wait_until_leader(self) -> None:
-        while not self.holds_valid_lease:  # usually ends by cancellation
+        while not self.holds_valid_lease:  # the caller is usually cancelled while it waits here
             await self._clock.sleep(self._config.retry_period)
 
     def mark_lease_lost(self) -> None:
@@ -202,7 +202,8 @@ class LeaderElector:
             except ApiError as error:
                 if not is_not_found(error):
                     raise
-                # The Lease was deleted. Its holder recreates it at the next renewal.
+                # The Lease does not exist. If it was deleted, wait for it to expire, because its last holder
+                # may still be leading.
                 return candidate.can_acquire(self._elapsed()) and await self._create_lease()
             candidate.record_read(lease, self._elapsed())
             return candidate.can_acquire(self._elapsed()) and await self._claim_lease()
@@ -331,8 +332,8 @@ class _LeaseWatcher:
 class LeaderTransport:
     """A transport for a component that may write only while it is the leader.
 
-    Writes block while another candidate could be the leader. This happens after the process was suspended,
-    and the component is then cancelled along with the blocked write. If the API server is in the same
+    Writes block while another candidate could be the leader, which can happen after this process was
+    suspended. The component is then cancelled along with the blocked write. If the API server is in the same
     process, ``kube.apiserver.coordination.fenced_store`` also rejects writes that were already sent.
     """
 
@@ -371,7 +372,7 @@ _CURRENT_WRITER: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | N
     "acting", default=None
 )
 """The task that is currently writing, and its elector. Tasks started during a write inherit this context
-variable, so readers must compare the task.
+variable, so readers must check that the stored task is the current task.
 """
 
 

@@ -36,7 +36,7 @@ class PodStreams(Protocol):
 async def run_command(
     streams: PodStreams, request: Request, stdin: str | bytes, *, check: bool
 ) -> CompletedProcess[str]:
-    """See ``Client.exec``."""
+    """Runs a command in a pod. See ``Client.exec``."""
     code, *output = await streams.exec(request, stdin.encode() if isinstance(stdin, str) else stdin)
     stdout, stderr = (each.decode(errors="replace") for each in output)
     if check and code:
