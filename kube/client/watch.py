@@ -39,7 +39,9 @@ class Watch(Generic[T]):
         buffer: int = DEFAULT_BUFFER,
         resource_version: str = "",
     ) -> None:
-        """``request`` is a function if the kind has to be discovered first."""
+        """If the kind must be looked up through API discovery first, ``request`` is an async function that
+        does so and returns the request.
+        """
         if buffer < 1:
             raise ValueError(f"the buffer must hold at least one event, not {buffer}")
         self.resource_version = (

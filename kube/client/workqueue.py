@@ -19,9 +19,9 @@ from kube.base.metrics import Counter, Family, Gauge, Histogram, Metrics
 K = TypeVar("K", bound=Hashable)
 
 _RESOLUTION: Final = 1e-6
-"""An item may be handed out this many seconds early. Rounding can make a timer fire slightly too soon, and it
-would then fire forever under a simulated clock that does not advance. For the same reason, delays are at
-least twice this value.
+"""The tolerance in seconds within which a delayed item counts as due. Rounding can make a timer fire slightly
+too soon. Without a tolerance, the timer would be set again and again under a simulated clock that does not
+advance. Delays are at least twice this value, so that a delayed item is never due immediately.
 """
 
 
@@ -29,7 +29,8 @@ class Result(Struct, frozen=True):
     """The result of a reconciliation. The key is requeued after ``requeue_after`` seconds if that is set, and
     otherwise on the next change.
 
-    ``deferred`` means that nothing was attempted, so the key's failure count is not reset.
+    ``deferred`` means that the reconciler postponed its work without trying, so the key's failure count is
+    not reset.
     """
 
     requeue_after: float | None = None
@@ -37,11 +38,15 @@ class Result(Struct, frozen=True):
 
 
 class InvalidObjectError(ValueError):
-    """A stored object has a value that validation would reject. It is logged as one line without a traceback."""
+    """Raised when a stored object has a value that validation would reject. The error is logged as one line
+    without a traceback.
+    """
 
 
 class NotYetError(Exception):
-    """A reconciler has to wait for something outside its control. It is logged as one line without a traceback."""
+    """Raised when a reconciler has to wait for something outside its control. The error is logged as one line
+    without a traceback.
+    """
 
 
 class Reconciler(Protocol):
@@ -69,7 +74,9 @@ class RateLimiter:
         self._qps = qps
         self._burst = burst
         self._tokens = burst
-        """The token count, which is negative when tokens are reserved for waiting items."""
+        """The number of tokens in the bucket. It goes negative when waiting items have reserved tokens in
+        advance.
+        """
         self._last = 0.0
         self._failures: dict[Hashable, int] = {}
 
@@ -109,8 +116,8 @@ class WorkQueue(Generic[K]):
     ) -> None:
         self._now = now
         self._limiter = rate_limiter or RateLimiter()
-        # Every queued item is dirty and not being processed. An item that is being processed can become dirty
-        # again.
+        # An item is "dirty" if it needs processing. The queue holds the dirty items, except those that a
+        # worker is still processing.
         self._queue: deque[K] = deque()
         self._dirty: dict[K, float] = {}
         """The time at which each dirty item was added."""
@@ -134,7 +141,9 @@ class WorkQueue(Generic[K]):
             self._queue.append(item)
 
     def add_after(self, item: K, seconds: float) -> None:
-        """Adds `item` after a delay. If it is already delayed, the earlier time wins."""
+        """Adds `item` after a delay. If the item is already scheduled, it is added at the earlier of the two
+        times.
+        """
         if self._shutting_down:
             return
         self._metrics.retries.inc()

@@ -1,7 +1,7 @@
 """Lazy activation of controllers, which are not imported or started until a relevant object exists.
 
-This saves a tenth of the CPU time of cluster startup (``kube bench cluster/startup``). A controller that is
-not listed here starts with the cluster.
+Lazy activation saves a tenth of the CPU time of cluster startup (``kube bench cluster/startup``). A
+controller that is not listed in this module starts with the cluster.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,7 +16,7 @@ from kube.api.resources import POD_GROUPS
 from kube.apimachinery.meta.accessor import has_condition
 
 Resource = tuple[str, str, str]
-"""Group, version and plural."""
+"""A resource's API group, version and plural name."""
 
 
 def _match_any(_: Any) -> bool:
@@ -32,7 +32,9 @@ def _is_disrupted(pod: Any) -> bool:
 
 
 def _may_be_tracked_by_job(pod: Any) -> bool:
-    """Returns whether the pod has finalizers, and may therefore be tracked by a Job, including a deleted Job."""
+    """Returns whether the pod has finalizers. One of them may be a Job's tracking finalizer, even if that Job
+    has been deleted.
+    """
     return bool(pod.metadata.finalizers)
 
 
@@ -42,8 +44,8 @@ def _is_custom_or_deleted_cidr(cidr: Any) -> bool:
 
 
 def _lacks_ttl_annotation(node: Any) -> bool:
-    """Returns whether the node lacks the TTL annotation, which indicates an external kubelet that polls
-    Secrets instead of watching them.
+    """Returns whether the node lacks the TTL annotation. Such a node has an external kubelet, which polls
+    Secrets instead of watching them and so needs the TTL controller.
     """
     return TTL_ANNOTATION not in node.metadata.annotations
 
@@ -69,7 +71,9 @@ def _has_migrated_inline_volume(pod: Any) -> bool:
 
 
 def _requests_expansion(claim: Any) -> bool:
-    """Returns whether a bound PVC requests a size other than its capacity. Validation only allows a larger size."""
+    """Returns whether a bound PVC requests a size other than its capacity. That is always an expansion,
+    because validation rejects a smaller size.
+    """
     size = claim.status.capacity.get("storage")
     return size is not None and size != claim.spec.resources.requests.get("storage")
 
@@ -146,4 +150,6 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
         ("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"): _match_any
     },
 }
-"""Maps each controller to its trigger predicates by resource. The first matching object starts the controller."""
+"""Maps each controller name to one predicate per watched resource. The controller starts as soon as an object
+satisfies a predicate.
+"""

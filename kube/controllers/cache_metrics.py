@@ -80,7 +80,9 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
 
 
 def _count_attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Counts attachments per plugin, either in the desired or in the actual state of the world."""
+    """Counts VolumeAttachments per volume plugin. ``state`` selects upstream's "desired" or "actual" state of
+    the world.
+    """
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"
         for each in attachments
@@ -180,7 +182,7 @@ GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
         )
     ),
 }
-"""The gauges of each controller, by controller name. They are registered only while it runs."""
+"""Maps each controller name to its gauges, which are registered only while that controller runs."""
 
 
 def register_cache_gauges(metrics: Metrics, controller: str, listers: Listers) -> None:

@@ -94,7 +94,7 @@ def build_subsets(service: Service, pods: Iterable[Pod]) -> tuple[EndpointSubset
 
 
 def _build_endpoint_ports(service: Service, pod: Pod) -> Iterable[EndpointPort | None]:
-    """Returns the pod's endpoint ports. A single None stands for a headless Service without ports."""
+    """Returns the pod's endpoint ports. For a headless Service without ports, the only entry is None."""
     if not service.spec.ports:
         return (None,) if is_headless(service) else ()
     return [
@@ -115,7 +115,9 @@ def _port_sort_key(port: EndpointPort) -> tuple[str, int, str]:
 def _group_ports_by_addresses(
     by_port: Mapping[EndpointPort | None, Mapping[Address, bool]],
 ) -> list[tuple[Mapping[Address, bool], tuple[EndpointPort, ...]]]:
-    """Groups ports that have the same addresses. Returns pairs of the addresses' readiness and the ports."""
+    """Groups the ports that have the same addresses. Each returned pair holds a map from address to
+    readiness, and the ports of those addresses.
+    """
     groups: dict[frozenset[Address], tuple[Mapping[Address, bool], list[EndpointPort]]] = {}
     for port, ready in by_port.items():
         group = groups.setdefault(frozenset(ready), (ready, []))
@@ -160,7 +162,9 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Divides ``most`` in proportion to the sizes, rounding up while capacity remains."""
+    """Divides the total ``most`` in proportion to ``sizes``. Each share is rounded up until the total is used
+    up.
+    """
     left, total = most, sum(sizes)
     shares = []
     for size in sizes:
@@ -181,7 +185,7 @@ def endpoints_labels(service: Service) -> dict[str, str]:
 def build_desired_endpoints(
     service: Service, pods: Iterable[Pod], held: Endpoints | None, trigger_time: str
 ) -> Endpoints | None:
-    """Returns the Endpoints to write, or None if ``held`` is already up to date."""
+    """Returns the Endpoints to write, or None if the existing Endpoints ``held`` are up to date."""
     subsets, over = truncate_subsets(build_subsets(service, pods))
     labels = endpoints_labels(service)
     if held is None:

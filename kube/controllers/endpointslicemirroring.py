@@ -181,8 +181,8 @@ class EndpointSliceMirroringController:
     async def _write_slices(
         self, endpoints: Endpoints, wanted: MirroredEndpoints, held: Sequence[EndpointSlice]
     ) -> None:
-        """Updates the slices with matching ports first, then reuses other slices of the same address type,
-        which is immutable.
+        """Writes the wanted EndpointSlices. Existing slices with matching ports are updated first. Other
+        slices are reused only if their address type matches, because that field is immutable.
         """
         surplus = list(held)
         missing: list[tuple[Key, EndpointSlice]] = []

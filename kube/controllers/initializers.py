@@ -81,9 +81,9 @@ _CONTROLLERS: Final = {
 
 class ControllerSettings(Struct, frozen=True, kw_only=True):
     """The kube-controller-manager flags that controllers read. Periods are in seconds. ``root_ca`` is the PEM
-    bundle that in-cluster clients trust. ``cluster_cidr`` is divided into node ranges with the prefix length
-    ``node_mask``, and may be followed by a comma and an IPv6 range. If it is empty, 10.244.0.0/16 is used
-    first, and then the rest of 10.128.0.0/9.
+    bundle that in-cluster clients trust. ``cluster_cidr`` is an IPv4 CIDR, optionally followed by a comma and
+    an IPv6 CIDR. Each node gets a subnet with the prefix length ``node_mask``. If ``cluster_cidr`` is empty,
+    10.244.0.0/16 is used first, and then the rest of 10.128.0.0/9.
     """
 
     root_ca: str
@@ -92,7 +92,7 @@ class ControllerSettings(Struct, frozen=True, kw_only=True):
     node_monitor_period: float = 5.0
     node_monitor_grace_period: float = 50.0
     steady_nodes: frozenset[str] = frozenset()
-    """See ``NodeLifecycleConfig``. Kubernetes has no such flag."""
+    """The simulated nodes that send no heartbeats and are not monitored. Kubernetes has no such flag."""
     node_eviction_rate: float = 0.1
     """The eviction rate in nodes per second, per zone."""
     namespace_deletion_delay: float = 5.0
@@ -132,8 +132,8 @@ _ARGUMENTS: Final[Mapping[str, Callable[[Any, ControllerSettings], Any]]] = {
     "nodelifecycle": _build_node_lifecycle_config,
     "kwok": lambda _, settings: settings.machines,
 }
-"""For each configurable controller, a function that builds its second constructor argument from its module
-and the settings.
+"""Maps each configurable controller to a function that builds its configuration. The function takes the
+controller's module and the settings.
 """
 
 

@@ -40,7 +40,8 @@ def choose_cleanup_action(
     """Decides whether to keep, mark or delete a token. ``oldest`` is the start of the clean-up period, in
     seconds since the epoch.
 
-    A token that its ServiceAccount does not list was created by a user, and is kept.
+    A token Secret that is missing from its ServiceAccount's ``secrets`` list was created by a user, and is
+    always kept.
     """
     meta, oldest_day = secret.metadata, format_date(oldest)
     created = meta.creation_timestamp
@@ -105,7 +106,9 @@ class LegacyServiceAccountTokenCleaner:
             await delete(self._client, secret, preconditions=same)
 
     async def _get_tracking_start(self) -> float:
-        """Returns the time since which all token use has been tracked, or infinity if that is unknown."""
+        """Returns the time at which the API server began to track the use of legacy tokens, or infinity if
+        that is unknown.
+        """
         with ignoring(is_not_found):
             found = await self._client.get(ConfigMap, TRACKING, namespace=TRACKING_NAMESPACE)
             if (start := parse_date(found.data.get(SINCE, ""))) is not None:

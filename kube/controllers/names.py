@@ -1,5 +1,5 @@
-"""Controller names. Most Kubernetes controllers have two names, plus separate names for their
-ServiceAccounts, events and queues.
+"""The names of the controllers. Most Kubernetes controllers have a short and a canonical name, and may use
+further names for their ServiceAccount, events and work queue.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

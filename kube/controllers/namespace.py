@@ -26,7 +26,9 @@ PODS: Final = ("", "pods")
 FINALIZER_ESTIMATE: Final = 15
 """The estimated seconds until the finalizers of a namespace's objects complete."""
 FIRST_RETRY: Final = 0.25
-"""The first retry delay in seconds. It doubles each time, up to half the estimate plus one second."""
+"""The seconds before the first retry for a namespace that is not empty yet. The delay doubles with each
+retry, up to one second more than half of the estimated remaining time.
+"""
 
 OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
     "NamespaceDeletionDiscoveryFailure": ("ResourcesDiscovered", "All resources successfully discovered"),
@@ -48,8 +50,8 @@ OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
 
 
 class RemainingContent(Struct, frozen=True):
-    """The objects that remain after one deletion pass. ``estimate`` is the expected number of seconds until
-    they are deleted.
+    """The objects that remain in a namespace after one attempt to delete its content. ``estimate`` is the
+    expected number of seconds until they are deleted.
     """
 
     resources: Mapping[str, int] = field(default_factory=dict)
@@ -151,15 +153,18 @@ class NamespaceController:
     workers = 10
 
     def __init__(self, environment: Environment, deletion_delay: float = 0.0) -> None:
-        """``deletion_delay`` is the seconds between deleting a namespace and deleting its content. It lets
-        ``kubectl delete -f`` still find the other objects in the same file.
+        """``deletion_delay`` is the seconds to wait before deleting the content of a deleted namespace.
+        Without it, ``kubectl delete -f`` would fail to find objects that are listed after their namespace in
+        the file.
         """
         self._environment = environment
         self._deletion_delay = deletion_delay
         self._client = environment.client
         self._namespaces = environment.listers.lister(Namespace)
         self._attempts: dict[str, tuple[int, float]] = {}
-        """For each namespace, the number of incomplete passes and the earliest time of the next pass."""
+        """Maps each terminating namespace to the number of attempts that left content behind, and the
+        earliest time of the next attempt.
+        """
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (Watch(Namespace, own_key), Watch(Pod, self._keys_for_deleted_pod))
@@ -225,7 +230,8 @@ class NamespaceController:
         )
         total = NOTHING
         for result in results:
-            if result is not NOTHING:  # nearly all of the hundreds of kinds are empty
+            # Skip merging empty results, as most of the hundreds of kinds have no objects.
+            if result is not NOTHING:
                 total += RemainingContent(errors=(str(result),)) if isinstance(result, Exception) else result
         return total
 
@@ -262,8 +268,8 @@ class NamespaceController:
         return await self._client.update_status(replace(namespace, status=status))
 
     async def _finalize_namespace(self, namespace: Namespace) -> None:
-        """Removes the finalizer, after which the server deletes the namespace. A conflict is raised, so that
-        the work queue retries.
+        """Removes the namespace's ``kubernetes`` finalizer, after which the server deletes the namespace. A
+        conflict error propagates, so that the work queue retries.
         """
         kept = tuple(name for name in namespace.spec.finalizers if name != FINALIZER)
         finalized = replace(namespace, spec=replace(namespace.spec, finalizers=kept))

@@ -44,8 +44,8 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """``size`` is the total number of subnets. ``_open`` is how many of them, starting at ``_first``, are
-        currently allocatable.
+        """``size`` is the total number of subnets. Allocation currently uses only a window of ``_open``
+        subnets, which starts at the index ``_first``.
         """
         self._first = 0
         if not cluster_cidr:
@@ -112,7 +112,7 @@ def _register_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
         metrics.register_callback(
             f"node_ipam_controller_{name}",
             text,
-            lambda read=read: [((str(cidrs.cluster),), read(cidrs)) for cidrs in sets],  # type: ignore[misc]  # the default captures read
+            lambda read=read: [((str(cidrs.cluster),), read(cidrs)) for cidrs in sets],  # type: ignore[misc]  # the default argument binds the current read
             labels=("clusterCIDR",),
             kind="counter" if name.endswith("_total") else "gauge",
         )
@@ -147,8 +147,8 @@ class NodeIpamController:
         return (Watch(Node, self._track_node_cidrs),)
 
     def _track_node_cidrs(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Tracks the CIDRs in use. This runs for every existing node before the first reconcile, so nothing
-        is allocated twice.
+        """Records which pod CIDRs are in use when a node changes. This method sees every existing node before
+        the first reconcile, so no CIDR is allocated twice.
         """
         if new is None:
             if old is not None:

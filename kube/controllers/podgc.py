@@ -98,7 +98,9 @@ class PodGarbageCollector:
         return (GC,) if new is None else ()
 
     def _keys_for_pod(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
-        """Triggers the first pass when the first pod is seen. After that, each pass schedules the next."""
+        """Starts garbage collection when the first pod is seen. From then on, each run schedules the next
+        run.
+        """
         if self._started:
             return ()
         self._started = True

@@ -59,7 +59,8 @@ class PodGroupProtection:
         if group is None or not _is_deletion_candidate(group) or any(self._pods.by_index(_MEMBERS, key)):
             return Result()
         metadata = group.metadata
-        listed = await self._client.list(Pod, namespace=metadata.namespace)  # the cache may lack new pods
+        # Ask the server, as the cache may lack new pods.
+        listed = await self._client.list(Pod, namespace=metadata.namespace)
         if any(key in _index_pod_by_group(pod) for pod in listed.items):
             return NOT_CACHED
         finalizers = tuple(each for each in metadata.finalizers if each != FINALIZER)

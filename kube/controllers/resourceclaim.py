@@ -38,7 +38,9 @@ from kube.controllers.framework.interface import Environment, Result, Watch, del
 from kube.controllers.framework.metrics import ControllerMetrics
 
 POD_CLAIM_NAME_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
-"""The annotation on a generated ResourceClaim that holds its name in the pod spec."""
+"""The annotation on a generated ResourceClaim that names the corresponding entry in the pod's
+``resourceClaims``.
+"""
 MAX_GENERATE_NAME_LENGTH: Final = 57
 """The maximum length of a ResourceClaim's generateName."""
 
@@ -80,7 +82,9 @@ def _is_pod_done(pod: Pod) -> bool:
 
 
 class ResourceClaimController:
-    """Work queue keys are either a ResourceClaim's ``namespace/name`` or a pod's ``pod:namespace/name``."""
+    """Creates and releases ResourceClaims. Work queue keys are either a ResourceClaim's ``namespace/name`` or
+    a pod's ``pod:namespace/name``.
+    """
 
     name = "resourceclaim"
     workers = 10
@@ -145,7 +149,7 @@ class ResourceClaimController:
         group = await self._get_pod_group(pod)
         for each in pod.spec.resource_claims:
             if group is not None and group_shares_claim(group, each):
-                continue  # created by the podgroup-claims controller
+                continue  # the podgroup-claims controller creates this ResourceClaim
             claim = await self._ensure_claim(pod, each)
             if claim is not None:
                 made[each.name] = claim.metadata.name
@@ -179,13 +183,15 @@ class ResourceClaimController:
     async def _ensure_claim(
         self, user: Pod | PodGroup, each: PodResourceClaim | PodGroupResourceClaim
     ) -> ResourceClaim | None:
-        """Returns the ResourceClaim generated from a template, unless the status already names it. Raises
-        ApiError or NotYetError, after recording a warning event.
+        """Finds or creates the ResourceClaim for an entry that refers to a template. Returns None if the
+        status already names the ResourceClaim. On failure, records a warning event and raises ApiError or
+        NotYetError.
         """
         try:
             return await self._find_or_create_claim(user, each)
         except (ApiError, NotYetError) as error:
-            # The claim has no name yet.
+            # Upstream's message has the ResourceClaim's name before the colon, but the name is not generated
+            # yet.
             which = "create ResourceClaim : " if isinstance(error, ApiError) else ""
             text = f"{type(each).__name__} {each.name}: {which}{error}"
             self._recorder.event(user, WARNING, "FailedResourceClaimCreation", text)
@@ -254,8 +260,8 @@ class ResourceClaimController:
             await self._delete_generated_claim(claim)
 
     async def _is_active_consumer(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
-        """Returns whether a reservation is still in use. Pods missing from the cache are checked with the
-        server, and unknown consumer kinds count as in use.
+        """Returns whether a consumer that has reserved the ResourceClaim still uses it. A pod that is missing
+        from the cache is looked up on the server. A consumer of an unknown kind counts as active.
         """
         namespace = claim.metadata.namespace
         with ignoring(is_not_found):

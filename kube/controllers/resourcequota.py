@@ -1,9 +1,10 @@
 """Maintains the usage in the status of ResourceQuotas. Modelled on pkg/controller/resourcequota.
 
-The API server charges a new object to the quota before it stores the object. A recount from the cache could
-miss that object, and the quota would then admit too many. This controller therefore normally just subtracts
-the usage of deleted objects. It recounts everything only for a new quota, for a quota that has been idle for
-a while, and when a terminating pod is overdue, because a quota does not wait for lost nodes.
+The API server adds a new object to a quota's usage before it stores the object. A recount from the cache
+could miss that object, and the quota would then admit too many objects. This controller therefore normally
+just subtracts the usage of deleted objects. It does a full recount only for a new quota, for a quota that has
+not changed for a while, and when a terminating pod outlives its grace period. Such a pod stops counting,
+because its node may be lost.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -80,7 +81,7 @@ class ResourceQuotaController:
         self._seen: dict[str, str] = {}
         """The resource version of each quota at its last reconcile."""
         self._idle_quotas: set[str] = set()
-        """The quotas that were recounted while idle, and need no further recount."""
+        """The quotas that have not changed since their last recount, and so need no further recount."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         rows = self._client.resources.storage_resources()
@@ -106,8 +107,8 @@ class ResourceQuotaController:
     def _keys_for_object(
         self, row: Resource, old: HasMetadata | None, new: HasMetadata | None
     ) -> Iterable[str]:
-        """Records the usage that an object released by being deleted, shrinking or terminating, and returns
-        the affected quotas.
+        """Records the usage that was freed because an object was deleted, shrank or terminated. Returns the
+        keys of the affected quotas.
         """
         if old is None:
             if new is not None and self._idle_quotas:
@@ -121,7 +122,9 @@ class ResourceQuotaController:
         ]
 
     def _schedule_recount_for_new(self, row: Resource, new: HasMetadata) -> None:
-        """Schedules a recount after an object is added, because a stale cache may have missed it in the last count."""
+        """Schedules a recount of quota usage after an object is added, because the last count may have run
+        before the object reached the cache.
+        """
         for quota in self._quotas.list(namespace=new.metadata.namespace):
             key = meta_namespace_key(quota)
             if key in self._idle_quotas and matching_quota_names(
@@ -146,7 +149,9 @@ class ResourceQuotaController:
         return ExtendedResourceInfo(extended_resources(self._classes.list()))
 
     def _schedule_recount_when_overdue(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
-        """Schedules a recount for the time at which a terminating pod becomes overdue."""
+        """Schedules a recount for the end of a terminating pod's grace period, when the pod stops counting
+        towards the quota.
+        """
         overdue = quota_release_time(obj) if isinstance(obj, Pod) else None
         if overdue is not None and (left := overdue - self._environment.now()) >= 0:
             self._environment.enqueue_after(meta_namespace_key(quota), left + _MARGIN)
@@ -156,7 +161,8 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(row)
-        if extended.resources and extended_claim_pod_name(old):  # its usage depends on its pod, so recount
+        # This ResourceClaim's usage depends on its pod, so recount.
+        if extended.resources and extended_claim_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
         freed = tracked_usage(quota, row, old, now, extended)
@@ -180,7 +186,7 @@ class ResourceQuotaController:
             return Result()
         version = quota.metadata.resource_version
         for gvr in [each for each in self._resources if self._client.resources.get(*each) is None]:
-            del self._resources[gvr]  # its CRD was deleted
+            del self._resources[gvr]  # the resource's CRD was deleted
         names = {
             name for row in self._resources.values() for name in matching_quota_names(row, quota.spec.hard)
         }
@@ -206,8 +212,8 @@ class ResourceQuotaController:
         return Result(None if is_at_rest else RECOUNT_DELAY)
 
     def _recount_usage(self, quota: ResourceQuota) -> tuple[Amounts, Mapping[str, Quantity]]:
-        """Recounts the quota's usage. Also returns sample quantities that determine its formatting. Limits
-        that match no resource are omitted.
+        """Recounts the quota's usage. Also returns an example quantity per resource, whose format the status
+        reuses. Limits on unknown resources are left out.
         """
         now = self._environment.now()
         used: Amounts = {}
@@ -232,8 +238,8 @@ class ResourceQuotaController:
     def _include_pod_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
-        """Returns ``extended`` with the usage already charged to the pod that the ResourceClaim was generated
-        for, if any.
+        """If the ResourceClaim was generated for a pod, returns ``extended`` with the usage that the pod
+        already counts for. Otherwise returns ``extended`` unchanged.
         """
         name = extended_claim_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None

@@ -1,6 +1,6 @@
 """Records an event that explains why a LoadBalancer Service gets no address.
 
-This controller is not in the registry. A cluster adds it only if load balancers are disabled.
+This controller is not listed in ``initializers.py``. A cluster adds it only if load balancers are disabled.
 """
 
 from collections.abc import Iterable, Sequence

@@ -18,7 +18,7 @@ from kube.apimachinery.time import elapsed, from_seconds, to_seconds
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 
 GRACE_SECONDS: Final = 10.0
-"""The time that API servers need to stop allocating from a deleted ServiceCIDR."""
+"""The seconds that API servers need to stop allocating IPs from a deleted ServiceCIDR."""
 
 _READY: Final = Condition(type="Ready", status="True", message="Kubernetes Service CIDR is ready")
 _NEEDED: Final = Condition(
@@ -45,7 +45,9 @@ class ServiceCIDRController:
         return (Watch(ServiceCIDR, self._keys_for_service_cidr), Watch(Service, self._keys_for_service))
 
     def _keys_for_service_cidr(self, old: ServiceCIDR | None, new: ServiceCIDR | None) -> Iterable[str]:
-        """Also enqueues all terminating ServiceCIDRs, because a new one may cover their addresses."""
+        """Enqueues the changed ServiceCIDR and all terminating ServiceCIDRs. A terminating one can be deleted
+        once another covers its addresses.
+        """
         return dict.fromkeys((*own_key(old, new), *self._terminating_cidr_names()))
 
     def _keys_for_service(self, old: Service | None, new: Service | None) -> Iterable[str]:

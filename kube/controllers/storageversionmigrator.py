@@ -27,7 +27,7 @@ VERBS: Final = ("update", "patch", "list")
 MANAGER: Final = "storage-version-migrator-controller"
 RUNNER: Final = "migration-runner-controller"
 TIMEOUT: Final = 60.0
-"""The seconds after its creation for which a migration waits for its resource to be served."""
+"""How many seconds after its creation a migration keeps waiting for the API server to serve its resource."""
 BATCH_SIZE: Final = 50
 _IS_RUNNING: Final = "The migration is running"
 _SUCCEEDED_REASON: Final = "StorageVersionMigrationSucceeded"
@@ -141,8 +141,8 @@ class StorageVersionMigratorController:
             await self._write_condition(migration, FAILED, _FAILED_REASON, why)
 
     def _resolve_resource(self, migration: StorageVersionMigration) -> Resource:
-        """Returns the resource to migrate. Raises MigrationError, or NotYetError while the resource may still
-        appear.
+        """Returns the resource to migrate. If the resource is not served, raises NotYetError until the
+        timeout and MigrationError afterwards.
         """
         wanted, created = migration.spec.resource, migration.metadata.creation_timestamp
         rows = (row for row in self._client.resources if row.group == wanted.group)
@@ -260,4 +260,4 @@ class StorageVersionMigratorController:
 
 
 class MigrationError(Exception):
-    """The migration can never succeed."""
+    """Raised when a storage version migration can never succeed."""

@@ -18,7 +18,9 @@ does not change the TTL.
 
 
 def select_ttl_step(step: int, nodes: int) -> int:
-    """Returns the index in ``_STEPS`` for this node count, moving from the current ``step``."""
+    """Returns the index of the ``_STEPS`` entry for this node count. The ranges overlap, so the search starts
+    at the current index ``step``.
+    """
     while nodes > _STEPS[step][1]:
         step += 1
     while nodes < _STEPS[step][0]:

@@ -45,8 +45,8 @@ class AddressPool:
             self._free += [number for number in unused if number < taken[-1]]
 
     def reserve(self, address: str) -> None:
-        """Excludes an address until it is released. The address may be outside the CIDR, and the CIDR need
-        not be set yet.
+        """Keeps an address from being allocated until it is released. The address may be outside the CIDR,
+        and the CIDR need not be set yet.
         """
         if self._reserved is None:
             self._reserved = set()

@@ -1,7 +1,7 @@
 """A minimal gRPC health check client that writes the HTTP/2 frames itself.
 
-Follows ``grpc.health.v1.Health/Check`` and pkg/probe/grpc. A gRPC library is not used because it would open
-the connection itself, which it can't do inside a pod's network namespace.
+Follows ``grpc.health.v1.Health/Check`` and pkg/probe/grpc. A gRPC library is not used, because it opens its
+own connections and so cannot connect from inside a pod's network namespace.
 """
 
 import asyncio
@@ -62,7 +62,9 @@ def _encode_frame(type_: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def _encode_request_headers(authority: str) -> bytes:
-    """Encodes the request headers as HPACK literals, which need no table (RFC 7541, 6.2.2)."""
+    """Encodes the request headers as HPACK literals, so that no compression table is needed (RFC 7541,
+    6.2.2).
+    """
     headers = (
         (":method", "POST"),
         (":scheme", "http"),

@@ -124,7 +124,7 @@ class PodSandboxStatus(msgspec.Struct, frozen=True, gc=False):
     state: SandboxState
     created_at: float
     ips: tuple[str, ...] = ()
-    """Empty for a pod in the host's network."""
+    """The pod's IP addresses. Empty if the pod uses the host's network."""
 
 
 class ImageSpec(msgspec.Struct, frozen=True):
@@ -331,8 +331,8 @@ class RuntimeService(Protocol):
         """
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
-        """Sets the pod CIDR (CRI's UpdateRuntimeConfig). It applies only to new sandboxes, so a runtime may
-        delay sending it to another process.
+        """Sets the pod CIDR (CRI's UpdateRuntimeConfig). Only new sandboxes use the CIDR, so a client of an
+        external runtime may send it later.
         """
 
     async def status(self) -> str:
@@ -362,7 +362,9 @@ class RuntimeService(Protocol):
         """
 
     async def start_container(self, container_id: str) -> None:
-        """Start a created container. It may stay CREATED until its STARTED event."""
+        """Starts a created container. Its state may remain CREATED until the runtime emits the STARTED
+        event.
+        """
 
     async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
         """Stops a container and waits for it to exit, killing it after ``timeout`` seconds. Idempotent;
@@ -381,7 +383,7 @@ class RuntimeService(Protocol):
         """
 
     async def update_container_resources(self, container_id: str, resources: LinuxContainerResources) -> None:
-        """Change the limits of a container without restarting it."""
+        """Changes the resource limits of a container without restarting it."""
 
     async def reopen_container_log(self, container_id: str) -> None:
         """Reopens the container's log file after log rotation has renamed it."""
@@ -397,7 +399,7 @@ class ImageService(Protocol):
         """Returns the image, or None if it is not present on the node."""
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:
-        """Pull an image. Raises RuntimeServiceError with the registry's error."""
+        """Pulls an image. Raises RuntimeServiceError with the registry's error."""
 
     async def list_images(self) -> tuple[Image, ...]: ...
 

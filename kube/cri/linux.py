@@ -41,7 +41,9 @@ class UserNamespace(msgspec.Struct, frozen=True):
 class NamespaceOption(msgspec.Struct, frozen=True):
     network: NamespaceMode = NamespaceMode.POD
     pid: NamespaceMode = NamespaceMode.CONTAINER
-    """The default in CRI is POD, so a CRI client must send this value explicitly."""
+    """The PID namespace mode. CRI's default is POD rather than CONTAINER, so a CRI client must always send
+    this field.
+    """
     ipc: NamespaceMode = NamespaceMode.POD
     target_id: str = ""
     userns_options: UserNamespace = UserNamespace()
@@ -84,7 +86,7 @@ class Capability(msgspec.Struct, frozen=True):
 
 
 class HugepageLimit(msgspec.Struct, frozen=True):
-    """``page_size`` is ``2MB`` or ``1GB``, ``limit`` is in bytes."""
+    """A limit on huge pages. ``page_size`` is ``2MB`` or ``1GB``, and ``limit`` is in bytes."""
 
     page_size: str
     limit: int

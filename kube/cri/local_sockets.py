@@ -15,8 +15,8 @@ async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
 
     The caller must close the descriptor after starting the program, so that the reader sees EOF.
     """
-    # Use a socket pair, because uvloop closes a pipe's descriptor twice, and a thread may have reused the
-    # number in between.
+    # Use a socket pair instead of a pipe. uvloop closes a pipe's file descriptor twice, and the second close
+    # could hit an unrelated file that another thread has just opened.
     own, other = socket.socketpair()
     reader, writer = await asyncio.open_connection(sock=own)
     try:
@@ -27,7 +27,7 @@ async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
 
 def connect_unix_socket(path: Path) -> socket.socket:
     """Connects to a SOCK_SEQPACKET Unix socket. Raises OSError."""
-    folder = os.open(path.parent, os.O_PATH)  # Unix socket paths are limited to 107 bytes
+    folder = os.open(path.parent, os.O_PATH)  # use a short path, as socket paths are limited to 107 bytes
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     try:
         connection.connect(f"/proc/self/fd/{folder}/{path.name}")

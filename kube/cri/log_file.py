@@ -21,7 +21,7 @@ _CHUNK_SIZE: Final = 1 << 20
 
 
 class LogFile:
-    """Implements OpenLog. Line numbers continue across log rotation.
+    """Implements ClosableLog. Line numbers continue across log rotation.
 
     ``is_running`` returns whether the container may still write. ``sleep`` is the clock's sleep method.
     """

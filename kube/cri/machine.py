@@ -60,8 +60,9 @@ if mountpoint -q /sys/fs/cgroup/unified; then
     mount -t tmpfs hidden /sys/fs/cgroup/unified
 fi
 """
-"""A script that hides the empty cgroup v2 hierarchy on cgroup v1 hosts, where it prevents crun from starting
-containers. containerd still writes there, so a tmpfs keeps its files off the host.
+"""A script that mounts a tmpfs over the empty cgroup v2 hierarchy of a cgroup v1 host. That hierarchy would
+prevent crun from starting containers. containerd still writes to the path, and the tmpfs keeps those files
+off the host.
 """
 _HIDE_CGROUPS: Final = """
 cd /sys/fs/cgroup
@@ -73,8 +74,8 @@ fi
 mount -o remount,bind,ro /sys/fs/cgroup
 """
 """A script that prepares /sys/fs/cgroup for rootless containers, which get no cgroups. runc needs the
-directory to be read-only. With cgroup v1, crun needs it to look as if no cgroups are mounted; with v2, runc
-needs the real mount.
+directory to be read-only. On cgroup v1 hosts, crun requires that no cgroups appear to be mounted. On cgroup
+v2 hosts, runc requires the real mount.
 """
 _BOILERPLATE_PREFIXES: Final = ("Command failed", "dmesg(1) may")
 """Prefixes of the boilerplate lines that ``ip -batch`` and ``mount`` print after the real error."""
@@ -85,8 +86,8 @@ class MachineError(RuntimeServiceError):
 
 
 class Machine:
-    """The Linux namespaces of one node. ``folder`` is private to the node and identifies it: a machine that
-    is still running there is reused.
+    """The Linux namespaces of one node. ``folder`` is the node's private directory. If a machine that uses
+    this directory is still running, it is reused.
 
     If ``lasting`` is true, containers keep running after this process exits, until a later process calls
     ``close``. Otherwise the machine stops when this process exits or is killed.
@@ -101,7 +102,7 @@ class Machine:
         self.name = name
         self.folder = folder
         self.is_root = os.geteuid() == 0
-        """In rootless mode, containers run without resource limits."""
+        """Whether this process runs as root. If not, containers run without resource limits."""
         self.cgroup = f"/kube-{name}-{_hash_path(folder)}"
         """The node's cgroup, relative to the root of each hierarchy. It is removed when the machine stops."""
         self.pid = 0
@@ -210,9 +211,9 @@ class Machine:
         return Path(f"/proc/{self.pid}/root")
 
     def resolve_path(self, inside: Path | str) -> Path:
-        """Translates an absolute path inside the machine to a path that this process can open. The machine's
-        ``/run`` is a tmpfs that disappears with it. Raises OSError if the machine has stopped, because its
-        PID may have been reused.
+        """Translates an absolute path inside the machine to a path that this process can open. Files under
+        the machine's ``/run`` disappear when it stops. Raises OSError if the machine has stopped, because the
+        translated path contains a PID that may have been reused.
         """
         if not self.is_running:
             raise OSError(errno.ESRCH, MACHINE_STOPPED_MESSAGE)
@@ -239,7 +240,8 @@ class Machine:
             options["env"] = {**os.environ, "PATH": search_path()}
         if cwd != "/":  # nsenter has --wdns only since util-linux 2.38
             command = ("sh", "-c", 'cd "$0" && exec "$@"', str(cwd), *command)
-        # Avoid --all, because unprivileged users can't enter a cgroup namespace.
+        # List the namespaces instead of passing --all to nsenter, because unprivileged users can't enter a
+        # cgroup namespace.
         network = f"--net={self.root}{namespace}" if namespace else "--net"
         spaces = ("--mount", network, "--pid", "--ipc", "--uts", *(() if self.is_root else ("--user",)))
         return await start_process(
@@ -295,7 +297,8 @@ class Machine:
         try:
             return await asyncio.shield(opening)
         except asyncio.CancelledError:
-            opening.add_done_callback(_close_opened_socket)  # the thread can't be cancelled
+            # The thread can't be cancelled, so close its socket later.
+            opening.add_done_callback(_close_opened_socket)
             raise
 
     def _request_socket(self, request: str) -> socket.socket:
@@ -306,12 +309,14 @@ class Machine:
         if not files:
             raise MachineError(answer.decode() or "the node's init process has exited")
         given = socket.socket(fileno=files[0])
-        given.set_inheritable(False)  # a child that inherited it would keep the address in use
+        given.set_inheritable(False)  # a child process would otherwise keep the address in use
         given.setblocking(False)
         return given
 
     def disconnect(self) -> None:
-        """Disconnects. A ``lasting`` machine keeps running until a later process reconnects and closes it."""
+        """Closes the connection to the init process. A ``lasting`` machine keeps running until a later
+        process reconnects and stops it.
+        """
         if self._init_connection is not None:
             self._init_connection.close()
             self._init_connection = None

@@ -28,7 +28,7 @@ _NEW_NETWORK: Final = 0x4000_0000
 _ATTEMPTS: Final = 5000
 _PAUSE: Final = 0.002
 _FIRST_CONNECT_TIMEOUT: Final = 10.0
-"""How long to wait for the first connection, from the process that started the machine."""
+"""The seconds to wait for the process that started the machine to connect."""
 
 
 def main() -> None:
@@ -41,7 +41,7 @@ def main() -> None:
     with suppress(PermissionError):
         socket.sethostname(name)
     place = Path(path)
-    os.chdir(place.parent)  # Unix socket paths are limited to 107 bytes
+    os.chdir(place.parent)  # use a relative path, as socket paths are limited to 107 bytes
     place.unlink(missing_ok=True)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     listener.bind(place.name)
@@ -123,7 +123,8 @@ def _stop_nested_machines() -> None:
             if int(process.name) != os.getpid() and script in (process / "cmdline").read_bytes():
                 os.kill(int(process.name), signal.SIGTERM)
                 inner.append(process)
-    # Poll until all have exited. Some are parents of others and wait for their children.
+    # Poll until all nested init processes have exited. A machine that contains other machines waits for them
+    # first.
     for _ in range(_ATTEMPTS):
         if not any(process.exists() for process in inner):
             break

@@ -14,8 +14,8 @@ _OWNER: Final = "process"
 
 
 class NodeDirectories:
-    """The parent directory of the nodes' files. ``kept`` is a persistent directory that a restarted cluster
-    reuses. By default, a temporary directory is used and deleted when the cluster stops.
+    """The parent directory of the nodes' files. If ``kept`` is given, that directory is used and survives a
+    cluster restart. Otherwise, a temporary directory is used and deleted when the cluster stops.
     """
 
     def __init__(self, kept: Path | None = None) -> None:
@@ -31,7 +31,7 @@ class NodeDirectories:
             (root / _OWNER).write_text(process_identity())
         folder = root / node
         folder.mkdir(parents=True, exist_ok=True)
-        folder.chmod(0o700)  # it contains pod logs and volumes
+        folder.chmod(0o700)  # keep pod logs and volumes private
         return folder
 
     def list_temporary_dirs(self) -> list[Path]:
@@ -45,7 +45,9 @@ class NodeDirectories:
 
 
 def _remove_abandoned_dirs() -> None:
-    """Removes the directories of crashed processes, and the cgroups of machines that were killed with them."""
+    """Removes the node directories that crashed processes left behind, along with the cgroups of their
+    nodes.
+    """
     for folder in Path(gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):
             if has_exited((folder / _OWNER).read_text()):

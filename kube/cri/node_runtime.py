@@ -33,7 +33,7 @@ TRIAL_LIMITS: Final = LinuxContainerConfig(
         cpu_shares=2, cpu_period=100_000, cpu_quota=100_000, memory_limit_in_bytes=64 << 20
     )
 )
-"""Limits for the test container, to detect hosts whose cgroups can't limit containers."""
+"""The resource limits of the test container. They reveal whether the host's cgroups can enforce limits."""
 
 
 class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,13 +51,15 @@ class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
     volumes: Path | None = None
     """The directory for PersistentVolume data, shared by all nodes of a cluster."""
     number: int = 0
-    """Determines the node's IP, so it must be unique within the cluster."""
+    """The node's number, which determines its IP and so must be unique within the cluster."""
     network: "NodeNetwork"
     """The network that connects this process's nodes. It must already be started."""
     programs: "HostPrograms | None" = None
     """The host programs that pods may run, if the user has configured any."""
     host_images: "tuple[HostImageRule, ...]" = ()
-    """The images that run from the host's files instead, with the ``oci`` and ``process`` runtimes."""
+    """Rules that select the images that are not pulled, but use the host's files. Only the ``oci`` and
+    ``process`` runtimes support this.
+    """
     endpoint: str = ""
     """The socket of an already running container runtime, such as ``unix:///run/containerd/containerd.sock``."""
     lasting: bool = False

@@ -18,9 +18,11 @@ CAN_IDENTIFY_CLIENT: Final = sys.platform != "win32"
 
 
 def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
-    """Whether this process has a socket from ``client`` to ``server``. Both are IPv4 addresses with a port."""
-    # Use ctypes, because Python socket objects would take ownership of descriptors that other code may close
-    # at any time.
+    """Returns whether this process has a socket that connects ``client`` to ``server``, which are (IPv4
+    address, port) pairs.
+    """
+    # Query the descriptors through ctypes. Wrapping them in Python sockets would take ownership of them, but
+    # other code may close them at any time.
     library = ctypes.CDLL(None)
     ends = (library.getsockname, _pack_address(client)), (library.getpeername, _pack_address(server))
 

@@ -22,7 +22,7 @@ _REFUSED: Final = 111
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Dial = Callable[[str, int], Awaitable[Streams]]
-"""Connects to a port of a pod. Raises OSError, RuntimeServiceError."""
+"""A function that connects to a port of a pod. It raises OSError or RuntimeServiceError."""
 
 
 async def probe_port(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:
@@ -78,7 +78,8 @@ async def _get_once(url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpo
     reader, writer = streams
     try:
         if is_secure:
-            # A default context would block the event loop while it loads the host's CA certificates.
+            # Avoid ssl.create_default_context, which would block the event loop while it loads the host's CA
+            # certificates.
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
             await writer.start_tls(context)
@@ -117,8 +118,8 @@ async def _close_streams(streams: Streams) -> None:
 
 
 def _parse_port(port: int | str) -> int:
-    """Returns a numeric port. Raises ValueError for a port name, which at this point is one that the
-    container does not declare.
+    """Returns the port as a number. Declared port names have already been resolved, so any remaining name is
+    unknown and raises ValueError.
     """
     if isinstance(port, int) or port.isdecimal():
         return int(port)

@@ -45,7 +45,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
     def from_options(
         cls, plain_http: Iterable[str], mirrors: Mapping[str, str | Sequence[str]]
     ) -> "RegistrySettings":
-        """Return the settings for the arguments of ``Cluster``. Raises ValueError."""
+        """Builds the settings from the corresponding arguments of ``Cluster``. Raises ValueError."""
         listed = {name: (urls,) if isinstance(urls, str) else urls for name, urls in mirrors.items()}
         return cls(tuple(plain_http), tuple((name, url) for name, urls in listed.items() for url in urls))
 
@@ -69,7 +69,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
         return url if "v2" in urlsplit(url).path.split("/") else f"{url}/v2"
 
     def hosts_toml(self, registry: str) -> str:
-        """Returns a containerd ``hosts.toml`` that is equivalent to ``base_urls``."""
+        """Returns the content of a containerd ``hosts.toml`` that lists the same URLs as ``base_urls``."""
 
         def format_host_options(root: str) -> str:
             is_local = is_loopback(urlsplit(root).hostname or "")

@@ -144,7 +144,7 @@ async def _proxy_connection(client: Streams, dial: Callable[[], Awaitable[Stream
     finally:
         writers = [client[1]] if server is None else [client[1], server[1]]
         for writer in writers:
-            writer.close()  # close all before the first await, which may be cancelled
+            writer.close()  # close every writer before the first await, which may be cancelled
         for writer in writers:
             await _close_writer(writer)
 

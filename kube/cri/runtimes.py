@@ -39,8 +39,8 @@ class RuntimeChoice(NamedTuple):
 
 
 class RuntimeCheckResult(NamedTuple):
-    """The result of testing a runtime. If it ``works``, the finding names the programs used and may still
-    suggest an improvement.
+    """The result of testing a runtime. If the runtime works, the finding names the programs that it uses, and
+    may suggest an improvement.
     """
 
     works: bool
@@ -97,7 +97,9 @@ async def check_runtime(name: str, folder: Path | None = None) -> RuntimeCheckRe
 
 
 async def _run_test_container(name: str, parent: Path | None) -> str:
-    """Runs a test container and returns a description of the runtime. Raises UnfitHostError or OSError."""
+    """Runs a test container and returns a description of the runtime. Raises UnsupportedHostError or
+    OSError.
+    """
     if not _IS_LINUX:
         raise UnsupportedHostError(
             HostFinding("real containers need Linux", "Run kube in a virtual machine with Linux")

@@ -1,8 +1,8 @@
 """A client for ``exec``, ``attach`` and ``port-forward``, used with the streaming servers of container
 runtimes and remote kubelets.
 
-Follows k8s.io/cri-streaming/pkg/streaming. The client uses SPDY, because these servers can't detect stdin EOF
-over a WebSocket.
+Follows k8s.io/cri-streaming/pkg/streaming. The client uses SPDY instead of WebSocket, because over a
+WebSocket these servers can't be told that stdin has ended.
 """
 
 import asyncio
@@ -78,7 +78,9 @@ async def _read_upgrade_response(reader: asyncio.StreamReader) -> None:
 
 
 async def _body_size(head: bytes, reader: asyncio.StreamReader) -> int:
-    """Returns how many bytes of an error response to read, since the server may keep the connection open."""
+    """Returns how many bytes of an error response's body to read. Reading until EOF could hang, because the
+    server may keep the connection open.
+    """
     size = _MAX_ERROR_BODY
     if length := re.search(rb"(?i)\ncontent-length: *(\d{1,9})", head):
         size = int(length[1])
@@ -153,7 +155,7 @@ async def read_all(channel: Channel) -> bytes:
 def parse_exit_code(status: bytes) -> int:
     """Returns the exit code from the server's final status message. Raises RuntimeServiceError.
 
-    >>> exit_code(b'{"status": "Success"}')
+    >>> parse_exit_code(b'{"status": "Success"}')
     0
     """
     try:

@@ -1,8 +1,8 @@
 """Interfaces for container logs, exec, attach and port forwarding.
 
-In CRI v1, a runtime serves streams over HTTP and writes logs to files. Here they are objects, so that
-simulated containers need no server or files. ``kube.cri.read_log_path`` reads the log files of real
-containers.
+In CRI v1, a runtime serves streams over HTTP and writes logs to files. Here, streams and logs are Python
+objects, so that simulated containers need no server or files. ``kube.cri.log_file`` reads the log files of
+real containers.
 """
 
 import asyncio
@@ -29,7 +29,9 @@ class ContainerLog(Protocol):
     def read_line(self, number: int) -> LogLine: ...
 
     async def wait_for_line(self, number: int) -> bool:
-        """Wait for a line. Returns False if the container has exited without writing it."""
+        """Waits until the line with this number exists. Returns False if the container has exited without
+        writing it.
+        """
 
 
 @runtime_checkable
@@ -53,13 +55,13 @@ class Terminal(Protocol):
         """Returns the next chunk of stdin, or b"" at EOF."""
 
     async def write(self, data: bytes, *, error: bool = False) -> None:
-        """Write to standard output or, with ``error``, to standard error. Waits while the client is slow, and
-        raises ConnectionError when it has disconnected.
+        """Writes to stdout, or to stderr if ``error`` is true. Waits while the client is slow, and raises
+        ConnectionError if the client has disconnected.
         """
 
     async def wait_for_resize(self) -> tuple[int, int] | None:
-        """Wait until the client changes the size of its terminal. Returns the width and height in characters, or None
-        if the size will not change again.
+        """Waits until the client resizes its terminal. Returns the width and height in characters, or None if
+        the size will not change again.
         """
 
 

@@ -1,6 +1,6 @@
 """Wildcard patterns in which ``*`` matches any text.
 
-Matching takes linear time, because both patterns and strings come from users.
+Both patterns and strings come from users, so matching avoids backtracking and takes linear time.
 """
 
 

@@ -20,7 +20,9 @@ from kube.base.offload import offload
 from kube.client.typed import TypedClient
 
 SECRETS: Final = "/secrets"
-"""The dashboard's own path for the Secrets table. The API server's table is not used because it exposes annotations."""
+"""The path at which the dashboard serves its own table of Secrets. The API server's table is not used,
+because it includes annotations, which may contain copies of a Secret's data.
+"""
 HIDDEN: Final = "(hidden)"
 MAX_DEPENDENTS: Final = 200
 

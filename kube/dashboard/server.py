@@ -1,9 +1,9 @@
 """Serves the dashboard on localhost: the page, the API paths that it reads, object details and explanations.
 
-To keep other pages in the same browser out, each request needs a token. The token is in the URL fragment of
-the link that ``kube up`` prints, which browsers never send to a server, and the page stores it for its own
-tab. A cookie would be sent to every local server regardless of port. The token grants only read access to
-what the page shows.
+Each request needs a token, so that other pages in the same browser can't use the server. The token is in the
+URL fragment of the link that ``kube up`` prints. Browsers never send a fragment to a server, and the page
+stores the token for its own tab only. A cookie is not used, because it would be sent to local servers on all
+ports. The token grants only read access to what the page shows.
 """
 
 import hmac
@@ -97,11 +97,11 @@ class Dashboard:
         return f"{self._server.url}/#token={self._token}"
 
     async def start(self) -> None:
-        """Listen on a free port. Raises ListenError."""
+        """Listens on a free port. Raises ListenError."""
         await self._server.start()
 
     async def stop(self) -> None:
-        """Stop serving the page."""
+        """Stops serving the page."""
         await self._server.stop()
 
     async def handle(self, request: HttpRequest) -> Answer:

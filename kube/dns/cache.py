@@ -11,11 +11,13 @@ from kube.base.cache import LruCache
 from kube.dns.messages import MAX_MESSAGE
 
 Question = tuple[Name, RdataType, bool]
-"""The cache key, which includes whether the client wants DNSSEC signatures."""
+"""The cache key: the queried name, the record type, and whether the client wants DNSSEC signatures."""
 
 CAPACITY: Final = 10_000
 MAX_BYTES: Final = 1 << 20
-"""The maximum total wire size of the cached responses. As Python objects they take tens of times more memory."""
+"""The maximum total size of the cached responses, measured in their wire format. Their actual memory use is
+tens of times larger.
+"""
 MIN_TTL: Final = 5
 MAX_TTL: Final = 30
 """The maximum TTL in seconds, as in kubeadm's CoreDNS configuration."""
@@ -30,8 +32,8 @@ class Cache:
         """Maps each question to (response, expiry time, size)."""
 
     def get(self, question: Question, now: float) -> Message | None:
-        """Returns the cached response with all TTLs set to the remaining time, or None. Later calls modify
-        the same message object.
+        """Returns the cached response with all TTLs set to the remaining time, or None. The message is not a
+        copy, so a later call may modify it.
         """
         answer, expires, _ = self._answers.get(question, (None, now, 0))
         if answer is None or expires <= now:

@@ -20,7 +20,7 @@ from kube.dns.server import Address
 
 DEADLINE: Final = 5.0
 SERVER_SECONDS: Final = 2.0
-"""How long to wait for one server before trying the next."""
+"""The seconds to wait for one server before trying the next."""
 MAX_CONCURRENT: Final = 1000
 
 
@@ -36,7 +36,7 @@ class Forwarder:
         """Resolves a question. The response is REFUSED if too many queries are in flight, or SERVFAIL if no
         server responds.
 
-        A later call may modify the returned message.
+        The returned message is shared with the cache, so a later call may modify it.
         """
         answer = self._cache.get(question, self._clock.monotonic())
         if answer is not None:

@@ -19,7 +19,7 @@ Key = tuple[str, str]
 
 
 class Port(NamedTuple):
-    """Name and protocol are in lower case."""
+    """A Service or endpoint port. Its name and protocol are in lower case."""
 
     name: str
     protocol: str
@@ -53,8 +53,8 @@ class Index:
         yield from self._slices.get(service, {}).values()
 
     def reverse_lookup(self, ip: str) -> list[str]:
-        """Returns the names of an IP relative to ``svc``: the Service with that cluster IP, or else the
-        endpoints with that IP.
+        """Returns the DNS names of an IP, without the ``svc.DOMAIN`` suffix. They name the Service with that
+        cluster IP, or else the endpoints with that IP.
         """
         if ip in self._cluster_ips:
             namespace, name = self._cluster_ips[ip]

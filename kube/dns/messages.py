@@ -85,8 +85,8 @@ def add_answer_records(message: Message, answer: Answer, size: int, chance: rand
 def encode_truncated(message: Message, size: int, chance: random.Random) -> bytes:
     """Encodes a message in at most ``size`` bytes.
 
-    An oversized response keeps a random subset of its records, because some clients, such as old versions of
-    musl, never retry over TCP.
+    If the response is too large, a random subset of its records is kept. An empty truncated response would
+    not do, because some clients, such as old versions of musl, never retry over TCP.
     """
     while True:
         try:

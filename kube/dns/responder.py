@@ -49,7 +49,8 @@ class Responder:
         if problem is None:
             try:
                 await self._fill_response(query, response, size)
-            except (dns.exception.SyntaxError, dns.name.NameTooLong):  # a name in the API is not valid in DNS
+            # An API object has a name that is not valid in DNS.
+            except (dns.exception.SyntaxError, dns.name.NameTooLong):
                 problem = dns.rcode.SERVFAIL
         if problem is not None:
             response.set_rcode(problem)

@@ -16,7 +16,7 @@ Listen = Callable[[socket.SocketKind], Awaitable[Sequence[socket.socket]]]
 """Opens the TCP or UDP sockets, which the server then owns. Raises OSError."""
 
 IDLE_SECONDS: Final = 10.0
-"""How long a TCP connection may wait for its next query."""
+"""The seconds that a TCP connection may stay idle between queries."""
 
 _LOG: Final = get_logger(__name__)
 
@@ -61,7 +61,8 @@ class DnsServer:
 
     async def start(self, listen: Listen) -> None:
         """Starts serving on TCP and UDP. Raises OSError."""
-        for opened in await listen(socket.SOCK_STREAM):  # TCP first, because its free ports are scarcer
+        # Bind TCP first, as a free TCP port is likely free for UDP too.
+        for opened in await listen(socket.SOCK_STREAM):
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):
             opened.setblocking(False)

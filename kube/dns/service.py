@@ -23,7 +23,9 @@ def cluster_ip(service_cidr: str) -> str:
 
 
 async def publish_dns_service(client: TypedClient, service_ip: str, server: tuple[str, int]) -> None:
-    """Point the Service at ``server``, unless it selects pods already. Raises ApiError."""
+    """Points the ``kube-dns`` Service at ``server``, unless the Service already selects pods. Raises
+    ApiError.
+    """
     with ignoring(is_not_found):
         if (await client.get(Service, NAME, namespace=NAMESPACE)).spec.selector:
             return

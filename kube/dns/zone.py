@@ -16,7 +16,7 @@ TTL: Final = 30
 _VERSION_TTL: Final = 28800
 _LONGEST_CHAIN: Final = 10
 _SERVER: Final = ("kube-system", "kube-dns")
-"""The Service of the cluster's DNS servers."""
+"""The namespace and name of the cluster's DNS Service."""
 
 
 class Record(NamedTuple):
@@ -35,7 +35,7 @@ class Answer(NamedTuple):
     additional: Sequence[Record] = ()
     authority: Sequence[Record] = ()
     exists: bool = True
-    """Whether the name has records of any type, or subdomains."""
+    """Whether the name exists, meaning that it has subdomains or records of any type."""
     alias: str = ""
     """An external CNAME target that must be resolved upstream to complete the answer."""
 

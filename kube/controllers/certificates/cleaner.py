@@ -15,8 +15,8 @@ DAY: Final = 24 * HOUR
 
 
 def deletion_time(request: CertificateSigningRequest) -> float:
-    """Returns when to delete a CSR. That is a day after the last change if it is pending or unsigned, an hour
-    after it otherwise, and no later than the certificate's expiry.
+    """Returns when to delete a CSR. A pending or unsigned CSR is deleted a day after its last change, and any
+    other CSR after an hour. A CSR is never kept after its certificate expires.
     """
     created = request.metadata.creation_timestamp
     times = [to_seconds(created) + DAY] if created is not None and not request.status.conditions else []

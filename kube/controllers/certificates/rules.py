@@ -60,8 +60,8 @@ def validate_kubelet_serving_csr(request: CertificateRequest, usages: Sequence[s
 
 
 def _check_usages(usages: Sequence[str], purpose: str) -> dict[str, object]:
-    """Maps the error message for wrong usages to whether it applies. Key encipherment is optional, because
-    only RSA keys need it.
+    """Returns a check for ``_first_failed_check``, which fails unless the usages are exactly those required
+    for ``purpose``. Key encipherment is optional, because only RSA keys need it.
     """
     required = {"digital signature", "key encipherment", purpose}
     fits = set(usages) in (required, required - {"key encipherment"})
@@ -69,7 +69,9 @@ def _check_usages(usages: Sequence[str], purpose: str) -> dict[str, object]:
 
 
 def _first_failed_check(faults: Mapping[str, object]) -> str:
-    """Returns the first message whose condition is true, or an empty string."""
+    """Given a map from error messages to whether each check failed, returns the first failed check's message,
+    or an empty string.
+    """
     return next((fault for fault, is_so in faults.items() if is_so), "")
 
 

@@ -38,8 +38,8 @@ class KubeletServingApprover(Approver):
         return _MESSAGE if is_allowed else ""
 
     async def _node_has_addresses(self, asked: CertificateRequest) -> bool:
-        """Returns whether the Node has all requested addresses. It bypasses the cache, because the Node is
-        often as new as the CSR.
+        """Returns whether the Node has all requested addresses. The Node is read from the server, because a
+        newly registered Node may not be in the cache yet.
         """
         with ignoring(is_not_found):
             node = await self._client.get(Node, asked.common_name.removeprefix(_NODE))

@@ -54,8 +54,8 @@ class CronJobController:
         return (Watch(CronJob, self._keys_for_cron_job), Watch(Job, jobs, INDEXES))
 
     def _keys_for_cron_job(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
-        """Returns the keys to enqueue for a CronJob change. A changed schedule is only enqueued for its next
-        start time.
+        """Returns the keys to enqueue for a CronJob change. If the schedule changed, the CronJob is instead
+        enqueued with a delay, for its next start time.
         """
         keys = own_key(old, new)
         if old is None or new is None:
@@ -153,7 +153,7 @@ class CronJobController:
                 del progress.active[uid]
 
     async def _get_job(self, reference: ObjectReference) -> Job | None:
-        if not reference.name:  # possible if a user edited the status
+        if not reference.name:  # the name can be empty if a user edited the status
             return None
         with ignoring(is_not_found):
             return await self._client.get(Job, reference.name, namespace=reference.namespace)

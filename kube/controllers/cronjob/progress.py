@@ -36,8 +36,9 @@ class MutableCronJobStatus(Struct):
         )
 
     def recover_from_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
-        """Recovers start times from the Jobs' annotations. If the status update after a start failed, the Job
-        could otherwise be started twice, or another Job could run concurrently.
+        """Restores the last schedule time and the active list from the Jobs' annotations, in case a Job was
+        created but the status update failed. Otherwise that Job could be started twice, or a second Job could
+        run concurrently.
         """
         known = self.last_schedule or ""
         for job in jobs:

@@ -17,8 +17,8 @@ TOO_CLOSE: Final = "time difference between two schedules is less than 1 second"
 
 
 class MostRecentSchedule(Struct, frozen=True):
-    """``earliest`` is the start of the period considered, ``time`` is the latest scheduled time in it, and
-    ``missed`` estimates how many scheduled times it contains.
+    """The result of searching a period for scheduled times. The period starts at ``earliest``. ``time`` is
+    the latest scheduled time, and ``missed`` estimates the number of scheduled times.
     """
 
     earliest: datetime
@@ -28,7 +28,7 @@ class MostRecentSchedule(Struct, frozen=True):
 
 _FIRST: Final = datetime(2, 1, 1, tzinfo=UTC)
 _LAST: Final = datetime(9990, 1, 1, tzinfo=UTC)
-"""Times are clamped to this range, because datetime only supports the years 1 to 9999."""
+"""The upper bound to which times are clamped, because datetime only supports the years 1 to 9999."""
 
 
 def to_datetime(time: Time | float) -> datetime:

@@ -42,7 +42,9 @@ from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_t
 from kube.controllers.framework.replacement import ReplacementBackoff, shortest_delay
 
 FAILED_BACKOFF: Final = Backoff(initial=1.0, cap=900.0)
-"""The backoff between deletions of failed pods on one node, whose kubelet may be rejecting every new pod."""
+"""The backoff between deletions of failed pods on one node. Without it, a kubelet that rejects every new pod
+would cause a tight loop of creations and deletions.
+"""
 
 
 class DaemonSetController:

@@ -23,7 +23,9 @@ ON_DELETE: Final = "OnDelete"
 
 
 class DaemonSetPlan(Struct):
-    """``create`` lists the nodes that need a pod. ``ended`` lists terminated pods, which are to be deleted."""
+    """The planned pod changes for a DaemonSet. ``create`` lists the nodes that need a pod. ``ended`` lists
+    terminated pods, which are deleted in addition to those in ``delete``.
+    """
 
     create: list[str] = field(default_factory=list)
     delete: list[Pod] = field(default_factory=list)
@@ -31,7 +33,9 @@ class DaemonSetPlan(Struct):
 
 
 class DaemonSetSnapshot(Struct, frozen=True):
-    """The state from which the plan and the status are computed. ``hash`` is the current revision's hash."""
+    """A DaemonSet with its nodes and pods, from which the pod changes and the status are computed. ``hash``
+    identifies the current revision.
+    """
 
     daemon_set: DaemonSet
     nodes: Mapping[str, Node]
@@ -105,8 +109,8 @@ def _is_terminating(pod: Pod) -> bool:
 
 
 def _plan_excess_pod_deletions(view: DaemonSetSnapshot, pods: Sequence[Pod], plan: DaemonSetPlan) -> None:
-    """Plans the deletion of terminated and duplicate pods on one node. The oldest running pod is kept, or
-    with surge the oldest old and the oldest updated pod.
+    """Plans the deletion of terminated and duplicate pods on one node. The oldest running pod is kept. If
+    surge is enabled, one outdated pod and one updated pod are kept, in each case the oldest.
     """
     running: list[Pod] = []
     for pod in pods:
@@ -129,7 +133,9 @@ def _plan_excess_pod_deletions(view: DaemonSetSnapshot, pods: Sequence[Pod], pla
 def _find_new_and_old_pod(
     view: DaemonSetSnapshot, pods: Sequence[Pod]
 ) -> tuple[Pod | None, Pod | None] | None:
-    """Returns a node's updated pod and old pod, or None if there is more than one of either."""
+    """Returns a node's updated pod and outdated pod. Returns None if the node has several updated or several
+    outdated pods.
+    """
     live = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
     new = [pod for pod in live if view.is_updated(pod)]
     old = [pod for pod in live if not view.is_updated(pod)]

@@ -51,7 +51,9 @@ def new_condition(type_: str, status: str, reason: str, message: str, now: float
 
 
 def with_condition(conditions: Conditions, condition: DeploymentCondition) -> Conditions:
-    """Returns the conditions with this condition appended, unless one with the same type, status and reason exists."""
+    """Returns the conditions with ``condition`` added. They are unchanged if they already have a condition
+    with the same type, status and reason.
+    """
     old = find_condition(conditions, condition.type)
     if old is not None and old.status == condition.status:
         if old.reason == condition.reason:
@@ -179,8 +181,8 @@ def _update_progressing_condition(
         moving = new_condition(PROGRESSING, "True", UPDATED, f"{of} is progressing.", now)
         if current is not None and current.status == "True":
             moving = replace(moving, last_transition_time=current.last_transition_time)
-        # Replace the condition even if its reason is unchanged, because the deadline counts from
-        # lastUpdateTime.
+        # Replace the condition even if its reason is unchanged. That refreshes lastUpdateTime, from which the
+        # progress deadline is measured.
         return (*remove_condition(conditions, PROGRESSING), moving)
     if has_timed_out(deployment, status, now):
         late = new_condition(PROGRESSING, "False", TIMED_OUT, f"{of} has timed out progressing.", now)

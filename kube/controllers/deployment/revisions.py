@@ -107,8 +107,9 @@ def with_replicas(replica_set: ReplicaSet, size: int, deployment: Deployment) ->
 def new_replica_set_annotations(
     deployment: Deployment, known: Mapping[str, str], revision: int, *, exists: bool
 ) -> dict[str, str]:
-    """Returns the annotations for the new ReplicaSet, starting from ``known``. After a rollback, the
-    ReplicaSet gets the latest revision, and its previous revision moves to the history annotation.
+    """Returns the annotations for the new ReplicaSet, based on its existing annotations ``known``. After a
+    rollback, the ReplicaSet gets the latest revision number, and its previous number is appended to the
+    revision-history annotation.
     """
     own = deployment.metadata.annotations
     found = {**known, **{name: value for name, value in own.items() if name not in NOT_COPIED}}
@@ -170,7 +171,9 @@ def build_replica_set(deployment: Deployment, revision: int, size: int) -> Repli
 
 
 def find_replica_sets_to_delete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
-    """Returns the old ReplicaSets beyond the history limit, except those with pods or unobserved changes."""
+    """Returns the old ReplicaSets beyond the history limit. A ReplicaSet is kept if it has pods or if its
+    controller has not observed its latest generation.
+    """
     limit = deployment.spec.revision_history_limit
     if limit is None or limit == UNLIMITED:
         return []

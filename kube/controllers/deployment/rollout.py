@@ -56,9 +56,10 @@ def is_saturated(deployment: Deployment, new: ReplicaSet | None) -> bool:
 def plan_scaling(
     deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]
 ) -> list[ScaleStep]:
-    """Scales the only active ReplicaSet to the Deployment's size, or scales several proportionally. Unchanged
-    ReplicaSets are included so that their size annotations get updated. A stale annotation would look like a
-    new scaling event on every reconcile and stall the rollout.
+    """Returns the steps that scale the active ReplicaSets, proportionally if there are several, to the
+    Deployment's size. A ReplicaSet whose size stays the same also gets a step, which refreshes its replica
+    annotations. Stale annotations would look like a new scaling event on every reconcile and stall the
+    rollout.
     """
     single = _find_active_or_latest(new, old)
     wanted = spec_replicas(deployment)

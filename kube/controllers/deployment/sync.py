@@ -23,7 +23,9 @@ SCALING: Final = "ScalingReplicaSet"
 
 
 class TemplateCollisionError(NotYetError):
-    """The new ReplicaSet's name is taken by one with a different template. The next reconcile picks another name."""
+    """Raised when a ReplicaSet with a different template already has the new ReplicaSet's name. The next
+    reconcile picks another name.
+    """
 
 
 class DeploymentSync:
@@ -43,7 +45,9 @@ class DeploymentSync:
         self._sets = {each.metadata.name: each for each in sets}
 
     async def run(self) -> float | None:
-        """Returns the seconds until the Deployment is requeued, if it has a progress deadline."""
+        """Reconciles the Deployment. If a progress deadline is running, returns the seconds until the
+        Deployment must be checked again.
+        """
         if self._deployment.metadata.deletion_timestamp is not None:
             await self._sync_status_only(
                 revisions.find_new_replica_set(self._deployment, self._sets.values())

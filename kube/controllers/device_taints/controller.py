@@ -46,7 +46,9 @@ def _has_no_execute_taint(obj: ResourceSlice) -> bool:
 
 
 class DeviceTaintEvictionController:
-    """Work queue keys are either a pod's ``namespace/name`` or a DeviceTaintRule's name."""
+    """Evicts pods that use tainted devices. Work queue keys are either a pod's ``namespace/name`` or a
+    DeviceTaintRule's name.
+    """
 
     name = "device-taint-eviction"
     workers = 8
@@ -74,7 +76,7 @@ class DeviceTaintEvictionController:
         )
 
     def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """Enqueues a pod that was just bound, because its device may already be tainted."""
+        """Enqueues a pod that was just bound to a node, because the pod's devices may already be tainted."""
         if new is None or not new.spec.node_name or (old is not None and old.spec.node_name):
             return ()
         return own_key(old, new) if resource_claim_keys(new) else ()
@@ -95,7 +97,9 @@ class DeviceTaintEvictionController:
         return [key for claim in claims for key in self._pod_keys_using_claim(claim)]
 
     def _keys_for_rule(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
-        """Returns the rule's key before those of the affected pods, so that its status shows the pending evictions."""
+        """Enqueues the DeviceTaintRule and the affected pods. The rule comes first, so that its status shows
+        the evictions while they are still pending.
+        """
         if old is not None and new is not None and old.spec == new.spec:
             return ()
         rule = old if new is None else new

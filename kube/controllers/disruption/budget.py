@@ -20,8 +20,9 @@ DISRUPTION_ALLOWED: Final = "DisruptionAllowed"
 
 
 class DisruptedPods(Struct, frozen=True):
-    """``pods`` maps evicted pods that still exist to their eviction time. ``wait`` is the seconds until the
-    first entry times out, and ``late`` holds the pods that already have.
+    """The pods whose eviction was granted but that still exist. ``pods`` maps them to their eviction times.
+    ``late`` holds the pods that were not deleted within the timeout, and ``wait`` is the seconds until the
+    next timeout.
     """
 
     pods: Mapping[str, Time | None]

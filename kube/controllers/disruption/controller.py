@@ -41,7 +41,9 @@ STALE_SECONDS: Final = 120.0
 
 
 class DisruptionController:
-    """Work queue keys are either a PodDisruptionBudget's ``namespace/name`` or a pod's ``~namespace/name``."""
+    """Updates the status of PodDisruptionBudgets. Work queue keys are either a PodDisruptionBudget's
+    ``namespace/name`` or a pod's ``~namespace/name``.
+    """
 
     name = "disruption"
     workers = 1
@@ -116,7 +118,7 @@ class DisruptionController:
         except ApiError as error:
             if not is_conflict(error):
                 await self._update_status(budget, build_fail_safe_status(budget, error, self._now()))
-            raise  # upstream retries only when a pod or the PDB changes, or hours later
+            raise  # retry with backoff, unlike upstream, which waits for a change or a resync
 
     async def _sync(self, budget: PodDisruptionBudget) -> float | None:
         """Updates the status, and returns the seconds until the next requeue. Raises ApiError, NoScaleError,

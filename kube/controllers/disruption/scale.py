@@ -23,7 +23,7 @@ OWNERS: Final[dict[tuple[str, str], type[Any]]] = {
 
 
 class NoScaleError(Exception):
-    """The expected pod count cannot be determined."""
+    """Raised when the number of pods that a PodDisruptionBudget expects cannot be determined."""
 
 
 class ScaleFinder:

@@ -179,7 +179,8 @@ class EndpointSliceController:
         return Result(NODE_RETRY if lacks_node else None)
 
     def _refresh_pod_endpoints(self, service: Service, pods: Sequence[Pod], state: _ServiceState) -> bool:
-        """Updates ``state.made``, rebuilding the endpoints only for new and changed pods.
+        """Updates the per-pod endpoint cache ``state.made``. Endpoints are rebuilt only for new and changed
+        pods.
 
         Returns whether a pod was skipped because its node is unknown.
         """

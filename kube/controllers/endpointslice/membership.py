@@ -13,7 +13,9 @@ from kube.controllers.framework.interface import Watch
 BY_LABEL: Final = "service/label"
 BY_SELECTOR: Final = "service/selector"
 MIN_SYNC_DELAY: Final = 0.05
-"""The minimum delay between two syncs of a Service. Changes during the delay are batched."""
+"""The minimum number of seconds between two syncs of a Service. Changes during this delay are handled in one
+sync.
+"""
 SYNC_DELAY_PER_POD: Final = 0.0005
 """The additional delay per pod, so that a Service with 1,000 pods is synced at most twice a second."""
 MAX_SYNC_DELAY: Final = 1.0

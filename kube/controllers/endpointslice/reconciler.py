@@ -151,7 +151,9 @@ class _SlicePacker:
             endpoints.append(rest.pop())
 
     def _pick_slice_to_fill(self, count: int) -> list[Endpoint]:
-        """Returns the endpoint list of the fullest unchanged slice with room for ``count`` more, or of a new slice."""
+        """Returns the endpoint list to add ``count`` endpoints to. It belongs to the fullest unchanged slice
+        that has enough room, or else to a new slice.
+        """
         fitting = [s for s in self._unchanged.values() if len(s.endpoints) + count <= self._max_endpoints]
         if fitting:
             best = max(fitting, key=lambda each: len(each.endpoints))
@@ -213,8 +215,8 @@ def _matches_placeholder(slice_: EndpointSlice, placeholder: EndpointSlice) -> b
 def _reuse_deleted_slices(
     service: Service, create: list[EndpointSlice], update: list[EndpointSlice], delete: list[EndpointSlice]
 ) -> SlicePlan:
-    """Turns pairs of a deletion and a creation into updates. No slices are created for a Service that is
-    being deleted.
+    """Saves writes by updating a slice that would be deleted, instead of creating a new slice. No slices are
+    created for a Service that is being deleted.
     """
     kept = []
     for slice_ in delete:

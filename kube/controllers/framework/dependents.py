@@ -25,7 +25,9 @@ def _index_by_required_label(owner: Any) -> tuple[str]:
 
 
 OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECTOR: _index_by_required_label}
-"""The indexes for a watch on owners that adopt orphans."""
+"""The indexes that ``DependentObserver`` needs on the owners' cache to find the owners that could adopt an
+orphan.
+"""
 
 
 class DependentObserver(Generic[T]):
@@ -82,7 +84,7 @@ class DependentObserver(Generic[T]):
             try:
                 selector = self._selector(owner)
             except SelectorError:
-                continue  # reported when the owner is reconciled
+                continue  # an invalid selector is reported when the owner is reconciled
             if not selector.empty and selector.matches(labels):
                 keys.append(meta_namespace_key(owner))
         return tuple(keys)

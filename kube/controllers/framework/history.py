@@ -44,8 +44,9 @@ def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
 
 
 def matches_owner_template(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
-    """Returns whether the revision holds the owner's template, given its ``template_patch``. The bytes may
-    differ, because another release may have used a different encoding or fewer defaults.
+    """Returns whether the revision holds the owner's current template. ``patch`` is the owner's
+    ``template_patch``. Comparing bytes is not enough, because another release may have written the revision
+    with a different encoding or fewer defaults.
     """
     if bytes(revision.data) == patch:
         return True
@@ -58,7 +59,7 @@ def matches_owner_template(revision: ControllerRevision, owner: Any, patch: byte
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
     spec, collisions = owner.spec, owner.status.collision_count
-    if owner.kind == "StatefulSet":  # None and 0 must hash alike, as the first status sets 0
+    if owner.kind == "StatefulSet":  # the hash must not change when the status turns None into 0
         collisions = collisions or 0
     name = template_hash(spec.template, collisions)
     return ControllerRevision(

@@ -37,8 +37,9 @@ T = TypeVar("T", bound=HasMetadata)
 R = TypeVar("R")
 
 NOT_CACHED: Final = Result(5.0)
-"""Requeues a key whose object exists on the server but not yet in the cache. Waiting for an event is not
-enough, because a relist misses objects that were created and deleted in between.
+"""The result that requeues a key whose object exists on the server but is not in the cache yet. A watch event
+may never arrive, because an informer that relists does not see objects that were created and deleted while it
+was disconnected.
 """
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
@@ -79,10 +80,10 @@ class Listers(Protocol):
 
 
 class Environment(Struct, frozen=True, kw_only=True):
-    """The dependencies of a controller. ``client`` uses the controller's own identity. ``enqueue_after(key,
-    seconds)`` adds a key to the controller's queue. Long-running work awaits ``rest()`` between steps, which
-    yields to other tasks once the controllers' time slice is used up. ``unhurried`` runs a long blocking
-    function in a thread.
+    """The dependencies of a controller. ``client`` authenticates as the controller. ``enqueue_after(key,
+    seconds)`` adds a key to the controller's queue after a delay. Long-running work should await ``rest()``
+    between steps, so that other tasks can run once the controllers have used up their time slice.
+    ``unhurried`` runs a long blocking function in a thread.
     """
 
     client: TypedClient
@@ -99,13 +100,15 @@ class Environment(Struct, frozen=True, kw_only=True):
 
 
 class Controller(Protocol):
-    """A controller never reconciles the same key concurrently. If ``reconcile`` raises, the key is requeued
-    with backoff. A new instance is created after every restart. A stateful controller may define
-    ``differences() -> Iterable[str]``, which lists how its state differs from that of a new instance. A
-    controller that watches all kinds defines ``watch_of(row) -> Watch | None``, which is called for each new
-    custom resource. If it stores the resource, it also defines ``forget_kind(row)``, which is called when the
-    kind stops being served. A controller that manages state outside the API defines ``first_keys()``, which
-    returns the keys to reconcile at startup.
+    """The interface of a controller. The same key is never reconciled concurrently. If ``reconcile`` raises,
+    the key is requeued with backoff. Every restart creates a new instance.
+
+    A controller may also define these methods:
+
+    - ``differences()`` describes how its state differs from that of a new instance.
+    - ``watch_of(row)`` returns the Watch for a new custom resource, or None.
+    - ``forget_kind(row)`` drops its references to a resource that is no longer served.
+    - ``first_keys()`` returns the keys to reconcile at startup, for state outside the API.
     """
 
     name: str
@@ -125,7 +128,9 @@ async def delete(client: TypedClient, obj: HasMetadata, **options: Any) -> None:
 
 
 def describe_stale_keys(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
-    """Returns a message for each key whose object has been deleted, for use in ``differences``."""
+    """Returns a message for each key whose object is missing from the cache. Controllers use this in
+    ``differences`` to report leaked state.
+    """
     return [f"{key} was deleted but is still tracked" for key in keys if lister.get_by_key(key) is None]
 
 

@@ -154,8 +154,8 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
 def make_stale_sync_counter(
     metrics: Metrics, controller: str, resources: Iterable[Resource]
 ) -> Callable[[str], None]:
-    """Returns a function that counts a sync delayed by a stale cache, given the resource's storage prefix. As
-    upstream, only four controllers have this metric.
+    """Returns a function that counts the syncs that were delayed by a stale cache. The function takes the
+    storage prefix of the stale resource. As in Kubernetes, only four controllers have this metric.
     """
     if controller not in ("daemonset", "job", "replicaset", "statefulset"):
         return lambda _: None

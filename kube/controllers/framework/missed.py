@@ -9,13 +9,15 @@ from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Controller, Listers, Result, Watch
 
 FAILED_CHANGE_PREFIX: Final = "missed:"
-"""The work queue key prefix for a failed change. The watch's number and the object's key follow it."""
+"""The work queue key prefix for a change whose ``Watch.keys`` call raised. The rest of the key is the watch's
+number and the object's key.
+"""
 
 
 class FailedChangeRetrier:
-    """Wraps a controller whose ``Watch.keys`` may raise. A failed change is added to the controller's queue
-    under a special key, so that it is logged and retried with backoff. The retry presents the object as an
-    addition or a deletion.
+    """Wraps a controller to retry the changes for which ``Watch.keys`` raised. Each such change is queued
+    under a special key, so that it is logged and retried with backoff. On retry, ``Watch.keys`` sees the
+    object as added or deleted.
     """
 
     def __init__(
@@ -43,8 +45,8 @@ class FailedChangeRetrier:
         return number
 
     def remove_watch(self, row: Resource) -> None:
-        """Drops the watch of a kind that has stopped being served, because the watch keeps its whole schema
-        in memory.
+        """Drops the watch of a kind that is no longer served. The watch would otherwise keep the kind's
+        schema in memory.
         """
         self.watches = {number: watch for number, watch in self.watches.items() if watch.kind != row.gvr}
         if (forget_kind := getattr(self._controller, "forget_kind", None)) is not None:

@@ -26,7 +26,7 @@ T = TypeVar("T", bound=HasMetadata)
 
 
 def _controller_uid(obj: HasMetadata) -> tuple[str, ...]:
-    # This inlines `controller_of`, because it runs several times for every pod change.
+    # `controller_of` is inlined for speed, because this function runs several times for every pod change.
     for owner in obj.metadata.owner_references:
         if owner.controller:
             return (owner.uid,)
@@ -66,9 +66,10 @@ def plan_ownership(
     is_member: Callable[[T], bool] | None = None,
     may_change: Callable[[T], bool] = lambda _: True,
 ) -> OwnershipPlan[T]:
-    """Classifies objects as owned, to adopt or to release. An owner that is being deleted changes nothing,
-    and objects that are being deleted are not adopted. ``is_member`` must hold in addition to the selector.
-    ``may_change`` limits which objects may gain or lose an owner.
+    """Classifies objects as already owned, to be adopted or to be released. An owner that is being deleted
+    adopts and releases nothing, and an object that is being deleted is not adopted. To be owned, an object
+    must satisfy both the selector and ``is_member``. Only objects that satisfy ``may_change`` are adopted or
+    released.
     """
     matches = selector.matches
     checked, fits = None, False
@@ -77,7 +78,7 @@ def plan_ownership(
     release: list[T] = []
     for obj in controlled:
         labels = obj.metadata.labels
-        if labels is not checked:  # objects from one template often share a labels dict
+        if labels is not checked:  # objects from one template share a labels dict, so match it once
             checked, fits = labels, matches(labels)
         if fits and (is_member is None or is_member(obj)):
             owned.append(obj)
@@ -97,8 +98,8 @@ def plan_ownership(
 
 
 def adoption_patch(owner: Any, obj: HasMetadata, finalizers: Sequence[str] = ()) -> dict[str, Any]:
-    """Returns a strategic merge patch that adds the owner. It includes the UID, so it fails if the object was
-    recreated.
+    """Returns a strategic merge patch that adds the owner reference. The patch includes the object's UID, so
+    it fails if the object was recreated.
     """
     references = [to_builtins(owner_reference(owner))]
     metadata: dict[str, Any] = {"uid": obj.metadata.uid, "ownerReferences": references}
@@ -137,7 +138,7 @@ class RefManager(Struct, frozen=True):
         **options: Callable[[T], bool],
     ) -> tuple[T, ...]:
         """Adopts and releases objects, and returns the objects that the owner now manages. ``options`` are
-        passed to the module-level function that plans the changes.
+        passed to ``plan_ownership``.
 
         Raises the first error, ignoring objects that have been deleted.
         """
@@ -198,8 +199,9 @@ def parse_owner_selector(owner: Any) -> Selector:
 
 
 def check_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False) -> None:
-    """Raises InvalidObjectError for a selector that would make the owner create and release dependents
-    forever, or adopt every orphan in its namespace.
+    """Raises InvalidObjectError for an unusable selector. One that does not match the owner's template would
+    make the owner create and release pods forever, and an empty one would adopt every orphan in the
+    namespace.
     """
     template = owner.spec.template
     if template is None or not selector.matches(template.metadata.labels):

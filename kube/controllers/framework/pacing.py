@@ -16,7 +16,9 @@ MIN_PODS_TO_THROTTLE: Final = 50
 
 
 class ReconcileThrottle:
-    """Tracks until when each key's next reconcile is delayed. A new version of the object cancels the delay."""
+    """Tracks the earliest time at which each key may be reconciled again. A new version of the object cancels
+    the delay.
+    """
 
     def __init__(self, monotonic: Now, *, pace: float = DELAY_PER_POD, longest: float = inf) -> None:
         """``pace`` is the delay per pod, and ``longest`` is the maximum delay, both in seconds."""
@@ -35,8 +37,8 @@ class ReconcileThrottle:
         self._delays[key] = (self._monotonic() + seconds, version)
 
     def record_scan(self, key: str, version: int, count: int, *, more: bool = False) -> None:
-        """Delays the next reconcile after a scan of ``count`` pods, unless there are ``more`` pods to create
-        or delete.
+        """Delays the key's next reconcile in proportion to the ``count`` pods that were scanned. There is no
+        delay if ``more`` is true, which means that pods remain to be created or deleted.
         """
         if count >= MIN_PODS_TO_THROTTLE and not more:
             self.set_delay(key, version, min(count * self._pace, self._longest))

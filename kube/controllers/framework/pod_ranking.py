@@ -51,7 +51,9 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
 
 
 def deletion_age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
-    """Returns the age of each ready pod in ``doomed`` as a multiple of the youngest ready pod's age."""
+    """For each ready pod that is about to be deleted (``doomed``), returns its age divided by the age of the
+    youngest ready pod.
+    """
 
     def age(pod: Pod) -> float:
         created = pod.metadata.creation_timestamp

@@ -1,6 +1,6 @@
-"""The backoff between replacements of failed pods. If a node rejects a pod or a taint evicts it immediately,
-its replacement may fail in the same way. Without backoff, the cluster would be busy creating and deleting
-pods.
+"""The backoff between replacements of failed pods. If a node rejects a pod, or a taint evicts the pod
+immediately, the replacement may fail in the same way. Without backoff, controllers would create and delete
+pods in a tight loop.
 
 Upstream has this backoff only for DaemonSets. Its other controllers are slowed down by client-side rate
 limits, which this project does not have.
@@ -46,9 +46,9 @@ def shortest_delay(*waits: float | None) -> float | None:
 
 
 class ReplacementBackoff:
-    """Tracks the count and the last time of pod replacements, per controller key and ``place``.
+    """Tracks how often and how recently pods were replaced, for each work queue key and ``place``.
 
-    A ``place`` is a node name, or the pod name that all replacements share.
+    A ``place`` identifies the pod that keeps being replaced, either by its node's name or by its own name.
     """
 
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:
@@ -57,7 +57,9 @@ class ReplacementBackoff:
         self._history: dict[str, dict[str, tuple[int, float]]] = {}
 
     def reserve_or_get_delay(self, key: str, place: str = "") -> float:
-        """Returns the seconds until the pod may be replaced. If that is 0, records a replacement."""
+        """Returns the seconds until the pod may be replaced. If it may be replaced now, records the
+        replacement and returns 0.
+        """
         now, made = self._monotonic(), self._history.setdefault(key, {})
         count, last = made.get(place, (0, 0.0))
         if count and now - last > 2 * self._backoff.cap:

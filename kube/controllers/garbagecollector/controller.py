@@ -29,9 +29,11 @@ from kube.controllers.garbagecollector.graph import (
 )
 
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
-"""Events have no owners and no dependents."""
+"""The resources that the garbage collector ignores, because Events have no owners and no dependents."""
 VIRTUAL_RETRY: Final = 1.0
-"""The seconds until an owner is checked again if it exists but no watch has reported it yet."""
+"""The seconds to wait before rechecking an owner that exists on the server but that no watch has reported
+yet.
+"""
 
 
 class UnknownOwnerError(NotYetError):
@@ -78,8 +80,8 @@ def build_unblock_owners_patch(node: GraphNode) -> dict[str, Any]:
 
 
 def to_merge_patch(patch: dict[str, Any], metadata: ObjectMeta) -> dict[str, Any]:
-    """Converts a strategic patch of owner references to a merge patch for a custom resource, which must
-    replace the whole list.
+    """Converts a strategic merge patch of owner references to a JSON merge patch that replaces the whole
+    list. Custom resources do not support strategic merge patches.
     """
     references: dict[str, dict[str, Any]] = {
         owner.uid: msgspec.to_builtins(owner) for owner in metadata.owner_references
@@ -135,7 +137,7 @@ class GarbageCollector:
             except Exception:
                 graph.forget(obj.metadata.uid)  # treat the next event as an addition
                 raise
-            if keys:  # an invalid reference always produces a key
+            if keys:  # without keys, there are no invalid owner references to report
                 self._report_invalid_owner_refs()
             return keys
 
@@ -185,7 +187,9 @@ class GarbageCollector:
         return Result()
 
     async def _verify_virtual_owner(self, node: GraphNode) -> Result:
-        """Checks with the server whether a virtual owner, known only from references, exists."""
+        """Asks the server whether an owner exists that is known only from owner references (a virtual
+        node).
+        """
         identity = node.identity
         if await self._fetch_object(identity) is not None:
             return Result(VIRTUAL_RETRY)
@@ -209,7 +213,8 @@ class GarbageCollector:
             return
         if owners.waiting and node.dependents:
             if any(dependent.deleting_dependents for dependent in node.dependents.values()):
-                # Unblock the owners, or an ownership cycle would deadlock.
+                # Clear blockOwnerDeletion on the owner references, because objects in an ownership cycle
+                # would otherwise wait for each other forever.
                 await self._patch_object(identity, build_unblock_owners_patch(node))
             await self._delete_object(node, "Foreground")
             return
@@ -340,7 +345,7 @@ class GarbageCollector:
             await self._call_for_object(self._client.patch, identity, patch, type=kind)
 
     async def _delete_object(self, node: GraphNode, policy: PropagationPolicy) -> None:
-        """Deletes the object, provided that its owner references have not changed since the decision was made."""
+        """Deletes the object, unless its owner references have changed since they were checked."""
         identity, owners = node.identity, node.owners
         held = self._get_cached_object(identity)
         version = held.metadata.resource_version if held is not None else None
@@ -369,8 +374,8 @@ class GarbageCollector:
         )
 
     async def _remove_finalizer(self, identity: ObjectIdentity, finalizer: str) -> None:
-        """Removes a finalizer based on the cached object. A conflict is raised, so that the work queue
-        retries with a fresher cache.
+        """Removes a finalizer, using the cached copy of the object. If the cache is stale, the conflict error
+        propagates and the work queue retries.
         """
         held = self._get_cached_object(identity)
         if held is None or finalizer not in held.metadata.finalizers:

@@ -1,6 +1,7 @@
-"""The graph of owners and dependents, built from watch events. A node is *virtual* while it is known only
-from owner references. Its kind and name come from one of those references until a watch reports the object or
-the server reports it missing. Modelled on GraphBuilder in pkg/controller/garbagecollector.
+"""The graph of owners and dependents, built from watch events. A graph node is *virtual* while its object is
+known only from owner references. A virtual node takes its kind and name from such a reference, until a watch
+reports the object or the server reports that it is missing. Modelled on GraphBuilder in
+pkg/controller/garbagecollector.
 """
 
 from bisect import bisect_left, bisect_right
@@ -133,8 +134,8 @@ class OwnershipGraph:
         return list(attempts)
 
     def link_next_owners(self, uid: str) -> list[str] | None:
-        """Links the next batch of an object's owners, and returns the UIDs to reconcile. Returns None if all
-        owners are linked.
+        """Adds the next batch of an object's owner references to the graph, and returns the UIDs to
+        reconcile. Returns None if no references are left to add.
         """
         references = self._unlinked.get(uid)
         if references is None:
@@ -148,7 +149,9 @@ class OwnershipGraph:
         return [] if node is None else self._remove_node(node)
 
     def forget(self, uid: str) -> None:
-        """Resets an object to a virtual node, as if no watch had ever reported it."""
+        """Turns an object's graph node back into a placeholder (virtual node), as if no watch had ever
+        reported the object.
+        """
         for each in self.nodes.values():
             each.dependents.pop(uid, None)
         self._unlinked.pop(uid, None)
@@ -177,8 +180,8 @@ class OwnershipGraph:
         }
 
     def _mark_observed(self, node: GraphNode, identity: ObjectIdentity, attempts: dict[str, None]) -> None:
-        """Makes a virtual node real, and requeues dependents that refer to its UID with a different kind,
-        name or namespace.
+        """Records that a watch has reported an object that was known only from owner references. Requeues the
+        dependents that refer to its UID with a different kind, name or namespace.
         """
         node.virtual = False
         if identity == node.identity:
@@ -311,7 +314,9 @@ class OwnershipGraph:
     def _find_alternate_identity(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
     ) -> ObjectIdentity | None:
-        """Returns the next identity, in sorted order, under which a dependent refers to the same UID."""
+        """Dependents may refer to one UID by different kinds or names. Returns the identity to try after
+        ``denied``, in sorted order, or None.
+        """
         claims = {
             self.resolve_reference(owner, dependent.identity.namespace)
             for dependent in dependents

@@ -7,7 +7,7 @@ from kube.apimachinery.time import from_seconds
 SUSPENDED: Final = "Suspended"
 SUCCESS_CRITERIA_MET: Final = "SuccessCriteriaMet"
 SUCCESS_POLICY: Final = "SuccessPolicy"
-"""The reason of the SuccessCriteriaMet condition when the success policy was met."""
+"""The ``reason`` value that the SuccessCriteriaMet condition has when the Job's success policy was met."""
 FAILURE_TARGET: Final = "FailureTarget"
 COMPLETE: Final = "Complete"
 FAILED: Final = "Failed"
@@ -45,8 +45,8 @@ def is_finished(job: Job) -> bool:
 
 
 def ensure_condition(conditions: Conditions, new: JobCondition) -> Conditions:
-    """Returns the conditions with ``new`` replacing the condition of its type. A False condition is not added
-    if none exists.
+    """Returns the conditions with ``new`` replacing the condition of the same type. If there is no such
+    condition, ``new`` is added only if its status is not False.
     """
     old = find_condition(conditions, new.type)
     if old is None:

@@ -64,7 +64,9 @@ MAX_SYNC_DELAY: Final = 1.0
 
 
 class JobController:
-    """Work queue keys are either a Job's ``namespace/name`` or an orphan pod's ``~namespace/name``."""
+    """Reconciles Jobs. Work queue keys are either a Job's ``namespace/name`` or an orphan pod's
+    ``~namespace/name``.
+    """
 
     name = "job"
     workers = 5
@@ -113,7 +115,7 @@ class JobController:
         return (*keys, f"{ORPHAN_KEY_PREFIX}{meta_namespace_key(new)}")
 
     def _is_orphan(self, pod: Pod) -> bool:
-        """Returns whether no Job will ever count the pod."""
+        """Returns whether the pod has no Job that will count it and remove its tracking finalizer."""
         reference = controller_of(pod.metadata)
         if reference is None:
             return True
@@ -146,8 +148,8 @@ class JobController:
         except Exception as error:
             sync.failed = True
             if _is_status_invalid(error):
-                # The status cannot be updated, so release deleted pods, whose finalizers would otherwise
-                # block namespace deletion forever.
+                # The Job's status cannot be updated, so its pods will never be counted. Remove the finalizers
+                # of deleted pods anyway, because they would block namespace deletion forever.
                 pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
                 await self._patch_pods(
                     [pod for pod in pods if pod.metadata.deletion_timestamp], REMOVE_FINALIZER_PATCH
@@ -163,7 +165,7 @@ class JobController:
                 raise error
 
     async def _sync(self, key: str, job: Job, sync: SyncOutcome) -> float | None:
-        """Returns the seconds until the Job is requeued."""
+        """Syncs one Job, and returns the seconds until it is requeued."""
         selector = parse_owner_selector(job)
         check_selector(job, selector, may_be_empty=True)
         pods = await self._refs.claim(job, selector, self._pods, Pod)
@@ -186,9 +188,10 @@ class JobController:
         return wait
 
     async def _persist_success_condition(self, job: Job, seen: JobObservation) -> Job:
-        """Writes the SuccessCriteriaMet condition for a met success policy before any pods are deleted.
+        """If the success policy is met, writes the SuccessCriteriaMet condition before the remaining pods are
+        deleted.
 
-        If this reconcile fails afterwards, the next one will not count the deleted pods as failed.
+        Without the stored condition, a later reconcile could count the deleted pods as failed.
         """
         if seen.verdict is None or seen.verdict.reason != SUCCESS_POLICY:
             return job

@@ -35,8 +35,8 @@ from kube.controllers.job.policies import match_pod_failure_policy
 
 class PodActions(Struct, frozen=True):
     """The next actions for a Job. At most one of ``create`` and ``delete`` is non-empty. ``wait`` is the
-    seconds until the Job is requeued. ``track`` holds pods that need their finalizer back, because their
-    deletion failed and they are now needed again.
+    seconds until the Job is requeued. ``track`` holds pods whose tracking finalizer must be restored: it was
+    removed for a deletion that then failed, and the Job needs these pods again.
     """
 
     create: tuple[Pod, ...] = ()
@@ -134,7 +134,9 @@ def _failure_count_annotations(job: Job, before: Pod | None) -> dict[str, str]:
 
 
 def _select_pods_to_remove(seen: JobObservation, at_least: int, now: float) -> list[Pod]:
-    """Returns the active pods to delete, starting with invalid or duplicate indexes and then the surplus."""
+    """Returns the active pods to delete. Pods with an invalid or duplicate completion index come first,
+    followed by surplus pods.
+    """
     if not at_least and not _has_invalid_or_duplicate_index(seen):
         return []  # the common case needs no ranking
     removed: list[Pod] = []
@@ -153,7 +155,9 @@ def _has_invalid_or_duplicate_index(seen: JobObservation) -> bool:
 
 
 def _split_duplicates(ranked: Sequence[Pod], completions: int) -> tuple[list[Pod], list[Pod]]:
-    """Returns the pods to remove and the pods to keep. For each index, the most advanced pod is kept."""
+    """Splits the pods into those to remove and those to keep. Of the pods with the same completion index, the
+    one that has progressed furthest is kept.
+    """
     best = {
         index: pod
         for pod in ranked

@@ -12,7 +12,7 @@ from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Container, EnvVar, EnvVarSource, ObjectFieldSelector, Pod, PodTemplateSpec
 
 COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
-"""This key is used for both an annotation and a label."""
+"""The key of both the annotation and the label that hold a pod's completion index."""
 
 FAILURE_COUNT: Final = "batch.kubernetes.io/job-index-failure-count"
 IGNORED_COUNT: Final = "batch.kubernetes.io/job-index-ignored-failure-count"

@@ -38,7 +38,9 @@ FINALIZER: Final = "batch.kubernetes.io/job-tracking"
 
 
 def has_tracking_finalizer(pod: Pod) -> bool:
-    """Returns whether the pod has the finalizer that keeps it until it is counted."""
+    """Returns whether the pod has the Job tracking finalizer, which blocks deletion until the Job's status
+    has counted the pod.
+    """
     return FINALIZER in pod.metadata.finalizers
 
 
@@ -56,8 +58,8 @@ def is_success_policy_met(job: Job) -> bool:
 
 
 def is_pod_failed(job: Job, pod: Pod) -> bool:
-    """Returns whether the pod counts as failed. That can include terminating pods, unless the success policy
-    deleted them (KEP-3998).
+    """Returns whether the pod counts as failed. A terminating pod can count as failed, unless it is being
+    deleted because the success policy was met (KEP-3998).
     """
     if pod.metadata.deletion_timestamp is not None and is_success_policy_met(job):
         return False
@@ -72,10 +74,10 @@ class JobObservation(Struct, frozen=True, kw_only=True):
     """A summary of a Job and its pods. The status of ``job`` has its start time and uncounted pod list
     initialized.
 
-    ``succeeded`` and ``failed`` include pods that the status has not counted yet. ``verdict`` is the interim
-    condition of a finished Job. ``failed_indexes`` is None without backoffLimitPerIndex. ``replaced`` holds
-    the last failed pod of each index that needs a retry. ``deadline`` is the seconds until the Job exceeds
-    its deadline.
+    ``succeeded`` and ``failed`` include pods that the status has not counted yet. ``verdict`` is the
+    SuccessCriteriaMet or FailureTarget condition, once the outcome is decided. ``failed_indexes`` is None
+    unless backoffLimitPerIndex is set. ``replaced`` holds the last failed pod of each index that needs a
+    retry. ``deadline`` is the seconds until the Job exceeds its deadline.
     """
 
     job: Job
@@ -193,8 +195,8 @@ def _is_index_failed(job: Job, pod: Pod) -> bool:
 def _last_failed_pod_per_index(
     job: Job, failed: Sequence[Pod], active: Sequence[Pod], over: IndexSet
 ) -> dict[int, Pod]:
-    """Returns the last failed pod of each index to retry. These pods are kept until their replacements carry
-    the failure counts.
+    """Returns the last failed pod of each completion index that needs a retry. Such a pod is kept until its
+    replacement exists, because its annotations hold the index's failure count.
     """
     busy = over.with_indexes(get_completion_indexes(active))
     last: dict[int, Pod] = {}

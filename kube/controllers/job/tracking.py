@@ -29,8 +29,8 @@ MAX_UNCOUNTED: Final = 500
 
 class TrackingPlan(Struct, frozen=True):
     """A plan for counting finished pods. ``status`` must be written before the pods in ``remove`` lose their
-    finalizer. ``finalizers`` holds the UIDs of all pods with the finalizer. ``complete`` is False if finished
-    pods remain for the next reconcile.
+    tracking finalizer. ``finalizers`` holds the UIDs of all pods that have this finalizer. ``complete`` is
+    False if some finished pods are left for the next reconcile.
     """
 
     status: JobStatus
@@ -40,8 +40,8 @@ class TrackingPlan(Struct, frozen=True):
 
 
 def plan_pod_tracking(seen: JobObservation, status: JobStatus, verdict: JobCondition | None) -> TrackingPlan:
-    """Plans the counting of finished pods. ``status`` has the updated active count, and ``verdict`` is the
-    interim condition if the Job has finished.
+    """Plans the counting of finished pods. ``status`` already has the new number of active pods. ``verdict``
+    is the SuccessCriteriaMet or FailureTarget condition, if the outcome is decided.
     """
     job = seen.job
     tracked = [pod for pod in seen.pods if has_tracking_finalizer(pod)]
@@ -118,7 +118,9 @@ def _update_status_indexes(seen: JobObservation, status: JobStatus, new: list[in
 
 
 def flush_uncounted_pods(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
-    """Returns the status with the uncounted pods that have lost their finalizer moved into the counters."""
+    """Returns the status with each pod that has lost its finalizer removed from ``uncountedTerminatedPods``
+    and added to the succeeded or failed count.
+    """
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     succeeded = tuple(uid for uid in uncounted.succeeded if uid in finalizers)
     failed = tuple(uid for uid in uncounted.failed if uid in finalizers)

@@ -48,7 +48,7 @@ def build_cel_functions(now: Callable[[], float], chance: SeededRandom) -> tuple
 
 
 def _quantity_to_float(text: str) -> float:
-    """Raises EvaluationError."""
+    """Parses a resource quantity. Raises EvaluationError if it is invalid."""
     try:
         return parse_quantity(text) / NANO
     except QuantityError as error:

@@ -36,7 +36,7 @@ from kube.controllers.kwok.stage import RESOURCE, Stage, StageSpec
 from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX
 
 MANAGED: Final = "kwok.x-k8s.io/node"
-"""The node annotation whose value ``fake`` makes this controller simulate the node."""
+"""The annotation that makes this controller simulate a node, if its value is ``fake``."""
 IGNORED: Final = ("kwok.x-k8s.io/status", "custom")
 """The annotation that marks nodes and pods whose status is written by another program."""
 LEASE_SECONDS: Final = 40
@@ -94,7 +94,9 @@ class SimulatedMachines(Protocol):
 
 
 class _ScheduledStage(Struct):
-    """The Stage that is scheduled for an object at ``due``. ``step`` counts the steps that are already done."""
+    """The Stage that will run for an object at the time ``due``. ``step`` is the number of the Stage's steps
+    that have already run.
+    """
 
     version: str
     stage: Stage
@@ -147,8 +149,9 @@ class KwokController:
         ]
 
     def first_keys(self) -> Iterable[str]:
-        """Enqueues all nodes with machines, because no watch reports a node that was deleted or unannotated
-        while the controller was down.
+        """Returns the keys of all nodes that have simulated machines. They need a reconcile at startup,
+        because no watch reports that a node was deleted or lost its KWOK annotation while the controller was
+        down.
         """
         return [
             f"{_key_prefix(_NODES)}{name}"
@@ -221,7 +224,9 @@ class KwokController:
         )
 
     async def _manage_node(self, node: Node) -> bool:
-        """Gives the node either a simulated kubelet or a Lease. Returns whether Stages drive the node."""
+        """Starts a simulated kubelet for the node, or starts renewing its Lease if Stages simulate it
+        instead. Returns whether Stages simulate the node.
+        """
         name, machines = node.metadata.name, self._machines
         if not self._is_managed(node):
             if node.metadata.annotations.get(MANAGED) == "fake":
@@ -314,8 +319,8 @@ class KwokController:
         return Result()
 
     def _get_lister(self, gvr: tuple[str, str, str]) -> Lister[Any]:
-        """Returns the lister for a resource, or an empty lister if its CRD was deleted, because deletion
-        events for its objects may still arrive.
+        """Returns the lister for a resource. If the resource's CRD was deleted, returns an empty lister,
+        because deletion events for its objects may still arrive.
         """
         if self._environment.client.resources.get(*gvr) is None:
             return Indexer()
@@ -339,7 +344,7 @@ class KwokController:
     ) -> None:
         """Disables the Stages whose jq expressions take too long for this object."""
         if self._lifecycles.get(gvr) is not lifecycle:
-            return  # already handled for another object
+            return  # the slow Stages were already disabled for another object
         none = self._lifecycles[gvr] = Lifecycle((), self._conditions)
         good = []
         for stage in lifecycle.stages:
@@ -400,11 +405,11 @@ class KwokController:
 
 
 def _is_registered_by_kubelet(node: Node) -> bool:
-    """Returns whether a kubelet created the Node. Such a Node is not simulated, so that the node monitor
-    notices if its kubelet dies.
+    """Returns whether a kubelet created the Node. Such a Node is not simulated, because simulated heartbeats
+    would hide a failure of the real kubelet.
 
-    In managedFields, only the creator owns the annotations map itself. The entries of a copied Node predate
-    its creation time, and are ignored.
+    The creator is the field manager that owns the annotations map as a whole. Entries in managedFields that
+    are older than the Node were copied from another Node, and are ignored.
     """
     return any(
         entry.manager == "kubelet"

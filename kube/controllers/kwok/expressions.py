@@ -27,10 +27,12 @@ class ExpressionError(ValueError):
 
 
 class JqQueries:
-    """Several jq expressions combined into one program. Each yields a list without nulls, or None if it fails."""
+    """Several jq expressions combined into one program. The result of each expression is the list of its
+    non-null outputs, or None if it fails.
+    """
 
     def __init__(self, expressions: Iterable[str]) -> None:
-        """Raises ExpressionError."""
+        """Raises ExpressionError if an expression does not compile."""
         self._expressions = tuple(dict.fromkeys(expressions))
         for each in self._expressions:
             _compile_jq(each)
@@ -75,7 +77,7 @@ class CelEvaluator:
             raise ExpressionError(str(error)) from None
 
     def evaluate(self, expression: str, tree: Mapping[str, Any]) -> Any:
-        """Raises EvaluationError."""
+        """Evaluates the expression with ``tree`` as ``self``. Raises EvaluationError if it fails."""
         if (tree.get("apiVersion"), tree.get("kind")) in (("v1", "Pod"), ("v1", "Node")):
             tree = convert_quantities(tree)
         return self._program(expression).evaluate({"self": tree})[0]

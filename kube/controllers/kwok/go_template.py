@@ -1,7 +1,7 @@
 """Renders Go text/template templates with JSON data.
 
-Templates are compiled to closures. A missing field evaluates to None, as with Go maps. ``define``,
-``template`` and ``parse_block`` are not supported.
+Templates are compiled to closures. A missing field evaluates to None, as with Go maps. The actions
+``define``, ``template`` and ``block`` are not supported.
 """
 
 import re
@@ -80,7 +80,7 @@ class _TemplateParser:
         for kind, text in self._parts:
             if kind == "text":
                 if text:
-                    steps.append(lambda state, text=text: state.write(text))  # type: ignore[misc]  # the default captures text
+                    steps.append(lambda state, text=text: state.write(text))  # type: ignore[misc]  # the default argument binds the current text
                 continue
             word, _, rest = text.partition(" ")
             if word in ("end", "else"):

@@ -37,7 +37,7 @@ class EvaluatedObject:
         return self._found[expression]
 
     def evaluate_cel(self, expression: str) -> Any:
-        """Raises EvaluationError."""
+        """Evaluates a CEL expression for the object. Raises EvaluationError if it fails."""
         return self._conditions.evaluate(expression, self.tree)
 
 
@@ -45,7 +45,7 @@ class Lifecycle:
     """The Stages for one kind."""
 
     def __init__(self, stages: Iterable[Stage], conditions: CelEvaluator) -> None:
-        """Raises ExpressionError."""
+        """Raises ExpressionError if an expression in a Stage does not compile."""
         self.stages = [stage for stage in stages if stage.spec.selector is not None]
         self.conditions = conditions
         queries = []

@@ -37,7 +37,7 @@ _CONDITIONS: Final = [
 
 class StageExecutor:
     def __init__(self, environment: Environment, of_node: Callable[[str], str]) -> None:
-        """``of_node`` returns the IP address of a node, or ""."""
+        """``of_node`` takes a node name, and returns the node's IP address or an empty string."""
         self._environment = environment
         self._client = environment.client
         self._resources = environment.client.resources

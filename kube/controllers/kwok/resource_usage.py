@@ -93,8 +93,8 @@ class UsageRules:
         return mistakes
 
     def container_usage(self, pod: Pod, node: Node, container: str) -> dict[str, float]:
-        """Returns a container's usage per resource. A resource is omitted if it has no rule, if its
-        expression fails, or if a pod annotation sets it.
+        """Returns a container's usage of each resource, such as CPU or memory. A resource is omitted if it
+        has no rule, if its expression fails, or if a pod annotation overrides its usage.
         """
         found, metadata = {}, pod.metadata
         variables: dict[str, Any] = {}
@@ -128,7 +128,7 @@ class UsageRules:
         return EMPTY_MAP
 
     def _evaluate_expression(self, expression: str, variables: Mapping[str, Any]) -> float:
-        """Raises EvaluationError."""
+        """Evaluates a CEL usage expression. Raises EvaluationError if it fails."""
         result, _ = self._program(expression).evaluate(variables)
         if not isinstance(result, int | float) or not isfinite(result):
             raise EvaluationError(f"{expression} is not a finite number")

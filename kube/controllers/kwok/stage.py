@@ -54,8 +54,8 @@ class Selector(Struct, frozen=True, rename="camel"):
 
 
 class Delay(Struct, frozen=True, rename="camel"):
-    """A random delay between the duration and the jitter duration. If the jitter duration is shorter, it is
-    used as the delay.
+    """The delay before a Stage runs, chosen at random between the duration and the jitter duration. If the
+    jitter duration is the shorter of the two, it is used as is.
     """
 
     duration_milliseconds: int | None = None

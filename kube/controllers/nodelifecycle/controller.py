@@ -179,9 +179,10 @@ class NodeLifecycleController:
         return Result(self._seconds_until_next_pass())
 
     def _seconds_until_next_pass(self) -> float | None:
-        """Returns the seconds until the next pass could have work to do, assuming that no node changes.
+        """Returns the seconds until the next check of all nodes could find anything to do, assuming that no
+        node changes.
 
-        Passes are aligned to multiples of the period, so the time at which a node is marked Unknown does not
+        Checks run at multiples of the monitor period, so the time at which a node is marked Unknown does not
         depend on other nodes.
         """
         config, now = self._config, self._environment.monotonic()
@@ -261,7 +262,8 @@ class NodeLifecycleController:
         Raises ApiError.
         """
         before = known.health
-        # In older clusters, this controller's role may not get Leases. The cached Lease is used in that case.
+        # In older clusters, RBAC may forbid this controller to get Leases. The cached Lease is used in that
+        # case.
         with ignoring(is_not_found), ignoring(is_forbidden):
             lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASES)
             known.health = update_health(before, before.ready, lease, self._environment.monotonic())
@@ -279,7 +281,7 @@ class NodeLifecycleController:
             written = await self._client.update_status(wanted)
         except Exception as error:
             if is_conflict(error) or is_not_found(error):
-                return  # re-evaluated in the next pass
+                return  # the node is checked again in the next monitor period
             raise
         self._meter.observe("update_node_health_duration_seconds", self._environment.monotonic() - since)
         name, own = node.metadata.name, find_condition(written.status.conditions, NODE_READY)
@@ -290,8 +292,8 @@ class NodeLifecycleController:
             self._to_mark[name] = None
 
     def _queue_or_replace_taint(self, known: ObservedNode) -> bool:
-        """Returns whether a taint must be removed or replaced immediately. A new taint is queued in the
-        node's zone instead.
+        """Returns whether the node's NoExecute taint must be removed or replaced immediately. If the node
+        needs its first such taint, it is added to its zone's rate-limited queue instead.
         """
         name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
         add, remove = readiness_taint_changes(known.node)
@@ -369,8 +371,8 @@ class NodeLifecycleController:
     # Concurrent calls
 
     async def _gather_and_log_errors(self, calls: Sequence[Callable[[], Any]]) -> Sequence[Any]:
-        """Runs the calls concurrently. A failure is logged without stopping the pass, and is retried in the
-        next pass.
+        """Runs the calls concurrently, and logs their errors instead of raising them. Failed work is retried
+        in the next monitor period.
         """
         results = await self._environment.gather(calls)
         for result in results:
@@ -380,8 +382,8 @@ class NodeLifecycleController:
 
 
 def _condition_statuses(node: Node) -> list[tuple[str, str]]:
-    """Returns each condition's type and status, which determine the taints. The other fields change with
-    every kubelet status update.
+    """Returns the type and status of each node condition. Only these fields affect the node's taints, and the
+    others change with every kubelet status update.
     """
     return [(condition.type, condition.status) for condition in node.status.conditions]
 

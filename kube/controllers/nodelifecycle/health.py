@@ -1,6 +1,6 @@
-"""Tracks node heartbeats. The timestamp in a heartbeat is ignored. Only the time when this process saw it
-change is used, on a clock that excludes process stalls. Modelled on tryUpdateNodeHealth in
-pkg/controller/nodelifecycle and KEP-589 (node leases).
+"""Tracks node heartbeats. The timestamp inside a heartbeat is not trusted. Instead, a heartbeat counts from
+the moment when this process received it, on a clock that stops while the process is stalled. Modelled on
+tryUpdateNodeHealth in pkg/controller/nodelifecycle and KEP-589 (node leases).
 """
 
 from typing import Final

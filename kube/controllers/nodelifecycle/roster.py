@@ -1,7 +1,7 @@
 """The controller's last observed state of each node.
 
-Few nodes change between two passes, so a pass checks only the changed nodes and updates the zone totals
-incrementally.
+Few nodes change within a monitor period, so the controller checks only the changed nodes, and updates the
+node counts per zone incrementally.
 """
 
 from collections import Counter
@@ -44,7 +44,9 @@ class ObservedNode(Struct):
 
     @property
     def zone_count_key(self) -> tuple[str, bool, bool]:
-        """The key under which the node is counted in the zone totals."""
+        """The node's zone, whether it counts towards the zone's state, and whether it is ready. Nodes are
+        counted by this key.
+        """
         return self.zone, self.is_counted, self.is_ready
 
 
@@ -79,7 +81,9 @@ class NodeTracker:
             del self.shares[share]
 
     def iter_changed_nodes(self, nodes: tuple[Node, ...]) -> Iterator[Node]:
-        """Yields the nodes that were added or changed since the last call whose iterator was exhausted."""
+        """Yields the nodes that were added or changed since the previous call. A call that is not iterated to
+        the end does not count.
+        """
         yield from _changed_elements(nodes, self._listed)
         self._listed = nodes
 
@@ -105,7 +109,7 @@ class NodeTracker:
 
 
 def _changed_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
-    """Yields the elements that are not the same object as at the same position in ``before``."""
+    """Yields each element of ``now`` that is not identical to the element at the same index in ``before``."""
     if len(now) != len(before):
         return iter(now)
     return compress(now, map(is_not, now, before))

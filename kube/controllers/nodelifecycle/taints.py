@@ -71,9 +71,9 @@ def remove_no_execute_changes(node: Node) -> Changes:
 
 
 def immediate_taint_changes(node: Node) -> Changes:
-    """Returns the changes that are not rate-limited, which are NoSchedule taints and the removal of NoExecute
-    taints from a ready node. Removing only the NoSchedule taint first would let new pods be scheduled and
-    then evicted.
+    """Returns the taint changes that are not rate-limited: all NoSchedule changes, and the removal of
+    NoExecute taints from a ready node. Both are applied together, because pods scheduled in between would be
+    evicted.
     """
     add, remove = no_schedule_changes(node)
     return add, (*remove, *remove_no_execute_changes(node)[1]) if nodes.is_node_ready(node) else remove

@@ -1,6 +1,7 @@
-"""Rate-limits the tainting of nodes per zone, because a zone that fails entirely is probably just
-disconnected. Modelled on handleDisruption and RateLimitedTimedQueue in pkg/controller/nodelifecycle, and on
-the eviction rate limits in the "Nodes" documentation.
+"""Rate-limits the tainting of unhealthy nodes per zone. If all nodes of a zone fail together, the cause is
+probably a network partition, and their pods should not be evicted. Modelled on handleDisruption and
+RateLimitedTimedQueue in pkg/controller/nodelifecycle, and on the eviction rate limits in the "Nodes"
+documentation.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -87,7 +88,9 @@ class Zone:
         return iter((*self._waiting, *self._done))
 
     def enqueue_node(self, node: str) -> bool:
-        """Queues a node, unless it has already been queued or tainted since its last removal."""
+        """Queues a node for tainting, unless it is already queued or tainted. ``remove_node`` allows it to be
+        queued again.
+        """
         if node in self._waiting or node in self._done:
             return False
         self._waiting[node] = None
@@ -112,8 +115,8 @@ class Zone:
 
 
 class DisruptionTransition(Struct, frozen=True):
-    """``entered_full`` means that all nodes now look dead, so tainting stops. ``left_full`` means that this
-    state has ended.
+    """A change in the cluster's disruption state. ``entered_full`` means that all nodes have become
+    unhealthy, so tainting stops. ``left_full`` means that some nodes have recovered from that state.
     """
 
     entered_full: bool = False

@@ -46,7 +46,9 @@ ACTIVE: Final = "ScalingActive"
 LIMITED: Final = "ScalingLimited"
 DISABLED: Final = "ScalingDisabled"
 SCALED_TO_ZERO: Final = "ScaledToZero"
-"""The condition that shows that the autoscaler scaled the target to zero. If a user did so, autoscaling is disabled."""
+"""The condition type that shows that the autoscaler scaled its target to zero. A target at zero without this
+condition was scaled down by a user, and is not autoscaled.
+"""
 _BELOW_MINIMUM: Final = "Current number of replicas below Spec.MinReplicas"
 
 
@@ -99,8 +101,8 @@ def _keys_for_autoscaler(
 
 
 class HorizontalPodAutoscalerController:
-    """Checks each HorizontalPodAutoscaler every 15 seconds. Work queue keys are ``namespace/name``. A failure
-    event is recorded only when the failure begins.
+    """Checks each HorizontalPodAutoscaler every 15 seconds. Work queue keys are ``namespace/name``. A
+    persistent failure is recorded as an event only once.
     """
 
     name = "horizontalpodautoscaling"
@@ -275,7 +277,7 @@ class HorizontalPodAutoscalerController:
             return None
         known = autoscaler.status.current_metrics
         for number, failure in failures.items():
-            if number >= len(known) or known[number].type:  # the failure is new
+            if number >= len(known) or known[number].type:  # this metric did not already fail last time
                 self._recorder.event(autoscaler, WARNING, failure.reason, failure.cause)
         message = f"the HPA was able to successfully calculate a replica count from {best.name}"
         look.update_condition(ACTIVE, True, "ValidMetricFound", message)

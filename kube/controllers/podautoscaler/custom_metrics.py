@@ -108,7 +108,7 @@ def _format_fetch_error(api: str, why: str) -> str:
 
 
 def _format_metric_selector(metric: MetricIdentifier) -> str:
-    """Raises MetricError."""
+    """Returns the metric's label selector as a string. Raises MetricError if it is invalid."""
     try:
         return str(from_label_selector(metric.selector))
     except SelectorError as error:

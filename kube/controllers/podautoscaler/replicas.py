@@ -25,7 +25,8 @@ _NO_PODS: Final = "no pods returned by selector while calculating replica count"
 
 class ScalingTarget(Struct, frozen=True):
     """A metric target, given as either ``utilization`` in percent of requests or an ``average`` per pod.
-    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the tolerances.
+    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the relative deviations from the
+    target that cause no scaling.
     """
 
     resource: str = ""
@@ -109,8 +110,8 @@ def get_resource_request(pod: Pod, target: ScalingTarget) -> int:
 def propose_replicas(
     pods: Sequence[Pod], usages: Mapping[str, Usage], current: int, target: ScalingTarget, now: float
 ) -> ReplicaProposal:
-    """Computes the replica count from per-pod usage. Pods without metrics are assumed to have values that
-    dampen the change. Raises MetricError.
+    """Computes the replica count from per-pod usage. For pods without metrics, a usage is assumed that makes
+    the scaling step smaller. Raises MetricError.
     """
     if not pods:
         raise MetricError(_NO_PODS)
@@ -163,8 +164,8 @@ def propose_replicas(
 def replicas_for_value_target(
     pods: Sequence[Pod], value: int, whole: int, current: int, target: ScalingTarget
 ) -> int:
-    """Returns the replica count for a metric with a total ``value`` and the target total ``whole``. Raises
-    MetricError.
+    """Returns the replica count that would bring a metric from its current ``value`` to the target value
+    ``whole``. Raises MetricError.
     """
     ratio = value / whole
     if not current:

@@ -105,8 +105,8 @@ def apply_scaling_limits(
 def _compute_scale_limit(
     history: ScalingHistory, current: int, rules: HPAScalingRules | None, now: float, sign: int
 ) -> int:
-    """Returns the furthest replica count that the policies allow now. ``sign`` is 1 for scaling up and -1 for
-    scaling down.
+    """Returns the highest replica count that the scaling policies allow now if ``sign`` is 1, or the lowest
+    if it is -1.
     """
     if rules is None or rules.select_policy == "Disabled":
         return current

@@ -32,7 +32,7 @@ def calculate_status(
     wait: float | None = None
     for pod in active:
         labels = pod.metadata.labels
-        if labels is not checked:  # pods from one template often share a labels dict
+        if labels is not checked:  # pods from one template share a labels dict, so match it once
             checked, fits = labels, wanted <= labels.items()
         labelled += fits
         for condition in pod.status.conditions:  # faster than `find_condition` with thousands of pods

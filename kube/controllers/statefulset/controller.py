@@ -79,8 +79,8 @@ class StatefulSetController:
         self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD)
         self._replacements = ReplacementBackoff(environment.monotonic)
         self._evicted: dict[str, set[str]] = {}
-        """The pods that were evicted before they ran, by StatefulSet key. They may be deleted before a
-        reconcile sees them.
+        """Maps each StatefulSet key to its pods that were evicted before they ran. They are recorded here
+        because they may be deleted before the next reconcile.
         """
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -95,8 +95,8 @@ class StatefulSetController:
     def _keys_for_pod(
         self, observe: DependentObserver[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
-        """Enqueues a pod's StatefulSet. Deleting an unowned pod also enqueues the StatefulSet that may be
-        waiting for its name.
+        """Enqueues a pod's StatefulSet. When a pod without an owner is deleted, enqueues the StatefulSet that
+        may be waiting to create a pod with the same name.
         """
         found = tuple(observe(old, new))
         if old is None or new is not None:
@@ -139,7 +139,7 @@ class StatefulSetController:
         return Result(await self._sync(key, stateful_set))
 
     async def _sync(self, key: str, stateful_set: StatefulSet) -> float | None:
-        """Returns the seconds until the StatefulSet is requeued."""
+        """Syncs one StatefulSet, and returns the seconds until it is requeued."""
         selector = parse_owner_selector(stateful_set)
         check_selector(stateful_set, selector)
         update, surplus, old = await self._history.sync_revisions(stateful_set)
@@ -172,8 +172,8 @@ class StatefulSetController:
         return shortest_delay(wait, seconds_until_available(view))
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
-        """Removes replacements of rejected pods from the plan while they are in backoff. Returns the seconds
-        until the first is due.
+        """Removes from the plan the replacements of rejected pods whose backoff has not expired. Returns the
+        seconds until the earliest backoff expires.
         """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())
@@ -243,7 +243,7 @@ class StatefulSetController:
         if deletes_pvcs_on_scale_down(stateful_set):
             held = self._get_pod_pvcs(stateful_set, pod)
             if any(each is not None and is_owned_by_previous_pod(each, pod) for each in held):
-                return  # deleting the PVC requeues the StatefulSet
+                return  # the StatefulSet is requeued once the PVC is deleted
         try:
             await self._create_missing_pvcs(stateful_set, pod, ordinal)
             pod = await self._client.create(pod)

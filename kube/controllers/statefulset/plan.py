@@ -22,9 +22,10 @@ TERMINAL_PHASES: Final = ("Failed", "Succeeded")
 
 
 class StatefulSetPlan(Struct):
-    """The next actions for a StatefulSet. ``create`` holds ordinals. Pods in ``keep`` get their labels and
-    PVCs checked, and pods in ``scaled_down`` only their PVCs. Pods in ``ended`` have terminated and are
-    deleted for replacement. Pods in ``revise`` are deleted for a rolling update.
+    """The next actions for a StatefulSet. ``create`` holds the ordinals of the pods to create. For pods in
+    ``keep``, the labels and PVCs are checked. For pods in ``scaled_down``, only the PVCs are checked. Pods in
+    ``ended`` have terminated, and are deleted so that they can be replaced. Pods in ``revise`` are deleted
+    for a rolling update.
     """
 
     create: list[int] = field(default_factory=list)
@@ -93,7 +94,7 @@ def _plan_missing_pods(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_
             found.keep.append(pod)
         if in_order and not view.is_available(pod):
             return False
-        if len(found.create) == BURST:  # replicas may be huge; new pods requeue the StatefulSet
+        if len(found.create) == BURST:  # the rest are planned in later reconciles
             return False
     return True
 
@@ -135,8 +136,8 @@ def _plan_rolling_update(view: StatefulSetSnapshot, found: StatefulSetPlan) -> N
     allowed = max(1, resolve_int_or_percent(rolling.max_unavailable, len(wanted), round_up=False))
     allowed -= sum(not view.is_available(pod) for pod in pods)
     old = [pod for pod in candidates if pod is not None and _is_outdated(view, pod)]
-    # Replacing an already unavailable pod costs no availability. Such pods only get here with the Parallel
-    # policy.
+    # Unavailable pods can all be replaced now, because that does not reduce availability. This code sees such
+    # pods only with the Parallel policy.
     found.revise.extend(pod for pod in old if not view.is_available(pod))
     found.revise.extend([pod for pod in old if view.is_available(pod)][: max(0, allowed)])
 

@@ -54,13 +54,15 @@ OF_NODE: Final = "attachdetach/node"
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""Maps (node, is_used) to the start of a wait. An unused volume waits to be unmounted, and a used volume
-waits for the attacher.
+"""Maps (node name, whether a pod there uses the volume) to the time when the controller began to wait. It
+waits for the kubelet to unmount an unused volume, and for the external-attacher to attach a used one.
 """
 
 
 class AttachDetachController:
-    """Work queue keys are either a PersistentVolume's name or the unique name of a pod's inline volume."""
+    """Attaches and detaches CSI volumes. Work queue keys are either a PersistentVolume's name or the unique
+    name of a pod's inline volume.
+    """
 
     name = "attachdetach"
     workers = 1
@@ -79,7 +81,9 @@ class AttachDetachController:
         self._drivers: Lister[CSIDriver] = lister(CSIDriver)
         self._attachments: Lister[VolumeAttachment] = lister(VolumeAttachment)
         self._since: dict[str, Waits] = {}
-        """The pending waits of each volume."""
+        """For each volume, the times at which the controller began to wait for it to be attached or
+        unmounted.
+        """
         self._mounted = MountedVolumes(self._nodes)
         self._warned: dict[str, dict[str, str]] = {}
         """The last warning for each volume and node."""
@@ -109,8 +113,8 @@ class AttachDetachController:
         return (*claimed, *inline_volumes_by_name(pod))
 
     def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Enqueues the volumes that may now be detachable from the node, or all its pods' volumes when the
-        node becomes managed.
+        """Enqueues the volumes that may now be detached from the node. If the node has just delegated
+        attaching to this controller, enqueues the volumes of all its pods.
         """
         if old is not None and new is None:
             self._mounted.record_deleted_node(old)
@@ -185,8 +189,8 @@ class AttachDetachController:
         return users
 
     def _should_track_node_pods(self, name: str) -> bool:
-        """Returns whether the pods on this node count as volume users. A deleted node keeps its volumes until
-        its pods are deleted.
+        """Returns whether volumes must stay attached for the pods on this node. That also holds for a deleted
+        node, until its pods are deleted.
         """
         node = self._nodes.get("", name)
         return (
@@ -203,8 +207,8 @@ class AttachDetachController:
         attachments: Mapping[str, VolumeAttachment],
         leaving: Container[str],
     ) -> list[VolumeAttachment]:
-        """Returns the attachments that no pod needs and no node has mounted. Also updates the volume's
-        pending waits.
+        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records since when
+        the controller has been waiting for each node.
         """
         unused: list[VolumeAttachment] = []
         waits: Waits = {}
@@ -238,7 +242,9 @@ class AttachDetachController:
     def _warn_if_attacher_timed_out(
         self, volume: PersistentVolume, pods: Sequence[Pod], since: float
     ) -> float:
-        """Warns the pods if the attacher has timed out. Returns the start time for the next timeout."""
+        """Records a warning event on the pods if the external-attacher has not responded in time. Returns the
+        time from which the next timeout counts.
+        """
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since
         self._record_attach_failure(
@@ -325,8 +331,8 @@ class AttachDetachController:
         return True
 
     def differences(self) -> Iterable[str]:
-        """Lists stale records of PersistentVolumes. Records of inline volumes are skipped, because they are
-        removed with their attachments.
+        """Describes the state that is still held for deleted PersistentVolumes. Inline volumes are not
+        checked, because their state is removed with their VolumeAttachments.
         """
         for known in (self._since, self._warned):
             yield from describe_stale_keys(

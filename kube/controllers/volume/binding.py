@@ -40,9 +40,13 @@ EventText = tuple[str, str, str]
 """An event's type, reason and message."""
 
 DELETABLE: Final = "/tmp"  # noqa: S108  # the same path as upstream
-"""Manually created hostPath volumes can only be reclaimed by deletion if they are below this directory."""
+"""A manually created hostPath volume with the Delete reclaim policy is deleted only if its path is under this
+directory.
+"""
 PRE_RESIZE_CAPACITY: Final = "volume.alpha.kubernetes.io/pre-resize-capacity"
-"""The annotation with the file system size of an expanded volume whose node has not resized the file system yet."""
+"""The annotation that holds a volume's old size after an expansion, until a node has resized the file
+system.
+"""
 
 
 class ClaimStep(Struct, frozen=True, kw_only=True):
@@ -181,8 +185,8 @@ def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | N
     """Returns the volume's next phase. ``claim`` is the PVC that matches its claimRef UID, or None if that
     PVC was deleted.
 
-    Pending means that the PVC's own sync will bind the volume. A volume whose PVC is bound to another volume
-    becomes Available.
+    Pending means that the volume will be bound when its PVC is reconciled. If the PVC is bound to a different
+    volume, this volume becomes Available.
     """
     reference = volume.spec.claim_ref
     if reference is None or not reference.uid:

@@ -105,8 +105,8 @@ def build_volume(
 
 
 class LocalPathProvisioner:
-    """Work queue keys are a PVC's ``namespace/name``, a PersistentVolume's name, or "" for installing the
-    default StorageClass.
+    """Provisions and deletes hostPath volumes. Work queue keys are a PVC's ``namespace/name``, a
+    PersistentVolume's name, or "" for installing the default StorageClass.
     """
 
     name = "local-path-provisioner"
@@ -178,7 +178,9 @@ class LocalPathProvisioner:
         self._recorder.event(claim, NORMAL, "ProvisioningSucceeded", text)
 
     async def _clear_selected_node(self, claim: PersistentVolumeClaim, node: str) -> None:
-        """Clears the selected node, which does not exist, so that the scheduler picks another."""
+        """Removes the PVC's selected-node annotation because that node does not exist. The scheduler then
+        picks another node.
+        """
         metadata = claim.metadata
         text = f'failed to get target node: node "{node}" not found'
         self._recorder.event(claim, WARNING, "ProvisioningFailed", text)

@@ -29,8 +29,8 @@ class MountedVolumes:
             del self._of_deleted[name]
 
     def must_stay_attached(self, volume: str, node_name: str, since: float, now: float) -> bool:
-        """Returns whether the volume must stay attached. ``volume`` is its unique name, and ``since`` is when
-        its last pod on the node terminated.
+        """Returns whether the volume must stay attached to the node. ``volume`` is the unique volume name,
+        and ``since`` is the time when the last pod that used the volume on this node terminated.
         """
         is_late = now >= since + MAX_WAIT_FOR_UNMOUNT
         node = self._nodes.get("", node_name)

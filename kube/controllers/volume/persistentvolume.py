@@ -64,7 +64,9 @@ def _index_unclaimed_by_class(volume: PersistentVolume) -> tuple[str, ...]:
 
 
 class PersistentVolumeController:
-    """Work queue keys are either a PVC's ``namespace/name`` or a PersistentVolume's name."""
+    """Binds PVCs and reclaims volumes. Work queue keys are either a PVC's ``namespace/name`` or a
+    PersistentVolume's name.
+    """
 
     name = "persistentvolume-binder"
     workers = 1
@@ -188,8 +190,8 @@ class PersistentVolumeController:
             await self._set_phase(volume, phase)
 
     async def _find_bound_claim(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
-        """Returns the PVC that matches the volume's claimRef UID. A cache miss is checked with the server
-        before the volume is released.
+        """Returns the PVC that matches the volume's claimRef UID. If the cache lacks the PVC, asks the
+        server, because a volume without a PVC gets released.
         """
         reference = volume.spec.claim_ref
         if reference is None or not reference.uid:
@@ -225,7 +227,7 @@ class PersistentVolumeController:
 
     async def _reclaim(self, volume: PersistentVolume) -> None:
         if MIGRATED_TO in volume.metadata.annotations:
-            return  # the CSI driver's provisioner reclaims it
+            return  # the CSI driver's provisioner reclaims the volume
         policy = volume.spec.persistent_volume_reclaim_policy
         if policy == "Recycle":
             await self._recycle(volume)

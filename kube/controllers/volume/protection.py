@@ -1,7 +1,8 @@
 """Blocks the deletion of PVCs, PersistentVolumes and VolumeAttributesClasses that are in use. Also maintains
-the ``Unused`` condition of bound PVCs, which shows whether and since when no pod has used them.
+the ``Unused`` condition of bound PVCs, which shows since when no pod has used a PVC.
 
-Usage is checked with the server before a finalizer is removed, because the caches may be missing new users.
+Before removing a finalizer, the controllers ask the server whether the object is in use, because the caches
+may lack new pods, PVCs or volumes.
 
 Modelled on pkg/controller/volume/pvcprotection, pvprotection and vacprotection.
 """
@@ -109,8 +110,8 @@ class ClaimProtection:
         return Result()
 
     async def _update_unused_condition(self, key: str, claim: PersistentVolumeClaim) -> None:
-        """Updates the Unused condition. Unbound PVCs are skipped, because the write would conflict with the
-        binder's writes.
+        """Updates the PVC's Unused condition. Unbound PVCs are skipped, because the update would conflict
+        with those of the PersistentVolume controller.
         """
         if claim.metadata.deletion_timestamp is not None or claim.status.phase != BOUND:
             return
@@ -119,7 +120,7 @@ class ClaimProtection:
         held = find_condition(claim.status.conditions, wanted.type)
         if held is None or held.status != wanted.status:
             conditions = set_condition(claim.status.conditions, wanted, from_seconds(self._environment.now()))
-            # A cluster that does not support this condition does not authorize the write.
+            # On a cluster that does not support the Unused condition, RBAC forbids this update.
             with ignoring(is_forbidden):
                 await self._client.update_status(
                     replace(claim, status=replace(claim.status, conditions=conditions))
@@ -135,8 +136,8 @@ def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether a kubelet may have the volume mounted for the pod. A terminated pod counts until it is
-    deleted, unless it owns the PVC.
+    """Returns whether a kubelet may have the PVC's volume mounted for the pod. That includes a terminated pod
+    that has not been deleted yet, unless the pod owns the PVC.
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name

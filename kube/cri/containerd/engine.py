@@ -38,7 +38,7 @@ mkdir -p "$0"
 mount --no-canonicalize --bind /proc/self/fd/9 "$0"
 [ -e "${1:-$0}" ] || { mkdir -p "$1"; mount --no-canonicalize --bind /proc/self/fd/8 "$1"; }
 """
-"""Gives the node a private /var/lib, because CNI stores its state in /var/lib/cni."""
+"""A script that gives the node a private /var/lib, because CNI stores its state in /var/lib/cni."""
 
 _RESOLVER: Final = """
 cat >/run/resolv.conf
@@ -46,15 +46,15 @@ file=$(readlink -m /etc/resolv.conf)
 case $file in /run/*) mkdir -p "${file%/*}"; touch "$file" ;; esac
 [ ! -e "$file" ] || [ "$file" -ef /run/resolv.conf ] || mount --bind /run/resolv.conf "$file"
 """
-"""Installs the node's resolv.conf. With systemd-resolved, that file is a symlink into /run, which is private
-to the node.
+"""A script that installs the node's resolv.conf. With systemd-resolved, that file is a symlink into /run,
+which is private to the node.
 """
 
 _RUN: Final = f"""
 cd "$0"
 setsid --fork sh -c 'while :; do containerd --config config.toml; echo {_ENDED}; sleep 0.5; done' >log 2>&1 </dev/null
 """
-"""Restarts containerd whenever it exits. Containers keep running in the meantime."""
+"""A script that restarts containerd whenever it exits. Containers keep running in the meantime."""
 
 _CONFIG: Final = """\
 version = 2
@@ -143,12 +143,13 @@ class ContainerdDaemon:
         """
         await self.machine.start()
         if self._is_listening():
-            return  # still running from an earlier process
+            return  # an earlier process started containerd, and it is still running
         self._directory.mkdir(exist_ok=True)
         self._write_config()
         visible = [str(each.absolute()) for each in (self.machine.folder, self._volumes) if each is not None]
         await self.machine.run("sh", "-ec", _OWN_STATE, *visible)
-        # Use no pipes, because containerd would keep them open and block their readers.
+        # Do not capture the output with pipes. containerd would inherit them and keep them open, so reading
+        # would never finish.
         starter = await self.machine.spawn(
             *("sh", "-c", _RUN, str(self._directory)), stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL
         )
@@ -188,7 +189,7 @@ class ContainerdDaemon:
         """Writes a registry's ``hosts.toml``, which containerd reads for each pull. Raises OSError."""
         file = self._hosts / registry / "hosts.toml"
         file.parent.mkdir(parents=True, exist_ok=True)
-        draft = file.with_suffix(".new")  # a concurrent pull may be reading the file
+        draft = file.with_suffix(".new")  # replace the file atomically, as a pull may be reading it
         draft.write_text(settings.hosts_toml(registry), "utf-8")
         draft.replace(file)
 
@@ -211,7 +212,7 @@ class ContainerdDaemon:
         archive.unlink()
 
     async def aclose(self) -> None:
-        """Stops the machine, including containerd and all containers."""
+        """Kills all processes in the node's namespaces, including containerd and the containers."""
         await self.machine.close()
 
     async def dial(self, host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

@@ -46,7 +46,9 @@ class ContainerEvents:
             await self._tasks.aclose()
 
     async def _watch_events(self) -> None:
-        """Follows the event stream, relisting after each interruption to catch up on missed changes."""
+        """Follows the runtime's event stream. After each interruption, lists all containers to catch up on
+        missed changes.
+        """
         known: Known = {}
         has_events = True
         while True:
@@ -72,7 +74,9 @@ class ContainerEvents:
         }
 
     def _emit_differences(self, known: Known, found: Known) -> Known:
-        """Emits an event for each difference between the two states, and returns ``found``."""
+        """Emits an event for each container whose state differs between ``known`` and ``found``, and returns
+        ``found``.
+        """
         now = self._clock.now()
         for container_id, (pod_uid, type_) in found.items():
             if known.get(container_id) != (pod_uid, type_):

@@ -1,10 +1,10 @@
 """The protobuf field numbers of CRI messages (``api.proto`` in k8s.io/cri-api, package ``runtime.v1``).
 
-Each type is named after its message. A type without an entry here has the message's leading fields in the
-same order, numbered from 1.
+Each Python type is named after its CRI message. If this module lists no numbers for a type, its fields are
+numbered 1, 2, 3, … in the order of their declaration.
 
-In an entry, ``uid=1.2`` means field 2 of the message in field 1. A list can combine several fields, as in
-``ips=5.1,5.2.1``. Fields without a number are not sent.
+The notation ``uid=1.2`` means that ``uid`` is field 2 of the nested message in field 1. A list can be
+collected from several protobuf fields, as in ``ips=5.1,5.2.1``. Fields without a number are not sent.
 """
 
 from collections.abc import Mapping

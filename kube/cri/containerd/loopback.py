@@ -27,7 +27,9 @@ class LoopbackRegistries:
         self._tasks = TaskOwner("registries", on_error=lambda *_: None)
 
     async def forward_port(self, url: str) -> None:
-        """Forwards the URL's port from the node if it is a loopback address. Raises RuntimeServiceError."""
+        """If the URL has a loopback address, forwards its port from the node to the host. Raises
+        RuntimeServiceError.
+        """
         address = _loopback_address(url)
         if address is None or address in self._servers:
             return
@@ -35,7 +37,7 @@ class LoopbackRegistries:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             listening.bind(address)
-        except OSError:  # the port is in use on the node, so containerd connects to that server
+        except OSError:  # a server on the node already uses the port, and containerd will connect to it
             listening.close()
             return
 

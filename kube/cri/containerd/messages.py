@@ -1,8 +1,8 @@
 """Encodes and decodes CRI's protobuf messages.
 
-A field's Python type determines its encoding, and ``fields`` provides its number. Times are seconds here and
-nanoseconds in CRI. Enum members are declared in the order of their CRI numbers. ``int | None`` maps to CRI's
-wrapper messages, which distinguish 0 from unset.
+A field's Python type determines its encoding, and the ``fields`` module provides its number. Times are in
+seconds in Python and in nanoseconds in CRI. Enum members are declared in the order of their CRI numbers.
+``int | None`` maps to CRI's wrapper messages, which distinguish 0 from unset.
 """
 
 from collections.abc import Iterator, Mapping
@@ -113,7 +113,9 @@ def decode(kind: type[M], data: bytes) -> M:
 
 @cache
 def _field_names_by_path(kind: Any) -> Mapping[Path, str]:
-    """Maps each field number path to its field name, and the paths of enclosing messages to ""."""
+    """Maps each path of protobuf field numbers to the name of the Struct field. A path that leads to a nested
+    message maps to "".
+    """
     plan: dict[Path, str] = {}
     for name, _, paths in _field_specs(kind):
         for path in paths:

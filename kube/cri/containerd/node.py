@@ -37,8 +37,8 @@ class ContainerdNode:
         self._lasting = options.lasting
         self._engine: ContainerdDaemon | None = None
         self.machine = Machine(options.name, options.root, lasting=options.lasting)
-        """The machine is started only for a dedicated containerd. An external runtime cannot see mount-based
-        volumes yet.
+        """The node's Linux namespaces, which are created only if the node runs its own containerd. An
+        external runtime cannot yet see volumes that need a mount.
         """
         self.cgroup_root = self.node_ip = ""
         self._network = options.network

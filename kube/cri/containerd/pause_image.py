@@ -18,8 +18,8 @@ _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 def has_static_busybox() -> bool:
-    """Returns whether busybox is statically linked, as the image has no libraries. A dynamic binary names its
-    loader right after its headers.
+    """Returns whether the host's busybox is statically linked, which is required because the pause image has
+    no libraries. A dynamically linked binary is recognized by the loader path that follows its ELF headers.
     """
     path = shutil.which("busybox")
     return path is not None and b"/ld-" not in Path(path).read_bytes()[:_HEADERS]

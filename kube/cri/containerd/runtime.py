@@ -69,8 +69,8 @@ class CRIRuntime:
         self.name = ""
         self.version = ""
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """The runtime handlers. containerd 1.x reports none, and ignores requests for recursive read-only
-        mounts and user namespaces.
+        """The runtime handlers that the runtime reports. containerd 1.x reports no handlers, and ignores
+        requests for recursive read-only mounts and user namespaces.
         """
         self._pod_cidr = ""
         """A pod CIDR that has not been sent to the runtime yet."""
@@ -258,8 +258,8 @@ def _with_pod_labels(config: PodSandboxConfig) -> PodSandboxConfig:
 
 @contextmanager
 def _strip_grpc_status() -> Iterator[None]:
-    """Strips the gRPC status code from errors, because the kubelet reports only the runtime's message for
-    containers.
+    """Strips the gRPC status code from errors raised in the block. For container errors, the kubelet shows
+    only the runtime's own message.
     """
     try:
         yield

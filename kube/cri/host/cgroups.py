@@ -25,10 +25,11 @@ def is_cgroup_v2() -> bool:
 
 
 def require_cgroup_controllers() -> None:
-    """Raises UnfitHostError if cgroups can't limit CPU and memory.
+    """Raises UnsupportedHostError if cgroups can't limit CPU and memory.
 
-    The check is read-only. A failed attempt by an OCI runtime inside a container would turn that container's
-    cgroup into a threaded cgroup, where memory can never be limited again.
+    This check only reads files, and does not try to start a container. If this process itself runs in a
+    container, a failed start would make that container's cgroup threaded, and memory could never be limited
+    in it again.
     """
     if is_cgroup_v2():
         folders = dict.fromkeys(_read_cgroup_file("cgroup.controllers"), ROOT)
@@ -55,8 +56,8 @@ def require_cgroup_controllers() -> None:
 
 @contextmanager
 def restore_controllers_on_exit() -> Iterator[None]:
-    """On exit, disables the root cgroup v2 controllers that were enabled inside the block. OCI runtimes
-    enable all of them.
+    """Restores the root cgroup's set of enabled v2 controllers when the block exits. This is needed because
+    OCI runtimes enable all controllers.
     """
     before = _read_cgroup_file("cgroup.subtree_control")
     try:

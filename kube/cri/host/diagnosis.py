@@ -13,7 +13,7 @@ _TMPFS_MOUNT_POINT: Final = "/mnt/kube"
 
 
 def require_cap_sys_admin() -> None:
-    """Raises UnfitHostError if root can't create namespaces."""
+    """Raises UnsupportedHostError if root can't create namespaces."""
     status = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
     if not int(status["CapEff"], 16) & _SYS_ADMIN:
         remedy = "If this is a container, start it with --privileged"

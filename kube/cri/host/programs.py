@@ -43,7 +43,9 @@ def find_missing_programs(*names: str, path: str = "") -> list[str]:
 
 
 def require_programs(lacking: Sequence[str]) -> None:
-    """Raises UnfitHostError if ``lacking`` is not empty or if a program that every node needs is missing."""
+    """Raises UnsupportedHostError if the caller found missing programs (``lacking``), or if a program that
+    every node needs is missing.
+    """
     if names := [
         *lacking,
         *find_missing_programs(*_NODE_PROGRAMS, *(() if is_root() else _ROOTLESS_PROGRAMS)),

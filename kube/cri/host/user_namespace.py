@@ -32,7 +32,7 @@ def diagnose_userns_error(message: str) -> HostFinding | None:
     """Explains the last error line of ``unshare``, or of a program that failed in the user namespace. Returns
     None if the namespace is not the cause.
     """
-    if "unshare --help" in message:  # this unshare has no --map-auto
+    if "unshare --help" in message:  # this version of unshare lacks --map-auto
         return suggest_running_as_root("users other than root need util-linux 2.38 or later")
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):

@@ -30,8 +30,8 @@ from kube.cri.images.unpack import SizeLimitedTarInfo
 _REF_NAME: Final = "org.opencontainers.image.ref.name"
 _FULL_NAMES: Final = ("io.containerd.image.name", "com.docker.official-images.full-name")
 _MAX_METADATA: Final = 32 << 20
-"""Limits the total size of the headers and manifests kept in memory, since a compressed archive can hold any
-number of them.
+"""The maximum total bytes of tar headers and manifests to keep in memory. A small compressed archive could
+otherwise exhaust memory.
 """
 
 
@@ -130,7 +130,7 @@ class Archive:
 
     def _open_file(self, name: str) -> IO[bytes]:
         try:
-            # This follows links, which old versions of Docker write.
+            # extractfile follows links, which the archives of old Docker versions contain.
             file = self._archive.extractfile(self._get_member(name))
         except (KeyError, RecursionError):
             file = None
@@ -161,8 +161,8 @@ def open_archive(source: Path | IO[bytes]) -> Iterator[Archive]:
 
 
 def qualify_image_name(name: str, given: str = "") -> str:
-    """Returns the fully qualified form of ``given``, or of the archive's ``name`` if ``given`` is empty.
-    Raises ImageError.
+    """Returns the fully qualified image name. A name ``given`` by the user takes precedence over the ``name``
+    in the archive. Raises ImageError.
     """
     if not given and ":" not in name and "/" not in name:  # some tools write only a tag
         raise ImageError("the archive does not name its image, so a name has to be given (--name)")

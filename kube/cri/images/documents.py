@@ -108,7 +108,7 @@ def compute_digest(content: bytes, algorithm: str = "sha256") -> str:
 
 
 def read_manifest(content: bytes) -> Manifest | Index:
-    """Parses a manifest or an index. They are distinguished by their fields, because old documents have no
+    """Parses a manifest or an index. The type is detected from the fields, because old documents have no
     media type. Raises ImageError.
     """
     document = _decode_json(content)
@@ -140,7 +140,9 @@ def read_configuration(content: bytes) -> Configuration:
 
 
 def check_layers(configuration: Configuration, layers: int) -> None:
-    """Raises ImageError if the configuration lists a different number of layers."""
+    """Raises ImageError if the number of layers in the image configuration differs from that in
+    ``layers``.
+    """
     if len(configuration.diff_ids) != layers:
         raise ImageError(
             f"mismatched image rootfs and manifest layers: {len(configuration.diff_ids)} and {layers}"
@@ -168,7 +170,9 @@ def select_platform_manifest(index: Index, machine: str = "") -> Descriptor:
 
 
 def _rank_platform(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
-    """Returns the platform's index in ``runs``, or None if it is unsupported. An unspecified platform ranks last."""
+    """Returns the platform's index in ``runs``, the host's supported platforms in order of preference.
+    Returns None if the platform is unsupported. An unspecified platform ranks last.
+    """
     if found is None:
         return len(runs)
     architecture = _ARCHITECTURES.get(found.architecture, found.architecture)

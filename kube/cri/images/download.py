@@ -55,7 +55,8 @@ async def download(
         raise ImageError(
             f'failed commit on ref "layer-{descriptor.digest}": {digest_mismatch_error(file.digest, descriptor.digest)}'
         )
-    await download(repository, descriptor, path, clock, received)  # the resumed data was corrupt
+    # The partial download was corrupt, so start over.
+    await download(repository, descriptor, path, clock, received)
 
 
 async def _stream_to_file(

@@ -19,8 +19,8 @@ from kube.cri.registries import is_loopback
 
 
 class Endpoint:
-    """A repository on one server. ``root`` is the URL prefix before the repository's ``path``. For a mirror,
-    ``mirrored`` names the upstream registry; otherwise it is empty.
+    """A repository on one server. ``root`` is the URL prefix before the repository's ``path``. If the server
+    is a mirror, ``mirrored`` is the name of the registry that it mirrors.
     """
 
     def __init__(

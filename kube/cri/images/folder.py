@@ -9,7 +9,7 @@
     holds/NAME      the layers that a container needs
     work/NAME       the temporary files of a process, and the layers that it needs
 
-Entries are published by an atomic rename, so a crash leaves only temporary files, which the next process
+New entries appear through an atomic rename, so a crash leaves only temporary files, which the next process
 removes. All functions may block on disk I/O or a file lock, and may raise OSError.
 """
 
@@ -75,8 +75,8 @@ class ImageDirectory:
         return self._records
 
     def add(self, record: ImageRecord) -> ImageRecord:
-        """Adds an image, or adds names to an existing image, and removes its tags from other images. Returns
-        the stored record.
+        """Stores an image, or adds the record's names to the image if it already exists. Other images lose
+        the tags that this image now has. Returns the stored record.
         """
         with self._lock_directory():
             records = dict(self.load_records())
@@ -122,8 +122,8 @@ class ImageDirectory:
         )
 
     def release_layers(self, name: str) -> list[Path]:
-        """Releases the hold ``NAME`` and all holds named ``NAME/…``. Returns the directories that the caller
-        must delete.
+        """Stops protecting the layers that ``hold_layers`` protected under ``name`` or ``name/…``. Returns
+        the directories that the caller must delete.
         """
         hold = self.root / "holds" / quote(name, safe="")
         if not hold.exists():
@@ -176,8 +176,8 @@ class ImageDirectory:
 
     @contextmanager
     def reserve_download_path(self, digest: str, workspace: Path) -> Iterator[Path]:
-        """Yields the download path for a compressed layer: the shared, resumable file, or a private file if
-        another process has locked the shared one.
+        """Yields the path to download a compressed layer to. This is normally a shared file, so that
+        downloads can be resumed. If another process has locked that file, it is a private file instead.
         """
         path = self.root / "downloads" / layer_name(digest)
         try:
@@ -189,8 +189,8 @@ class ImageDirectory:
             yield path
 
     def disk_usage(self) -> tuple[int, int]:
-        """Returns the bytes and inodes that all layers use. Also creates the directory, because callers
-        measure its file system next.
+        """Returns the bytes and inodes that all layers use. Also creates the image directory if it is
+        missing, because callers then query its file system.
         """
         self.root.mkdir(parents=True, exist_ok=True)
         size = inodes = 0
@@ -201,8 +201,8 @@ class ImageDirectory:
         return size, inodes
 
     def _evict_unused_layers(self, records: Iterable[ImageRecord]) -> list[Path]:
-        """Moves unreferenced layers into work directories and returns those, so that the slow deletion can
-        run without the lock.
+        """Moves the layers that nothing refers to into work directories, and returns these directories. The
+        caller deletes them after releasing the lock, because deletion is slow.
         """
         needed = {layer for record in records for layer in record.layers}
         needed = needed.union(

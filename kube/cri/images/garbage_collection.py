@@ -17,7 +17,8 @@ _UNITS: Final = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
 class ImageGCPolicy(msgspec.Struct, frozen=True):
-    """Collection begins at ``high_threshold_percent`` of the disk's size, and aims for ``low_threshold_percent``.
+    """The image garbage collection policy. Images are removed once disk usage reaches
+    ``high_threshold_percent``, until it falls to ``low_threshold_percent``.
 
     ``min_age`` is the minimum age in seconds of an image that may be removed. If ``max_age`` is not 0, images
     unused for longer than that are always removed.
@@ -94,7 +95,9 @@ class ImageGC:
         self._uses = found
 
     async def collect(self, in_use: Collection[str]) -> None:
-        """Raises ImageGCError, or RuntimeServiceError if images can't be listed or removed."""
+        """Removes unused images according to the policy. Raises ImageGCError, or RuntimeServiceError if
+        images can't be listed or removed.
+        """
         await self.detect_images(in_use)
         now, max_age = self._clock.monotonic(), self._policy.max_age
         if max_age and now - self._began > max_age:

@@ -57,8 +57,8 @@ class ImageRoot(msgspec.Struct, frozen=True):
     """An image's root file system. ``layers`` are the overlayfs lower directories, top layer first. The list
     may be empty and has no duplicates. The directories must never be modified.
 
-    A runtime without the host's root privileges mounts them with the option ``userxattr``, in a user namespace like the
-    one in which they were unpacked (``unshare --map-root-user --map-auto``).
+    A rootless runtime must mount the layers with the option ``userxattr``, in a user namespace with the same
+    ID mapping as when they were unpacked (``unshare --map-root-user --map-auto``).
     """
 
     config: ImageConfig

@@ -5,8 +5,8 @@ extended attributes of the topmost directory, so ``/tmp`` would lose the attribu
 program builds an extra top layer in TARGET with only the directories that need fixing, and prints their
 count.
 
-The layers are given from the top down. containerd does the same while it unpacks, but then a layer can't be shared by
-images with different layers below it.
+The layers are listed top layer first. containerd instead fixes the attributes while it unpacks a layer, but
+such a layer can't be shared by images with different lower layers.
 """
 
 import json
@@ -30,7 +30,9 @@ class Layer:
         self.implied = frozenset(json.loads((path / "unpacked.json").read_bytes())["implied"])
 
     def has_directory(self, path: str) -> bool | None:
-        """Returns whether the layer has this directory, or None if the layer hides it in lower layers."""
+        """Returns whether this layer has the directory. Returns None if this layer hides the directory of the
+        lower layers, as a whiteout does.
+        """
         place = str(self._files)
         for part in path.strip("/").split("/"):
             place = f"{place}/{part}"

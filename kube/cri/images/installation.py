@@ -126,7 +126,7 @@ class ImageInstaller:
                 return
             self._report_progress(digest, size, "downloading", 0)
             with self._folder.reserve_download_path(digest, workspace) as path:
-                with _delete_on_error(OSError, path):  # the disk may be full
+                with _delete_on_error(OSError, path):  # free the space, as the disk may be full
                     await self._fetch(
                         number, path, partial(self._report_progress, digest, size, "downloading")
                     )

@@ -38,7 +38,7 @@ def credentials_from_secrets(secrets: Iterable[Secret], repository: str) -> tupl
 def credentials_from_config_file(content: bytes, repository: str, source: str = "") -> tuple[AuthConfig, ...]:
     """Returns the matching credentials from a Docker ``config.json``. ``source`` is the file name used in errors."""
     file, config = _parse_docker_config(content, source)
-    # Empty entries belong to a credential helper.
+    # Skip empty entries, whose credentials are stored in a credential helper.
     auths = {location: entry for location, entry in config.auths.items() if entry}
     for location, entry in auths.items():
         try:

@@ -41,7 +41,7 @@ async def build_attribute_fix_layer(layers: Iterable[Path], target: Path) -> boo
     """Builds a layer that restores directory attributes (see inherit.py). Returns whether any directory
     needed fixing.
 
-    ``layers`` are given from the top down.
+    ``layers`` are listed top layer first.
     """
     (target / FILES).mkdir(parents=True)
     names = map(str, layers)

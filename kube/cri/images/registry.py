@@ -39,7 +39,9 @@ class Repository:
         self._sender = sender
         *self._mirrors, self._registry = endpoints
         self._unreachable: dict[Endpoint, ImageError] = {}
-        """Mirrors that this pull skips from now on, because each attempt could wait for a timeout."""
+        """The mirrors that could not be reached, with their errors. The rest of the pull skips them, because
+        each attempt could wait for a timeout.
+        """
 
     async def resolve(self, reference: str) -> Descriptor:
         """Resolves a tag or digest to the descriptor of a manifest or index."""
@@ -88,7 +90,8 @@ class Repository:
         async with await endpoint.request("HEAD", path, headers) as head:
             digest, size = head.headers.get("Docker-Content-Digest", ""), head.content_length
             media_type = head.content_type
-            # Some registries support only GET, and only a GET response explains a rejection.
+            # For 403, 405 and 429, retry with GET below. Some registries don't support HEAD, and a HEAD
+            # response has no body that explains a rejection.
             if head.status not in {403, 405, 429}:
                 await self._raise_for_status(head, "not found")
         if head.status >= 300 or not digest or not size:

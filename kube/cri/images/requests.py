@@ -105,7 +105,7 @@ class RegistryHTTPClient:
         return await self._follow_redirects(method, url, headers, logins, form)
 
     async def error_from_response(self, response: aiohttp.ClientResponse) -> ImageError:
-        """Return the error for an unexpected status, with the server's explanation."""
+        """Returns the error for an unexpected status, with the server's explanation."""
         # Omit the query string, because storage service URLs carry signatures in it.
         message = (
             f"unexpected status from {response.method} request to {response.url.with_query(None)}: "
@@ -145,7 +145,7 @@ class RegistryHTTPClient:
             response.release()
             following = url.join(parse_url_verbatim(location))
             if form is not None and (response.status < 307 or origin(following) != origin(url)):
-                method, form = "GET", None  # the form contains a secret
+                method, form = "GET", None  # never resend the form, which contains a secret
             url = following
         raise ImageError(f"stopped after {MAX_REDIRECTS} redirects")
 
@@ -168,11 +168,11 @@ class RegistryHTTPClient:
             raise _classify_error(error)(f"{failed}: {text}{_tls_error_hint(text)}") from None
 
     async def _get_tls_context(self, *, is_local: bool) -> ssl.SSLContext:
-        """Returns the TLS context. As in containerd, loopback certificates are not verified, since plain HTTP
-        is accepted there too.
+        """Returns the TLS context. As in containerd, the certificate of a loopback registry is not verified,
+        because such a registry may even use plain HTTP.
         """
         if is_local not in self._contexts:
-            # Loading the system's CA certificates is slow.
+            # Use a thread, because loading the system's CA certificates is slow.
             self._contexts[is_local] = await to_thread(pem.client_context, insecure=is_local)
         return self._contexts[is_local]
 
@@ -185,7 +185,7 @@ def parse_url_verbatim(address: str) -> URL:
     """Parses a URL from a server and preserves its escapes, because a signature may cover them. Raises ImageError."""
     try:
         url = URL(quote(address, safe=string.punctuation, errors="surrogateescape"), encoded=True)
-        origin(url)  # checks the host and the port
+        origin(url)  # raises if the host or port is invalid
     except ValueError as error:
         raise ImageError(f"the server has sent an invalid URL: {error}") from None
     return url

@@ -162,7 +162,7 @@ class ImageStore:
     async def import_archive(
         self, path: Path | IO[bytes], name: str = "", watcher: Watcher | None = None
     ) -> tuple[ImageRecord, ...]:
-        """Add the images of an archive that ``docker save`` or an OCI tool has written.
+        """Adds the images of an archive that ``docker save`` or an OCI tool has written.
 
         An open file must be seekable. ``name`` is allowed only if the archive has exactly one image. Raises
         RuntimeServiceError.
@@ -181,7 +181,7 @@ class ImageStore:
                     check_layers(image.configuration, len(image.layers))
                     layers = tuple((each, 0) for each in image.configuration.diff_ids)
                     contents = ImageContents(image.id, image.configuration, layers, image.size)
-                    turn = asyncio.Lock()  # all layers are read from one open file
+                    turn = asyncio.Lock()  # layers share one open file, so extract one at a time
 
                     async def fetch(
                         number: int, target: Path, _: Received, image: Any = image, turn: Any = turn

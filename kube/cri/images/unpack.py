@@ -4,8 +4,9 @@
 overlayfs lower directory, with owners, modes, times, extended attributes, hard links and devices preserved.
 The program prints an ``Unpacked`` as JSON, or an error on stderr.
 
-A separate process keeps the work off the event loop and can chroot into the target, so no name or link in the
-layer can escape it. The program imports few modules because it starts once per layer.
+Unpacking in a separate process keeps the event loop free. It also allows a chroot into the target directory,
+so that no path or link in the layer can escape from there. The program imports few modules, because it starts
+once per layer.
 
 Follows the OCI image specification ("Image Layer Filesystem Changeset"), containerd's pkg/archive, and the
 kernel's overlayfs documentation.
@@ -85,7 +86,9 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
 
 
 class _HeaderStream:
-    """Limits the bytes read for one entry's headers and sparse map, since no header declares the size of the map."""
+    """A stream that limits the bytes read for one tar entry's headers and sparse file map. The limit can't be
+    checked in advance, because no header declares the size of that map.
+    """
 
     def __init__(self, source: IO[bytes]) -> None:
         self._source, self._left = source, 3 * _HEADER_MAX
@@ -135,7 +138,7 @@ class LayerStream:
         return b"".join(parts)
 
     def finish(self) -> str:
-        """Read the rest and return the digest."""
+        """Reads the rest of the layer and returns its digest."""
         while self._end is None:
             self.read(CHUNK)
         return f"{self._hash.name}:{self._hash.hexdigest()}"
@@ -185,7 +188,7 @@ class LayerExtractor:
         if name == OPAQUE:
             os.setxattr(folder, self._opaque, b"y")
         elif name.startswith(METADATA):
-            pass  # metadata of the aufs storage driver
+            pass  # skip the metadata of the aufs storage driver
         elif name.startswith(WHITEOUT):
             self._apply_whiteout(_join_path(folder, name.removeprefix(WHITEOUT)))
         elif self._create_entry(entry, _join_path(folder, name), content):
@@ -349,7 +352,7 @@ def _mtime_ns(entry: tarfile.TarInfo) -> int:
 
 
 def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
-    """Unpack an uncompressed layer into the root directory of this process.
+    """Unpacks an uncompressed layer into the root directory of this process.
 
     ``is_root`` is false in a user namespace, where overlayfs uses ``user.*`` attributes and devices can't be
     created.
@@ -378,7 +381,7 @@ def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
 def main() -> None:
     target, algorithm, packages = sys.argv[1:]
     sys.path += packages.split(os.pathsep)
-    # Load everything that lies outside the target before the chroot.
+    # Load libc and other files now, because they are out of reach after the chroot.
     library = ctypes.CDLL(None)
     library.prctl(_SET_DEATH_SIGNAL, signal.SIGKILL)  # exit when the parent process dies
     synchronize = library.syncfs

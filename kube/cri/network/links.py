@@ -64,7 +64,9 @@ LIST: Final = ("ip", "-json", "link", "show", "type", "veth")
 
 
 def parse_link_aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
-    """Parses the output of LIST into a map from interface name to the words of its alias, oldest interface first."""
+    """Parses the output of the ``LIST`` command. Returns a map from each interface name to the words of its
+    alias, oldest interface first.
+    """
     links = sorted(json.loads(listing or b"[]"), key=lambda link: int(link["ifindex"]))
     return {link["ifname"]: link.get("ifalias", "").split() for link in links}
 

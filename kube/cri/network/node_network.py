@@ -1,9 +1,9 @@
 """Connects this process's nodes to each other and to the process itself. ``vxlan`` connects them to nodes on
 other hosts.
 
-All node links end in a dedicated network namespace, the router, so the host's network is not modified. The
-routes to a node and its pods are attached to the node's link and are deleted with it, even if the node is
-killed.
+Each node has a veth link to a dedicated network namespace, called the router, so the host's network is not
+modified. The routes to a node and its pods use the node's link, so the kernel deletes them with the link,
+even if the node is killed.
 """
 
 import asyncio
@@ -98,8 +98,9 @@ class NodeNetwork:
         """Creates a node's ``eth0`` and returns the node's IPs. A node that is already connected keeps its
         IPs.
 
-        The IPs are derived from ``number``, because several processes can host nodes of one cluster, and an
-        IP that is free here may be in use elsewhere. Raises RuntimeServiceError.
+        The IPs are derived from the node's ``number`` instead of being allocated from a pool. Several
+        processes can host nodes of one cluster, and they do not know which IPs the others use. Raises
+        RuntimeServiceError.
         """
         self._nodes = [*[each for each in self._nodes if each.is_running], machine]
         with suppress(MachineError):
@@ -121,9 +122,9 @@ class NodeNetwork:
         return link.ips
 
     def resolv_conf(self) -> str:
-        """Returns the host's ``/etc/resolv.conf``, adapted for nodes and pods. They can't reach a loopback
-        name server such as systemd-resolved or Docker's, so it is replaced with this process, which forwards
-        their queries.
+        """Returns the host's ``/etc/resolv.conf``, adapted for nodes and pods. Nodes and pods can't reach a
+        name server on the host's loopback interface, such as systemd-resolved. Its address is replaced with
+        that of this process, which forwards DNS queries.
         """
         try:
             text = _RESOLV_CONF.read_text(errors="replace")
@@ -135,8 +136,8 @@ class NodeNetwork:
         """Connects to a node, which may belong to another process. Returns None if the address can't be a
         node's.
 
-        The connection originates from a local node, because all routers have the same address. Raises OSError
-        or MachineError.
+        The connection is opened from one of this process's nodes, not from the router. The routers of all
+        processes have the same address, so replies would go to the wrong one. Raises OSError or MachineError.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:

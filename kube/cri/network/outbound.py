@@ -1,7 +1,8 @@
 """Lets pods and nodes open TCP connections to addresses outside of the cluster.
 
-The router is not connected to the host's network, so that the host needs no changes. Instead it redirects
-outbound connections to this process, which proxies them. Servers therefore see the host as the client.
+The network namespace that routes between nodes (the router) is not connected to the host's network, so that
+the host needs no changes. Instead, the router redirects outbound connections to this process, which proxies
+them. Servers therefore see the host as the client.
 """
 
 import asyncio
@@ -23,7 +24,9 @@ table inet outbound {{
     }}
 }}
 """
-"""Redirects TCP connections that match only the router's default route to the outbound proxy."""
+"""The rules that redirect a TCP connection to the outbound proxy if only the router's default route matches
+its destination.
+"""
 
 CONNECT_SECONDS: Final = 30.0
 _SO_ORIGINAL_DST: Final = 80

@@ -35,8 +35,9 @@ route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
 """
-"""A shell script that sets up the router's default route. With ARP off, packets carry the sending interface's
-MAC address as destination, so the kernel ignores them at the peer interface, where this process reads them.
+"""A shell script that points the router's default route at a veth pair, from whose other end this process
+reads the packets. ARP is off, so each packet is addressed to the sender's own MAC address, and the kernel
+does not process it again at the other end.
 """
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""
@@ -75,7 +76,7 @@ class _Flow:
         protocol = socket.IPPROTO_ICMPV6 if family == socket.AF_INET6 else socket.IPPROTO_ICMP
         try:
             return socket.socket(family, socket.SOCK_RAW, protocol)
-        except PermissionError:  # most systems still allow unprivileged ping sockets
+        except PermissionError:  # raw sockets need privileges, but ping sockets usually don't
             opened = socket.socket(family, socket.SOCK_DGRAM, protocol)
             opened.bind(("", self._identifier))
             return opened
@@ -129,7 +130,7 @@ class OutboundPacketRelay:
             for _ in range(_BATCH):
                 packet = parse_packet(link.recv(_LARGEST))
                 if packet is not None:
-                    with suppress(OSError):  # the server is unreachable or rejects the packets
+                    with suppress(OSError):  # drop the packet if the server is unreachable or rejects it
                         self._get_or_create_flow(packet, link).send(packet.payload)
 
     def _get_or_create_flow(self, packet: Packet, link: socket.socket) -> _Flow:

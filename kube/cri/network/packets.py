@@ -51,7 +51,9 @@ def parse_packet(data: bytes) -> Packet | None:
 
 
 def build_reply_packet(to: Packet, payload: bytes, number: int) -> bytes:
-    """Builds a reply to the packet ``to``. ``number`` is the IPv4 identification field, which fragments share."""
+    """Builds a reply to the packet ``to``. ``number`` becomes the IPv4 identification field, which the
+    receiver uses to reassemble fragments.
+    """
     source, destination = (ip_address(each.ip).packed for each in (to.destination, to.source))
     if to.protocol == UDP:
         size = 8 + len(payload)
@@ -70,7 +72,9 @@ def build_reply_packet(to: Packet, payload: bytes, number: int) -> bytes:
 
 
 def build_echo_message(kind: int, identifier: int, payload: bytes) -> bytes:
-    """Builds an ICMP echo message. The ICMPv6 checksum is left as zero, because it also covers the IP addresses."""
+    """Builds an ICMP echo message. For ICMPv6, the checksum is left as zero, because computing it requires
+    the IP addresses.
+    """
     message = struct.pack("!BBHH", kind, 0, 0, identifier) + payload
     if kind in {REQUEST[ICMP6], REPLY[ICMP6]}:
         return message
@@ -82,8 +86,8 @@ def _read_uint(data: bytes) -> int:
 
 
 def _checksum(parts: Sequence[bytes]) -> int:
-    """Computes the Internet checksum (RFC 1071). Since 2**16 is 1 modulo 0xFFFF, the data read as one integer
-    is congruent to the sum of its 16-bit words.
+    """Computes the Internet checksum (RFC 1071). Instead of summing 16-bit words, this reads the data as one
+    big integer modulo 0xFFFF. The result is the same, because 2**16 % 0xFFFF is 1.
     """
     data = b"".join(parts)
     return -_read_uint(data + bytes(len(data) % 2)) % 0xFFFF

@@ -68,8 +68,8 @@ class PodNetwork:
         *,
         make_namespace: Callable[[], Awaitable[None]] | None = None,
     ) -> tuple[str, ...]:
-        """Creates the network namespace ``/run/netns/SANDBOX_ID`` in the machine, using ``make_namespace`` if
-        given, and returns the pod's IPs.
+        """Connects a sandbox to the pod network, and returns the pod's IPs. The network namespace
+        ``/run/netns/SANDBOX_ID`` is created on the node, by ``make_namespace`` if that is given.
 
         On failure, cleans up and raises RuntimeServiceError.
         """
@@ -148,7 +148,9 @@ class PodNetwork:
                 await self._machine.run("ip", "-force", "-batch", "-", stdin="\n".join(commands).encode())
 
     async def _ensure_initialized(self) -> None:
-        """On first use, recovers the pods of a previous process and removes partially created ones."""
+        """On first use, recovers the network state of the pods that a previous process created, and removes
+        what it left half set up.
+        """
         async with self._lock:
             if self._is_ready or not self._cidrs:
                 return

@@ -1,9 +1,9 @@
 """The nftables table that enforces all NetworkPolicies for the pods of one node. Does no I/O.
 
-Follows the Kubernetes concept page "Network Policies". A pod is isolated in a direction if a policy for that
-direction selects it. An isolated pod can use only the connections that one of those policies allows. A
-connection between two pods must be allowed by both. Replies are always allowed, as is traffic between a pod
-and its own node, which is not forwarded. A pod can always reach itself, including through a Service.
+Follows the Kubernetes concept page "Network Policies". A pod is isolated for ingress or egress if a policy
+for that direction selects it. An isolated pod can use only the connections that such a policy allows. A
+connection between two pods must be allowed by the policies of both pods. Replies are always allowed, and so
+is traffic between a pod and its own node. A pod can always reach itself, including through a Service.
 """
 
 from collections.abc import Mapping
@@ -27,24 +27,27 @@ from kube.cri.network.policy_rules import (
 )
 
 Key = tuple[str, str]
-"""Namespace and name."""
+"""An object's namespace and name."""
 
 _SIDES: Final[Mapping[Direction, tuple[str, int]]] = {"egress": ("saddr", -1), "ingress": ("daddr", 0)}
 """Maps each direction to the address field that identifies the local pod and to the priority of its base
 chain.
 
-An ``accept`` ends only its own base chain, so a packet must pass both chains.
+In nftables, ``accept`` ends only the current base chain, so a packet must be accepted by both the egress and
+the ingress chain.
 """
 _LONGEST_NAME: Final = 200
-"""nftables allows 255 characters."""
+"""The maximum length of a generated chain name, which is safely below the nftables limit of 255
+characters.
+"""
 
 
 class PolicyTable:
     """Tracks changes to pods, namespaces and policies incrementally. ``build_table`` returns the resulting
     nftables rules.
 
-    The cost of a change is proportional to the sets and the namespace that it affects. No pod is isolated
-    until a policy exists.
+    A change recomputes only the address sets and the namespace that it affects. No pod is isolated until a
+    policy exists.
     """
 
     def __init__(self, node_name: str, families: tuple[Family, ...] = ("ip",)) -> None:

@@ -1,7 +1,7 @@
 """Compiles a NetworkPolicy to nftables rules and the address sets that they refer to. Does no I/O.
 
-A rule refers to its peers through a set of pod IPs, so a new pod changes only sets, and a new policy changes
-rules.
+Rules refer to peer pods through sets of IPs. A new pod therefore changes only the sets, and only a policy
+change affects the rules.
 """
 
 import ipaddress
@@ -118,7 +118,9 @@ ALL: Final = (Match(),)
 
 
 class CompiledPolicy(msgspec.Struct, frozen=True):
-    """``rules`` has an entry for each direction in which the policy isolates the pods that it selects."""
+    """A NetworkPolicy compiled to nftables rules. ``rules`` has an entry for each direction (ingress or
+    egress) that the policy restricts.
+    """
 
     pods: Selector
     rules: Mapping[Direction, tuple[str, ...]]
@@ -128,8 +130,8 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
 def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
     """Compiles a policy to accept rules for the cluster's IP ``families``.
 
-    An invalid peer or port is skipped and allows nothing. Otherwise nftables would reject the rules of all
-    policies.
+    An invalid peer or port is skipped, and so allows no traffic. If it were passed on, nftables would reject
+    the whole table, including the rules of other policies.
     """
     spec, namespace = policy.spec, policy.metadata.namespace
     allowed: dict[Direction, list[tuple[tuple[NetworkPolicyPeer, ...], tuple[NetworkPolicyPort, ...]]]] = {}

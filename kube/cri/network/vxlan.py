@@ -1,7 +1,8 @@
 """Connects the node networks of several hosts by tunneling node and pod traffic over VXLAN.
 
-The VXLAN interface is in the router's namespace, and only its UDP socket is on the host. This requires root.
-Each process uses its own VNI, so several processes can share a host.
+The VXLAN interface is in the network namespace that routes between nodes, and only its UDP socket is on the
+host. This setup requires root. Each process uses its own VXLAN network identifier (VNI), so several processes
+can share a host.
 """
 
 import asyncio
@@ -32,13 +33,13 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""Commands that put a bridge in front of the VXLAN interface. Packets for another process on the same host
-bypass UDP, and without the bridge the kernel would reuse the sender's route instead of looking up the
-receiver's.
+"""Commands that put a bridge in front of the VXLAN interface. The kernel delivers packets for another process
+on the same host directly, without UDP. Such packets keep the sender's cached route, and passing through the
+bridge forces a new route lookup.
 """
 _METRIC: Final = 2000
-"""A high metric, so that routes to local nodes win. After a restart, their Node objects briefly name the old
-tunnel endpoint.
+"""The metric of tunnel routes. It is high so that direct routes to local nodes take precedence, because after
+a restart the Node objects of local nodes briefly still name the old tunnel endpoint.
 """
 _MTU: Final = 1500
 """The MTU of pod and node links."""
@@ -77,8 +78,8 @@ class TunnelEndpoint(NamedTuple):
 
     @property
     def gateway(self) -> str:
-        """The link-local next hop for routes to this endpoint. Routers derive it from the Node objects, so
-        they need no neighbor discovery.
+        """The link-local next hop for routes to this endpoint. Every host can compute this address from the
+        Node objects, so no neighbor discovery is needed.
         """
         return str(ipaddress.IPv6Address((0xFE80 << 112) + int(self._digest, 16)))
 
@@ -109,7 +110,7 @@ class VxlanTunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        changes += map(unreachable_route_command, routes)  # remains after the nodes are deleted
+        changes += map(unreachable_route_command, routes)  # these routes remain after the nodes are deleted
         await self._run_batch("ip", changes)
         with suppress(MachineError):  # some entries may already be deleted
             await self._run_batch(

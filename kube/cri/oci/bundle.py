@@ -43,8 +43,8 @@ class BundleWriter:
         image: ImageRoot,
         target_pid: int = 0,
     ) -> ContainerRecord:
-        """Writes a container's bundle. Its root file system must already be mounted. ``target_pid`` is the
-        init process of the container whose PID namespace it joins.
+        """Writes a container's OCI bundle. The container's root file system must already be mounted. If the
+        container joins another container's PID namespace, ``target_pid`` is that container's init process.
 
         Raises RuntimeServiceError if the image has no such user or no command.
         """

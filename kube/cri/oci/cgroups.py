@@ -47,7 +47,7 @@ def cpu_usage(cgroup: str, now: float) -> CpuUsage:
     else:
         used, throttled = _read_int("cpuacct", cgroup, "cpuacct.usage"), found.get("throttled_time", 0)
     periods = found.get("nr_periods")
-    if not periods:  # there is no limit
+    if not periods:  # the cgroup has no CPU limit
         return CpuUsage(now, used)
     return CpuUsage(now, used, None, periods, found.get("nr_throttled"), throttled)
 

@@ -1,7 +1,8 @@
-"""Starts containers, and commands with a terminal, under conmon.
+"""Uses conmon to start containers, and to run exec commands that need a terminal.
 
-conmon monitors the process that it starts, even while the cluster is not running. It writes the log in CRI
-format, holds the terminal, serves both on the Unix socket ``attach``, and writes the exit code to a file.
+conmon monitors the process that it starts, even while the cluster is not running. It writes the process's log
+in CRI format, and its exit code to a file. Clients reach the process's input and output through conmon's Unix
+socket ``attach``.
 """
 
 import asyncio
@@ -41,7 +42,7 @@ class Conmon:
         """Creates a container and returns the PID of its init process in the machine's PID namespace.
 
         conmon later writes the exit code to the bundle's ``exit`` file. Raises RuntimeServiceError with the
-        engine's message, for example if the command does not exist in the image.
+        message of crun or runc, for example if the command does not exist in the image.
         """
         options = (
             ["--stdin"] * has_input + ["--terminal"] * has_terminal + ["--leave-stdin-open"] * (not once)
@@ -95,8 +96,8 @@ class Conmon:
 
     async def _start(self, command: Sequence[str], pipes: Mapping[str, int]) -> bytes:
         """Starts conmon, which daemonizes, and returns its stderr. Closes this process's copies of ``pipes``."""
-        # Capture stderr in a file. With a pipe, conmon would inherit an extra descriptor from uvloop and
-        # never close it.
+        # Capture stderr in a file instead of a pipe. uvloop would leak an extra descriptor of the pipe to
+        # conmon, which never closes it, so reading would never finish.
         with TemporaryFile() as errors:
             try:
                 process = await self._machine.spawn(
@@ -118,8 +119,8 @@ class Conmon:
 class ConmonWatch:
     """Calls ``ended`` once, on the event loop, when a bundle's conmon process exits.
 
-    conmon keeps its control FIFO open for reading. A writer is notified when the last reader closes the FIFO,
-    even if conmon was killed.
+    The exit is detected through conmon's control FIFO, which conmon keeps open for reading. This class opens
+    the write end, and the kernel signals an error there once conmon is gone, even if it was killed.
     """
 
     def __init__(self, bundle: Path, ended: Callable[[], None]) -> None:
@@ -162,7 +163,9 @@ def _send_control_message(folder: Path, message: str) -> None:
 
 
 async def _read_started_pid(answers: asyncio.StreamReader, errors: bytes, bundle: Path) -> int:
-    """Returns the PID of the process that conmon started. Raises RuntimeServiceError with the engine's message."""
+    """Returns the PID of the process that conmon started. On failure, raises RuntimeServiceError with the
+    message of crun or runc.
+    """
     given = json.loads(await answers.readline() or b'{"data": -1}', strict=False)
     if given["data"] >= 0:
         return int(given["data"])

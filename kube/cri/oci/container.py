@@ -18,8 +18,8 @@ from kube.cri.oci.engine import Engine
 from kube.cri.oci.records import ContainerRecord
 
 _KILL_SECONDS: Final = 120.0
-"""How long to wait after SIGKILL. A killed process can stay blocked on I/O, for example on an unreachable
-network disk.
+"""The seconds to wait for a container to exit after SIGKILL. A killed process can stay blocked on I/O, for
+example on an unreachable network disk.
 """
 _KILLED_EXIT: Final = 137
 _LOG: Final = get_logger(__name__)
@@ -74,11 +74,12 @@ class Container:
         if not self.read_exit_code():
             self._tasks.start(self._handle_lost_conmon(), name=f"end {self.id}")
         elif self._shares_pid_namespace:
-            # In a shared PID namespace, the kernel does not kill the container's remaining processes.
+            # In a shared PID namespace, the container's other processes outlive its main process, so kill
+            # them.
             self._tasks.start(self.kill(), name=f"end {self.id}")
 
     def read_exit_code(self) -> bool:
-        """Read the exit code that conmon has written. Returns False if conmon has not written it yet."""
+        """Reads the exit code that conmon has written. Returns False if conmon has not written it yet."""
         file, cgroup = self.bundle / "exit", self.record.cgroup
         try:
             code, at = int(file.read_text()), file.stat().st_mtime
@@ -89,8 +90,8 @@ class Container:
         return True
 
     async def _handle_lost_conmon(self) -> None:
-        """Kills a container whose conmon has died, because its log and exit code would be lost. containerd
-        does the same when it loses a shim.
+        """Kills a container whose conmon process has died, because nothing would record the container's log
+        and exit code. containerd does the same when a shim dies.
         """
         await self.kill()
         if not self.exited.is_set():

@@ -46,9 +46,9 @@ _START_ERROR: Final = 128
 
 
 class ContainerManager:
-    """The containers of one node. ``engines`` maps each runtime handler to its engine, with "" as the
-    default. ``folder`` holds the bundles, and ``sandboxes`` maps IDs to sandbox records. ``new_id`` generates
-    container IDs. ``on_exit`` is called when a container exits.
+    """The containers of one node. ``engines`` maps each runtime handler name to crun or runc, and "" is the
+    default handler. ``folder`` holds the OCI bundles, and ``sandboxes`` maps IDs to sandbox records.
+    ``new_id`` generates container IDs. ``on_exit`` is called when a container exits.
     """
 
     can_map_files = True
@@ -81,14 +81,17 @@ class ContainerManager:
         self._tasks = TaskOwner("containers")
 
     async def start(self, *, is_new: bool) -> None:
-        """Recovers the containers of the previous process. If the machine ``is_new``, they have all exited."""
+        """Recovers the containers that a previous process created. ``is_new`` means that the node's
+        namespaces were just created, so all those containers have exited.
+        """
         self.folder.mkdir(mode=0o700, exist_ok=True)
         for container_id, record in records.load_records(self.folder, ContainerRecord):
             if record is None or record.sandbox_id not in self._sandboxes:
                 await self._delete_container(container_id, self._engines[""])
                 continue
             container = self._add_container(record)
-            if record.process:  # rewrite an old-format record without this field
+            # Old versions saved the process spec here, so save the record again without it.
+            if record.process:
                 container.save()
             record.process = specifications.load_process_spec(self._machine, container.bundle)
             was_starting = container.state is ContainerState.CREATED and (container.bundle / "pid").exists()
@@ -114,8 +117,8 @@ class ContainerManager:
         await self._tasks.aclose()
 
     async def release_all_images(self) -> None:
-        """Releases the images of all containers and forgets them. The containers and their directories must
-        already be deleted.
+        """Releases the image of every container, and drops the containers from memory. The containers and
+        their directories must already be deleted.
         """
         await asyncio.gather(*map(self._images.release, self._containers))
         self._containers.clear()
@@ -147,7 +150,7 @@ class ContainerManager:
         self,
         sandbox_id: str,
         config: ContainerConfig,
-        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # the sandbox record has it
+        sandbox_config: PodSandboxConfig | None = None,  # noqa: ARG002  # the sandbox record has the config
     ) -> str:
         sandbox = self._sandboxes.get(sandbox_id)
         if sandbox is None or sandbox.status.state is not SandboxState.READY:

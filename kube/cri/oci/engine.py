@@ -1,4 +1,4 @@
-"""Runs the container engine, crun or runc, inside a node's machine."""
+"""Runs the container engine, crun or runc, inside a node's Linux namespaces."""
 
 import itertools
 import shutil
@@ -28,8 +28,8 @@ rm -rf --one-file-system "$0" "$root" "{specifications.FOLDER}/${{0##*/}}"
 
 
 def find_engines() -> dict[str, str]:
-    """Returns the paths of the installed engines by name, in order of preference. Raises RuntimeServiceError
-    if conmon or both engines are missing.
+    """Maps the name of each installed engine (crun, runc) to its path, in order of preference. Raises
+    RuntimeServiceError if conmon is missing or if neither engine is installed.
     """
     if shutil.which("conmon", path=SEARCH) is None:
         raise RuntimeServiceError("real containers need the program conmon")

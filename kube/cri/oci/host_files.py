@@ -1,4 +1,6 @@
-"""Finds the host file systems, other than the root, that host image containers can see. Does no I/O."""
+"""Finds the host's file systems, other than ``/``, that containers with a host image (``--host-image``) can
+see. Does no I/O.
+"""
 
 from typing import Final
 

@@ -27,7 +27,9 @@ from kube.cri.stats import ImageFsInfo
 PREFIX: Final = "host-image://"
 """The ID of a host image is this prefix followed by the image name."""
 INHERITED: Final = ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG", "LC_ALL", "LC_CTYPE")
-"""The only environment variables that containers get from this process. Others may hold credentials."""
+"""The only environment variables that containers inherit from this process. Other variables may hold
+credentials.
+"""
 
 
 class MountableImageService(ImageService, RootFileSystems, Protocol):
@@ -35,8 +37,8 @@ class MountableImageService(ImageService, RootFileSystems, Protocol):
 
 
 class HostImageService:
-    """Implements Images. Serves images that match ``rules`` from the host, unless ``has_program`` returns
-    true for them, and delegates the rest to ``others``.
+    """Implements MountableImageService. An image that matches ``rules`` consists of the host's files, unless
+    ``has_program`` returns true for it. All other images come from the service ``others``.
     """
 
     def __init__(
@@ -96,11 +98,12 @@ def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
     if virtual := host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else ""):
         variables["VIRTUAL_ENV"] = virtual
     elif site.ENABLE_USER_SITE:
-        variables["PYTHONUSERBASE"] = site.getuserbase()  # its default depends on HOME
+        # The default depends on HOME, which is overridden below.
+        variables["PYTHONUSERBASE"] = site.getuserbase()
     programs = f"{virtual}/bin" if virtual else str(Path(sys.executable).parent)
     variables["PATH"] = os.pathsep.join(dict.fromkeys((programs, *path)))
-    # Override HOME, or clients would find the user's ~/.kube/config and prefer it to the pod's service
-    # account.
+    # Override HOME. Otherwise, Kubernetes clients in the pod would find the user's ~/.kube/config and prefer
+    # it to the pod's service account.
     return variables | {"HOME": host_root.HOME}
 
 

@@ -3,10 +3,10 @@
 This module runs as a script in the node's namespaces, with the container's bundle as working directory. It
 reads a ``MountPlan`` as JSON from stdin.
 
-A single overlay on ``/`` does not work in a user namespace. The kernel rejects an overlay on a directory that
-contains a host mount, so such directories are rebuilt entry by entry. It also rejects writes to directories
-owned by the host's root, so the parents of the container's mount points are created in the upper layer in
-advance.
+A single overlay on ``/`` does not work in a user namespace, for two reasons. First, the kernel rejects an
+overlay on a directory that contains a host mount, so such directories are rebuilt entry by entry. Second, it
+rejects writes to directories that the host's root user owns, so the parents of the container's mount points
+are created in the upper layer in advance.
 """
 
 import ctypes
@@ -56,7 +56,7 @@ class _RootfsBuilder:
         }
         self._targets = {_resolve_path(path): source for path, source in plan["targets"].items()}
         code = set(map(_resolve_path, plan["code"]))
-        self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # it never raises
+        self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # os.path.isdir never raises
         self._shown = set(map(Path, plan["disks"])) | (self._mounts & self._open)
         self._writable = sorted(self._open.union(_TEMPORARY, *(path.parents for path in self._targets)))
 
@@ -69,9 +69,9 @@ class _RootfsBuilder:
             self._expose_entry(entry)
         self._create_if_missing(Path(HOME), 0o777)
         for path, source in self._targets.items():
-            with suppress(OSError):  # the engine retries and reports a clearer error
+            with suppress(OSError):  # crun or runc will retry and report a clearer error
                 self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
-        if self._plan["readonly"]:  # the engine remounts only the root as read-only
+        if self._plan["readonly"]:  # crun and runc make only the root mount read-only, not nested mounts
             for place in self._overlays:
                 _make_read_only(place)
         _call_libc("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep the tmpfs alive
@@ -118,10 +118,11 @@ class _RootfsBuilder:
         (own / "work").mkdir(parents=True)
         self._create_matching_directory(path, own / "upper")
         for folder in self._writable:
-            if path in folder.parents and os.path.isdir(folder):  # noqa: PTH112  # it never raises
+            if path in folder.parents and os.path.isdir(folder):  # noqa: PTH112  # os.path.isdir never raises
                 self._create_matching_directory(folder, own / "upper" / folder.relative_to(path))
         os.chdir(own)
-        lower = os.open(path, os.O_RDONLY)  # a path in the mount options would need escaping
+        # Pass a descriptor, as a path would need escaping in mount options.
+        lower = os.open(path, os.O_RDONLY)
         try:
             options = f"lowerdir=/proc/self/fd/{lower},upperdir=upper,workdir=work{self._plan['options']}"
             _mount("overlay", self._path_in_rootfs(path), "overlay", 0, options)
@@ -132,14 +133,15 @@ class _RootfsBuilder:
     def _create_matching_directory(self, path: Path, place: Path) -> None:
         found = path.stat()
         place.mkdir(parents=True, exist_ok=True)
-        with suppress(OSError):  # if the owner is unmapped, the container's root owns it
+        with suppress(OSError):  # if chown fails, the container's root user stays the owner
             os.chown(place, found.st_uid, found.st_gid)
         place.chmod(stat.S_IMODE(found.st_mode) | (0o055 if path in self._open else 0))
 
     def _create_if_missing(self, path: Path, mode: int | None) -> None:
         """Creates a missing path: a directory with ``mode``, or an empty file if ``mode`` is None."""
         place = self._path_in_rootfs(path)
-        if place == place.resolve() and not place.exists():  # a symlink could point to the host's real files
+        # Skip symlinks, which could point to the host's real files.
+        if place == place.resolve() and not place.exists():
             place.parent.mkdir(parents=True, exist_ok=True)
             if mode is None:
                 place.touch()
@@ -153,7 +155,7 @@ def _resolve_path(path: str) -> Path:
 
 
 def _call_libc(name: str, *arguments: object) -> None:
-    """Call a function of the C library. Raises OSError."""
+    """Calls a function of the C library. Raises OSError."""
     if getattr(_LIBC, name)(*arguments) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))

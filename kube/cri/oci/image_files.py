@@ -1,9 +1,9 @@
 """Reads a container's mounted root file system before the container starts. Symlinks never resolve outside of
 that root.
 
-Run as a script, it populates the image's declared volumes: ``python image_files.py ROOT [PATH TARGET]...``.
-It runs in the node's namespaces, because only there can an unprivileged user read files owned by the image's
-users.
+This module is also a script that populates the volumes that an image declares: ``python image_files.py ROOT
+[PATH TARGET]...``. The script runs in the node's namespaces, because only there can an unprivileged user read
+files owned by the image's users.
 """
 
 import errno

@@ -1,7 +1,7 @@
 """The init process of a pod whose containers share a PID namespace (``shareProcessNamespace``).
 
-It only keeps the namespace alive. Its root directory is empty, because containers with ptrace permission can
-inspect it.
+This process only keeps the namespace alive. Its root directory is empty, because a container with ptrace
+permission could otherwise reach the node's files through it.
 
 Argument: the directory on which to mount the empty root.
 """

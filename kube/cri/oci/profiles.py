@@ -40,8 +40,8 @@ def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPAR
     """Returns the name of a container's AppArmor profile, or an empty string for no profile. Raises
     RuntimeServiceError.
 
-    ``known`` is the file in which the kernel lists its loaded profiles. This runtime loads no profiles, so it
-    uses the default profile of another container runtime on the host.
+    ``known`` is the file in which the kernel lists the loaded AppArmor profiles. This runtime loads no
+    profiles itself. For its default, it borrows the default profile of another container runtime on the host.
     """
     wanted = context.apparmor
     if wanted is not None and wanted.profile_type is ProfileType.UNCONFINED:

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 SHELL: Final = "/bin/sh"
 _SCRIPT: Final = "KUBE_RAW_BYTES"
-"""The environment variable that holds the shell script. Unlike arguments, it can't be read by other users on
-the host.
+"""The environment variable that holds the shell script. The script is not passed as an argument, because
+other users on the host can read arguments.
 """
 _RAW: Final = re.compile("[\udc80-\udcff]")
 _ESCAPED: Final = re.compile("[\udc80-\udcff%\\\\]")
@@ -21,8 +21,8 @@ _VARIABLE: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def wrap_in_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Wraps a process spec in a shell that decodes the raw bytes. Returns the spec unchanged if it has a
-    variable name such as ``a.b``, which a shell may drop.
+    """Wraps a process spec in a shell that decodes the non-UTF-8 bytes. Returns the spec unchanged if an
+    environment variable has a name such as ``a.b``, because a shell may drop such variables.
     """
     if not all(_VARIABLE.match(each) for each in process["env"]):
         return process

@@ -55,7 +55,7 @@ def save_record(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
         config = replace(record.config, command=(), args=(), envs=())
         record = replace(record, config=config, process=EMPTY_MAP)
     new = folder / f"{_FILE}.new"
-    new.write_bytes(msgspec.json.encode(record, enc_hook=dict))  # the hook is for read-only mappings
+    new.write_bytes(msgspec.json.encode(record, enc_hook=dict))  # enc_hook converts read-only mappings
     new.replace(folder / _FILE)
 
 

@@ -20,8 +20,8 @@ from kube.cri.machine import Machine
 from kube.cri.oci import image_files
 
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
-"""Without LIBMOUNT_FORCE_MOUNT2, util-linux 2.39 and later use a system call that limits each option to 256
-bytes (53 layers).
+"""The command that mounts an overlay. Without LIBMOUNT_FORCE_MOUNT2, util-linux 2.39 and later use a system
+call that limits each option to 256 bytes, which allows only 53 layers.
 """
 _MOUNT_IMAGE: Final = f"""
 mkdir -p "$0/none" "$0/files"
@@ -30,8 +30,8 @@ cd "$0"
 found=$(readlink -f "files/$2")
 case "$found/" in "$(readlink -f files)"/*) [ -e "$found" ] && echo "$found" ;; esac
 """
-"""A script that mounts an image and prints the resolved subpath, unless it escapes the image. ``none`` is
-there because an overlay needs two directories.
+"""A script that mounts an image volume and prints the resolved subpath, unless that path leads out of the
+image. The empty directory ``none`` is added as a layer, because a read-only overlay needs at least two.
 """
 
 
@@ -69,18 +69,18 @@ others=../rootfs${PWD%/*/*}
 umount -l "$others"/*/rootfs "$others"/*/upper 2>/dev/null || true
 umount -l "$PWD"
 """
-"""A script that overlays the host's root one top-level directory at a time, because a user namespace forbids
-overlays on directories that contain mounts. Such directories are bind-mounted instead, so the container can
-write wherever the user can. Other containers' root file systems are unmounted, or the number of mounts would
-double with each container.
+"""A script that builds a root file system from the host's files. It overlays each top-level directory
+separately, because a user namespace forbids an overlay on a directory that contains mounts. Such a directory
+is bind-mounted instead, so the container can write there wherever the user can. The root file systems of
+other containers are unmounted from the result, or the number of mounts would double with each container.
 """
 
 
 async def mount_rootfs(machine: Machine, bundle: Path, layers: Sequence[Path]) -> None:
     """Mounts the root file system at ``rootfs`` in the bundle. ``layers`` are ordered from top to bottom.
 
-    With the layer HOST, the container sees the host's files. Its writes are kept in memory, because a lower
-    layer can't contain the upper directory.
+    The special layer ``HOST`` gives the container the host's files. Writes are then kept in memory, because
+    overlayfs forbids an upper directory inside a lower layer.
     """
     for name in ("upper", "work", "rootfs", "l"):
         (bundle / name).mkdir()
@@ -95,8 +95,8 @@ async def mount_rootfs(machine: Machine, bundle: Path, layers: Sequence[Path]) -
 
 
 def overlay_options_suffix(machine: Machine) -> str:
-    """Returns the suffix for overlay mount options. In a user namespace, even as root, opaque directories are
-    marked with a ``user.*`` attribute (see ``kube.cri.images.unpack``).
+    """Returns the extra overlay mount option that a user namespace needs. There, layers mark opaque
+    directories with a ``user.*`` extended attribute (see ``kube.cri.images.unpack``).
     """
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 
@@ -158,14 +158,17 @@ async def create_missing_mount_sources(machine: Machine, mounts: Iterable[Mount]
 
 
 def _may_be_missing(machine: Machine, path: str) -> bool:
-    """Returns whether a path may be missing on the node, whose /run differs from this process's."""
+    """Returns whether a path may be missing on the node. The node has its own /run, so a path there is looked
+    up through the node's root directory.
+    """
     place = Path(path).resolve()
     return not (machine.resolve_path(place) if place.is_relative_to("/run") else place).exists()
 
 
 def _symlink_layers(folder: Path, layers: Sequence[Path]) -> str:
-    """Creates short symlinks to the layers and returns the ``lowerdir`` value, because mount options are
-    limited to 4 KB. If there are no layers, the empty directory is used.
+    """Returns the overlay's ``lowerdir`` option. It refers to the layers through short symlinks, which this
+    function creates, because mount options are limited to 4 KB. If there are no layers, an empty directory is
+    used.
     """
     for number, layer in enumerate(layers):
         (folder / str(number)).symlink_to(layer)

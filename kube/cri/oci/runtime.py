@@ -106,8 +106,8 @@ class OciRuntime:
     # Runtime lifecycle
 
     async def start(self, *, is_new: bool) -> None:
-        """Recovers the sandboxes and containers of the previous process. If the machine ``is_new``, they have
-        all exited.
+        """Recovers the sandboxes and containers that a previous process created. ``is_new`` means that the
+        node's namespaces were just created, so all those containers have exited.
         """
         self._folder.mkdir(mode=0o700, exist_ok=True)
         self.version = await self._engines[""].version()

@@ -54,8 +54,8 @@ class SandboxManager:
     def user_namespace_factory(
         self, sandbox_id: str, config: PodSandboxConfig
     ) -> Callable[[], Awaitable[None]] | None:
-        """Returns a function that creates the pod's user namespace and the namespaces that it owns, or None
-        if the pod uses the host's users.
+        """Returns a function that creates the pod's user namespace and its other namespaces. Returns None if
+        the pod uses the host's user namespace.
         """
         users = config.linux.security_context.namespace_options.userns_options
         return None if config.host_users else partial(self._create_user_namespace, sandbox_id, users)
@@ -82,7 +82,8 @@ class SandboxManager:
             (shared / file).touch()
         settings = {} if config.host_network else dict(_DEFAULT_SYSCTLS)
         if not self._machine.is_root or in_user_namespace():
-            settings.pop("net/ipv4/ping_group_range", None)  # the range includes unmapped GIDs
+            # The GID range would include GIDs that the user namespace lacks.
+            settings.pop("net/ipv4/ping_group_range", None)
         settings |= {_sysctl_path(name): value for name, value in config.linux.sysctls.items()}
         await self._machine.run(
             *("unshare" if config.host_users else "nsenter", f"--ipc={place}/ipc", f"--uts={place}/uts"),
@@ -155,6 +156,8 @@ def format_resolv_conf(config: DNSConfig) -> str:
 
 
 def _sysctl_path(name: str) -> str:
-    """Converts a sysctl name to its path under /proc/sys. A name that uses slashes as separators may contain dots."""
+    """Converts a sysctl name to its path under /proc/sys. If the name uses slashes as separators, its dots
+    are kept.
+    """
     has_dots = "." in name.partition("/")[0]
     return name.translate(str.maketrans("./", "/.")) if has_dots else name

@@ -108,7 +108,8 @@ def default_profile(machine: str, capabilities: Collection[str]) -> dict[str, An
         index = 1 if machine == "s390x" else 0
         calls += [
             _allow_syscall_if("clone", _NEW_NAMESPACES, "SCMP_CMP_MASKED_EQ", index),
-            # seccomp can't inspect the arguments of clone3. ENOSYS makes the C library fall back to clone.
+            # Reject clone3, because seccomp can't inspect its arguments. The error ENOSYS makes the C library
+            # fall back to clone.
             {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": _ENOSYS},
         ]
     return {

@@ -178,8 +178,8 @@ def _build_env(config: ContainerConfig, image: ImageConfig, hostname: str) -> li
 
 
 def stop_signal(config: ContainerConfig, image: ImageConfig) -> str:
-    """Returns the stop signal in a form that both engines accept. Real-time signals, which systemd needs,
-    become numbers because runc does not know their names.
+    """Returns the stop signal in a form that both crun and runc accept. Real-time signals, which systemd
+    uses, are converted to numbers because runc does not know their names.
     """
     name = (config.stop_signal or image.stop_signal or "SIGTERM").upper()
     found = _REAL_TIME_SIGNAL.fullmatch(name)

@@ -1,7 +1,7 @@
 """Stores OCI specs on a tmpfs instead of on disk, because environment variables and arguments may contain
 Secrets.
 
-The engine finds each spec through a symlink at the usual path.
+crun and runc find each spec through a symlink in the container's bundle.
 """
 
 import json
@@ -15,18 +15,20 @@ from kube.cri.machine import Machine
 from kube.cri.oci import image_files, raw_bytes
 
 FOLDER: Final = Path("/run/specifications")
-"""A path inside the machine, with a subdirectory for each container."""
+"""The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL: Final = "original.json"
-"""The file that keeps a container's original process spec when the engine is given a rewritten one."""
+"""The file that keeps a container's original process spec, if the spec given to crun or runc had to be
+rewritten.
+"""
 
 
 def write_spec(
     machine: Machine, container_id: str, name: str, content: Mapping[str, Any], link: Path
 ) -> Path:
-    """Writes a spec to the tmpfs and symlinks it from ``link``, a path in the bundle. ``content`` is a full
-    spec for CONFIG, and otherwise a process spec. The root file system must be mounted. Returns the file's
-    path as seen from this process. Raises OSError.
+    """Writes a spec to the tmpfs, and creates the symlink ``link`` to it in the bundle. ``content`` is a full
+    OCI spec if ``name`` is ``CONFIG``, and otherwise a process spec. The container's root file system must be
+    mounted. Returns the file's path as seen from this process. Raises OSError.
     """
     inside = FOLDER / container_id / name
     file = machine.resolve_path(inside)

@@ -55,7 +55,8 @@ class OciStreams:
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         container = self._runtime.containers.get_container(container_id)
         bundle, config = container.bundle, container.record.config
-        # As in containerd, the client detaches at EOF if the container's stdin stays open.
+        # As in containerd, the client detaches when its input ends, unless the container has ``stdin_once``
+        # and no TTY.
         leaves = terminal.has_stdin and (config.tty or not config.stdin_once)
         try:
             client = connect_unix_socket(bundle / "attach")
@@ -147,7 +148,7 @@ async def _relay_conmon_socket(
             resize_terminal(folder, *size)
 
     async with TaskOwner("attach", on_error=lambda *_: None) as tasks:
-        if terminal.has_stdin:  # otherwise keep stdin open for other clients
+        if terminal.has_stdin:  # a client without stdin must not close it for other clients
             tasks.start(write_input(), name="input")
         if terminal.is_tty:
             tasks.start(forward_resizes(), name="size")

@@ -32,8 +32,8 @@ touch "$1"
 mount --bind "/proc/$!/ns/net" "$1"
 kill $!
 """
-"""A shell script that creates a pod's namespaces. They are owned by the pod's user namespace, so the pod's
-root is privileged in them.
+"""A shell script that creates a pod's user namespace and its other namespaces. The user namespace owns the
+others, so the pod's root user has privileges in them.
 
 Arguments: the directory for the namespace files, the network namespace file, the UID map and the GID map.
 """
@@ -64,15 +64,16 @@ def format_id_maps(users: UserNamespace) -> tuple[str, ...]:
 
 
 def root_path(container_id: str, users: PodUserNamespace | None) -> str:
-    """Returns the rootfs path for the OCI spec. User-namespaced pods need a separate path, because their
-    users can't enter the runtime's directories.
+    """Returns the rootfs path for the OCI spec. A pod with its own user namespace gets a different path,
+    because its users may not enter the runtime's directories.
     """
     return "rootfs" if users is None else f"/run/roots/{container_id}"
 
 
 def prepare_idmapped_volumes(machine: Machine, bundle: Path, config: ContainerConfig) -> ContainerConfig:
-    """Returns the config with each volume redirected to a new mount point for its ID-mapped mount. Mounts
-    with propagation are unchanged. So are image volumes, because most kernels can't ID-map an overlay.
+    """Returns the config with each volume's source replaced by a new mount point, where the volume will be
+    mounted with ID mapping. Volumes with mount propagation are left unchanged. Image volumes are also left
+    unchanged, because most kernels can't ID-map an overlay.
     """
     mounts = []
     for number, mount in enumerate(config.mounts):

@@ -27,13 +27,14 @@ def resolve_container_user(
     name, uid, gid = _find_user(wanted or "0", passwd)
     if wanted_group:
         gid = _find_group(wanted_group, group)
-    if max(uid, gid) > _ID_MAX:  # an engine could truncate the ID to 0 (root)
+    if max(uid, gid) > _ID_MAX:  # crun or runc could truncate a larger ID to 0 (root)
         raise RuntimeServiceError(
             f'invalid USER value "{uid}:{gid}": {"uid" if uid > _ID_MAX else "gid"} out of range'
         )
     groups = {gid, *context.supplemental_groups}
     if name and context.supplemental_groups_policy is SupplementalGroupsPolicy.MERGE:
-        # Skip the group named after the user: it counts as the primary group, which runAsGroup replaces.
+        # Skip the group that has the user's name. It is taken to be the user's primary group, which
+        # runAsGroup replaces.
         others = (fields for fields in _parse_entries(group, 4) if fields[0] != name)
         groups.update(int(fields[2]) for fields in others if name in fields[3].split(","))
     return LinuxContainerUser(uid, gid, tuple(sorted(groups)))
@@ -68,5 +69,5 @@ def _parse_entries(text: str, count: int) -> Iterator[list[str]]:
 
 
 def _is_number(text: str) -> bool:
-    # As in Go, longer strings don't parse as integers.
+    # Limit the length as Go does, where a longer number may overflow an int64.
     return text.isascii() and text.isdigit() and len(text) < 19

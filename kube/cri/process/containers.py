@@ -1,8 +1,8 @@
 """Containers that run the programs configured by the cluster's image rules.
 
-A pod controls arguments, environment variables and files, but not which program runs. Its volumes are
-therefore mounted where they can't hide host files, and arguments that refer to a volume are rewritten, as for
-simulated pods (``kube.cri.programs``).
+A pod controls arguments, environment variables and files, but must not control which program runs. Its
+volumes are therefore mounted at paths where they can't hide the host's programs. Arguments that refer to a
+volume are rewritten to match, as for simulated pods (``kube.cri.programs``).
 """
 
 import os
@@ -27,7 +27,9 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostPrograms
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""Mounts added by the kubelet. They keep their paths, because they hide nothing that a host program needs."""
+"""The mounts that the kubelet adds. Unlike volumes, they are not moved, because they hide nothing that a host
+program needs.
+"""
 
 
 class ProgramContainers(ContainerManager):
@@ -37,7 +39,9 @@ class ProgramContainers(ContainerManager):
         super().__init__(*arguments, **options)
         self._programs = programs
         self._wanted: dict[str, tuple[ContainerConfig, ImageRule]] = {}
-        """Maps the ID of each container whose program runs outside of it to its original config and rule."""
+        """Maps a container ID to its original config and image rule, if a coroutine or an external server
+        stands in for the container's program.
+        """
         self._stand_ins: dict[str, ExternalProgramBridge] = {}
 
     async def create_container(

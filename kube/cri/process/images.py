@@ -39,7 +39,7 @@ class ProgramImages:
         return ()
 
     async def remove_image(self, spec: ImageSpec) -> None:
-        """There is nothing to remove."""
+        """Does nothing, because no images are stored."""
 
     async def image_fs_info(self) -> ImageFsInfo:
         return ImageFsInfo(image_filesystems=(FilesystemUsage(self._clock.now(), "/", 0, 0),))

@@ -1,7 +1,7 @@
 """Substitutes an in-process coroutine, or a program at a network address, for a container's program.
 
-The container runs a small shell script as PID 1. This gives the pod its usual namespaces, and lets the
-coroutine's output and exit code reach the container's log and status in the usual way.
+The container itself runs a small shell script as PID 1, so that the pod has its usual namespaces. The script
+passes the coroutine's output and exit code on to the container's log and status.
 """
 
 import asyncio
@@ -55,7 +55,9 @@ class ExternalProgramBridge:
         self._tasks = TaskOwner("stand-in", on_error=lambda *_: None)
 
     async def start(self, sandbox: SandboxRecord, config: ContainerConfig, rule: ImageRule) -> None:
-        """Start the coroutine, and open the ports that the container declares. Raises RuntimeServiceError."""
+        """Starts the coroutine, and opens the ports that the container declares. Raises
+        RuntimeServiceError.
+        """
         if rule.run is not None:
             client = connect_unix_socket(self._container.bundle / "attach")
             client.setblocking(False)
@@ -68,7 +70,7 @@ class ExternalProgramBridge:
             self._tasks.start(self._forward_log(client, program), name="log")
             self._tasks.start(self._kill_on_container_exit(client, program), name="end")
         if not sandbox.config.host_network:
-            # A port may be listed for both TCP and UDP.
+            # Remove duplicates, because a port may be listed for both TCP and UDP.
             for port in dict.fromkeys(port for _, port in config.ports):
                 await self._forward_port(sandbox, config.image, port)
 
@@ -82,7 +84,7 @@ class ExternalProgramBridge:
             return await asyncio.open_connection(*found)
 
         has_ipv6 = any(":" in ip for ip in sandbox.status.ips)
-        # In the pod's network.
+        # Listening on all addresses is safe, because the socket is in the pod's network namespace.
         family, host = (socket.AF_INET6, "::") if has_ipv6 else (socket.AF_INET, "0.0.0.0")
         opened = await self._machine.open_socket(family, namespace=network_namespace(sandbox.status.id))
         opened.bind((host, port))

@@ -1,4 +1,6 @@
-"""Keeps the names of mounted files, such as those of ``subPath``: many programs choose a parser by a file's extension."""
+"""Makes a mounted file, such as a ``subPath`` mount, keep its in-container name on the host. Many programs
+choose a parser by the file's extension.
+"""
 
 import os
 from pathlib import Path
@@ -10,7 +12,7 @@ from kube.cri.interface import ContainerConfig, Mount
 
 def is_renamed_file(mount: Mount) -> bool:
     """Returns whether a mount is a file whose name on the host differs from its name in the container."""
-    return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # it never raises
+    return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # os.path.isfile never raises
 
 
 def symlink_renamed_files(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:

@@ -21,7 +21,7 @@ _BIND, _RECURSIVE, _PRIVATE = 0x1000, 0x4000, 0x4_0000
 
 def main() -> None:
     empty, account, *program = sys.argv[1:]
-    with suppress(OSError):  # KUBECONFIG provides the same credentials
+    with suppress(OSError):  # without the mount, KUBECONFIG provides the same credentials
         _enter_namespace()
         _mount_service_account(Path(empty), account)
     try:
@@ -31,7 +31,7 @@ def main() -> None:
 
 
 def _call_libc(name: str, *arguments: object) -> None:
-    """Call a function of the C library. Raises OSError."""
+    """Calls a function of the C library. Raises OSError."""
     if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
@@ -56,8 +56,9 @@ def _enter_namespace() -> None:
 
 
 def _mount_service_account(empty: Path, account: str) -> None:
-    """Mounts the service account directory at ACCOUNT_PATH. If that path does not exist, its nearest existing
-    parent is covered with a tmpfs that has the same entries plus the new path.
+    """Mounts the service account directory at ACCOUNT_PATH. That path may not exist on the host. In that
+    case, a tmpfs is mounted over its nearest existing parent, and filled with that parent's entries and the
+    new path.
     """
     path = Path(ACCOUNT_PATH)
     existing = next(parent for parent in (path, *path.parents) if parent.exists())

@@ -1,7 +1,7 @@
 """Checks whether a program is listening on a host port.
 
 Without this check, cluster users could reach any local service on the host through a pod's ports. The check
-needs Linux. On other systems, only ports that the cluster assigned to the program are forwarded.
+works only on Linux. On other systems, only ports that the cluster assigned to the program are forwarded.
 """
 
 from collections.abc import Iterator

@@ -9,9 +9,9 @@ from kube.cri.interface import ContainerConfig, PodSandboxConfig
 from kube.cri.streaming import LogLine
 
 MAX_LOG_BYTES: Final = 10 * 1024 * 1024
-"""Beyond this size the oldest lines are dropped, as when a kubelet rotates the files."""
+"""The maximum size of a log. The oldest lines are dropped beyond it, as in the kubelet's log rotation."""
 MAX_LINE: Final = 16 * 1024
-"""Longer lines are split, as container runtimes split them."""
+"""The maximum length of a log line. Longer lines are split, as in container runtimes."""
 _LINE_BYTES: Final = 128
 """The memory overhead per line, in bytes."""
 
@@ -66,7 +66,7 @@ class LaunchHooks(NamedTuple):
     """
 
     command: Callable[[Sequence[str]], list[str]]
-    """Adds the pod's arguments to a command, as for a rule's command. Raises RuntimeServiceError."""
+    """Takes a command, and returns it with the pod's arguments appended. Raises RuntimeServiceError."""
     adopt: Callable[[int], None]
     """Registers the PID of the started process, which must be a session leader."""
     address: Callable[[int], Awaitable[tuple[str, int] | None]]
@@ -110,5 +110,5 @@ class PodProgram:
         raise KeyError(path)
 
     def log(self, line: str) -> None:
-        """Append a line to the container's log, which ``kubectl logs`` shows."""
+        """Appends a line to the container's log, which ``kubectl logs`` shows."""
         self._log.write(f"{line}\n".encode())

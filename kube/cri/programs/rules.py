@@ -67,7 +67,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     @property
     def target(self) -> tuple[str, int]:
-        """``address`` as host and port."""
+        """The ``address`` field, split into host and port."""
         host, _, port = self.address.rpartition(":")
         return host.strip("[]"), int(port)
 

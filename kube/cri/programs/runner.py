@@ -27,9 +27,11 @@ from kube.cri.programs.rewriting import HostRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule, find_rule
 
 _LAST_OUTPUT_SECONDS: Final = 1.0
-"""How long to wait for remaining output after a program exits, since its children may hold the pipes open."""
+"""The seconds to wait for remaining output after a program exits. The wait is limited because the program's
+children may keep the pipes open.
+"""
 _KILL_SECONDS: Final = 5.0
-"""How long to wait for a cancelled coroutine before abandoning it."""
+"""The seconds to wait for a cancelled coroutine before abandoning it."""
 _LOOPBACK: Final = "127.0.0.1"
 _IN_MEMORY: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
 
@@ -50,7 +52,9 @@ class Program:
         self._adopted = 0
 
     def adopt_session(self, session: int) -> None:
-        """Allows a process session started by the coroutine to serve the pod's ports."""
+        """Registers a process session that the coroutine started, so that connections to the pod's ports may
+        be forwarded to its processes.
+        """
         self._adopted = session
 
     async def is_listening(self, port: int) -> bool:
@@ -124,7 +128,7 @@ class HostPrograms:
         return {each for each in (self._root, self._memory) if each is not None}
 
     def clean_up_pod(self, pod_uid: str) -> None:
-        """Remove the files of a pod, and free its ports."""
+        """Removes the files of a pod, and frees its ports."""
         self._ports.pop(pod_uid, None)
         for root in self._root_dirs:
             shutil.rmtree(root / pod_uid, ignore_errors=True)
@@ -292,7 +296,7 @@ class HostPrograms:
         await self._notify_watchdog(f"-{process.pid}")
 
     def _on_program_exit(self, program: Program, exited: Callable[[int], None]) -> None:
-        if program.exit_code is None:  # its task was cancelled
+        if program.exit_code is None:  # the task that ran the program was cancelled
             program.exit_code = 128 + signal.SIGTERM
         program.log.mark_complete()
         self._programs.pop(program, None)

@@ -32,8 +32,8 @@ PREFIX: Final = "sim.kube-actors.dev/"
 USAGE: Final = "kwok.x-k8s.io/usage-"
 """The prefix of KWOK's annotations with the same meaning as ``cpu-usage`` and ``memory-usage``."""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""In strict mode, the kubelet uses this annotation to list the containers that must fail unless a host
-program runs for them.
+"""In strict mode, the kubelet sets this annotation to list the containers that have no script. Those
+containers fail, unless a host program runs for them.
 """
 DEFAULT_RUN_TIME: Final = 1.0
 """The default run time in seconds when restartPolicy is not Always, so that Jobs complete."""
@@ -102,9 +102,11 @@ class Behaviour(msgspec.Struct, frozen=True):
     memory_usage: Timeline = constant_timeline(1 << 20)
     """Memory usage in bytes."""
     output: tuple[tuple[float, str], ...] = ()
-    """The lines that a simple command prints, as (seconds since start, line). Ignored if ``logs`` is set."""
+    """The lines that the container's shell command would print, as (seconds since start, line). Ignored if
+    ``logs`` is set.
+    """
     touched: tuple[str, ...] = ()
-    """The files that a simple command creates."""
+    """The files that the container's shell command would create with ``touch``."""
 
 
 class PullBehaviour(msgspec.Struct, frozen=True):
@@ -131,7 +133,9 @@ def has_script(annotations: Mapping[str, str], container: str) -> bool:
 
 
 def strict_mode_failure(image: str) -> Behaviour:
-    """Returns the behaviour of an unscripted container in strict mode: it fails with an explanation."""
+    """Returns the behaviour that strict mode gives to a container without a script, which is to fail with an
+    explanatory message.
+    """
     why = (
         f"The node is simulated and does not run {image}, and the simulation is strict. "
         f"Give the pod a script, or accept the image with the rule pods: [{{image: '{image}'}}]."
@@ -232,20 +236,22 @@ def pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> Pul
 
 
 def _get_seeded_rng(annotations: Mapping[str, str], chance: random.Random, *what: object) -> random.Random:
-    """Returns an RNG seeded from the ``seed`` annotation and ``what``, or ``chance`` if there is no such annotation."""
+    """Returns a random generator seeded from the ``seed`` annotation and ``what``. Without that annotation,
+    returns the generator ``chance``.
+    """
     seed = annotations.get(f"{PREFIX}{SEED}")
     return chance if seed is None else random.Random(f"{seed} {what}")  # deliberately deterministic
 
 
 def probes_may_fail_later(annotations: Mapping[str, str]) -> bool:
-    """Whether annotations can make a probe of any container fail after it has succeeded."""
+    """Returns whether the annotations can make a container's probe fail after it has succeeded."""
     keys = {key.removeprefix(PREFIX).partition(".")[0] for key in annotations if key.startswith(PREFIX)}
     return not keys.isdisjoint(("liveness", "liveness-fail-after", "readiness", "startup"))
 
 
 def has_readiness_annotation(annotations: Mapping[str, str], container: str) -> bool:
-    """Returns whether annotations script the container's readiness, in which case it is probed even without a
-    readiness probe.
+    """Returns whether an annotation controls the container's readiness. Such a container is probed even if it
+    has no readiness probe.
     """
     if not annotations or not is_scripted(annotations):
         return False

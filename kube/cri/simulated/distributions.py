@@ -34,7 +34,7 @@ class Uniform(Distribution, frozen=True):
         _require_valid_parameters(0 <= self.low <= self.high < float("inf"))
 
     def draw(self, chance: random.Random) -> float:
-        """Return a random value from this distribution."""
+        """Returns a random value from this distribution."""
         return chance.uniform(self.low, self.high)
 
     def __str__(self) -> str:
@@ -53,7 +53,7 @@ class Normal(Distribution, frozen=True):
         )
 
     def draw(self, chance: random.Random) -> float:
-        """Return a random value from this distribution."""
+        """Returns a random value from this distribution."""
         return max(chance.gauss(self.mean, self.deviation), 0.0)
 
     def __str__(self) -> str:
@@ -69,7 +69,7 @@ class Exponential(Distribution, frozen=True):
         _require_valid_parameters(0 < self.mean < float("inf"))
 
     def draw(self, chance: random.Random) -> float:
-        """Return a random value from this distribution."""
+        """Returns a random value from this distribution."""
         return chance.expovariate(1 / self.mean)
 
     def __str__(self) -> str:
@@ -88,7 +88,7 @@ class LogNormal(Distribution, frozen=True):
         _require_valid_parameters(0 < self.median < float("inf") and 0 <= self.sigma <= 10)
 
     def draw(self, chance: random.Random) -> float:
-        """Return a random value from this distribution."""
+        """Returns a random value from this distribution."""
         return exp(chance.gauss(log(self.median), self.sigma))
 
     def __str__(self) -> str:
@@ -105,7 +105,7 @@ class Weighted(Distribution, frozen=True):
         _require_valid_parameters(all(0 <= number < float("inf") for number in numbers) and sum(numbers) > 0)
 
     def draw(self, chance: random.Random) -> float:
-        """Return a random value from this distribution."""
+        """Returns a random value from this distribution."""
         (found,) = chance.choices(tuple(self.weights), tuple(self.weights.values()))
         value: float = sample_value(found, chance)
         return value
@@ -136,7 +136,9 @@ _SIMPLE: Final[Mapping[str, type[Distribution]]] = {
 
 
 def parse_distribution(text: str, plain: Callable[[str], Any]) -> Any:
-    """Parses a distribution, or a single value using ``plain``. Raises ValueError."""
+    """Parses a distribution. A string that is just a single value is parsed by the function ``plain``. Raises
+    ValueError.
+    """
     call = _CALL.fullmatch(text.strip())
     if call is None:
         return plain(text)

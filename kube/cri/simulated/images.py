@@ -19,7 +19,9 @@ from kube.cri.stats import ImageFsInfo
 _MISSING: Final = PullBehaviour(failures=inf, absent=True)
 _MISSING_TAGS: Final = ("404", "non-existent", "nonexistent")
 MAX_IMAGES: Final = 1024
-"""The capacity of a node's pull table. Least recently used images are evicted, as if garbage collected."""
+"""The maximum number of pulled images that a node remembers. The least recently used image is dropped first,
+as if it were garbage collected.
+"""
 
 
 class SimulatedImages:
@@ -77,7 +79,7 @@ class SimulatedImages:
         self._pulls[image] = -1
 
     async def list_images(self) -> tuple[Image, ...]:
-        """Lists only the images that were pulled. Other images exist implicitly when a container uses them."""
+        """Lists the images that were pulled. Images that count as present without a pull are not listed."""
         return tuple(build_fake_image(image) for image, tried in self._pulls.items() if tried < 0)
 
     async def remove_image(self, spec: ImageSpec) -> None:

@@ -80,12 +80,12 @@ def simulate_command(
             if is_program and not is_shell(command)
             else None
         )
-    except (_UnsupportedCommandError, ValueError):  # ValueError: an unclosed quote, or an invalid number
+    except (_UnsupportedCommandError, ValueError):  # ValueError means an unclosed quote or an invalid number
         return CommandEffects(inf, 0, ()) if is_script and _runs_forever(command[2]) else None
 
 
 def _evaluate_test(test: str, variables: Mapping[str, str], files: frozenset[str]) -> bool:
-    """Evaluates a shell ``[ … ]`` test. Raises _UnknownError or ValueError."""
+    """Evaluates a shell ``[ … ]`` test. Raises _UnsupportedCommandError or ValueError."""
 
     def evaluate_arithmetic(found: re.Match[str]) -> str:
         first, sign, second = (part for part in found.groups() if part is not None)
@@ -113,7 +113,7 @@ def _runs_forever(script: str) -> bool:
 
 
 def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str, list[str]]]:
-    """Yields (preceding separator, words) for each statement. Raises _UnknownError."""
+    """Yields (preceding separator, words) for each statement. Raises _UnsupportedCommandError."""
     if "'" in script and "$" in script:  # single quotes would change which variables are expanded
         raise _UnsupportedCommandError
     for line in script.splitlines():
@@ -132,7 +132,7 @@ def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tup
 
 
 def _expand_variables(word: str, variables: Mapping[str, str]) -> str:
-    """Expands the variables in a word. Raises _UnknownError if a variable is not set."""
+    """Expands the variables in a word. Raises _UnsupportedCommandError if a variable is not set."""
     rest = _VARIABLE.sub("", word)
     if "$" in rest or "`" in rest:
         raise _UnsupportedCommandError
@@ -147,12 +147,12 @@ def _lookup_variable(found: re.Match[str], variables: Mapping[str, str]) -> str:
 
 
 def _simulate_statements(statements: Iterator[tuple[str, list[str]]]) -> CommandEffects:
-    """Computes the effects of the statements. Raises _UnknownError or ValueError."""
+    """Computes the effects of the statements. Raises _UnsupportedCommandError or ValueError."""
     output: list[tuple[float, str]] = []
     touched: list[str] = []
     time, code = 0.0, 0
     end: tuple[float, int] | None = None
-    for sign, words in statements:  # continue past exit: an unknown command still counts
+    for sign, words in statements:  # check the statements after an exit too, as they may be unsupported
         if not words or (sign == "&&" and code):
             continue
         name, *arguments = words
@@ -180,5 +180,5 @@ def _simulate_statements(statements: Iterator[tuple[str, list[str]]]) -> Command
 
 
 def _parse_sleep_argument(text: str) -> float:
-    """The argument of ``sleep``. Raises ValueError."""
+    """Parses the argument of ``sleep`` as seconds. Raises ValueError."""
     return inf if text in ("infinity", "inf") else annotation_values.parse_durations(text)[0][0]

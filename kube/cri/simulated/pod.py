@@ -26,12 +26,12 @@ class SimulatedContainer(Struct, eq=False):
     status: ContainerStatus
     behaviour: Behaviour
     default: Behaviour = ALWAYS
-    """The behaviour without annotations."""
+    """The behaviour that the container would have without annotations."""
     memory_limit: int = 0
     """The limit in bytes, or 0 if unlimited."""
     timer: Timer | None = None
     config: ContainerConfig | None = None
-    """Set only if a host program runs for the container."""
+    """The container's config, which is stored only if a host program runs for the container."""
     program: "Program | None" = None
     waiters: set[asyncio.Future[None]] | None = None
     """Futures that are resolved when the container exits."""
@@ -48,7 +48,7 @@ class SimulatedPod:
         self.annotations = config.annotations
         self.container_names = config.container_names
         self.config: PodSandboxConfig | None = None
-        """Set only if the cluster has rules for host programs."""
+        """The sandbox config, which is stored only if the cluster has rules for host programs."""
         self.containers: list[SimulatedContainer] = []
         self.view: PodStatus | None = None
         """The cached result of `pod_status`; any change clears it."""

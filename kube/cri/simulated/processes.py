@@ -56,7 +56,9 @@ class SimulatedProcesses:
     def mark_exited(
         self, container: SimulatedContainer, code: int = KILLED_EXIT_CODE, reason: str = ""
     ) -> None:
-        """Marks a container as exited without emitting an event, since the caller already knows. Idempotent."""
+        """Marks a container as exited without emitting an event. Use this when the kubelet requested the
+        exit. Idempotent.
+        """
         _cancel_timer(container)
         status = container.status
         if status.state is ContainerState.EXITED:

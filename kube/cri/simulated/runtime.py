@@ -123,7 +123,7 @@ class SimulatedRuntime:
         """Restores a pod from another cluster as if it had always run here. ``containers`` are ordered newest
         first.
 
-        A pod that uses a host program is skipped, so its containers restart.
+        A pod that runs a host program is not restored, so the kubelet starts its containers again.
         """
         if self._programs is not None and any(self._programs.find_rule(each.image) for each, _ in containers):
             return
@@ -251,8 +251,8 @@ class SimulatedRuntime:
         return default
 
     def _resolve_behaviour(self, pod: SimulatedPod, config: ContainerConfig, default: Behaviour) -> Behaviour:
-        """Returns a container's behaviour. Raises RuntimeServiceError if an annotation is invalid or scripts
-        a create error.
+        """Returns a container's behaviour. Raises RuntimeServiceError if an annotation is invalid, or says
+        that creating the container fails.
         """
         try:
             if pod.annotations:
@@ -315,8 +315,8 @@ class SimulatedRuntime:
         self._processes.start(container, container.behaviour.start_delay + self.delay)
 
     async def _start_program(self, container: SimulatedContainer, config: ContainerConfig) -> bool:
-        """Starts the container's host program. Returns False if its rule only has an address. Raises
-        RuntimeServiceError.
+        """Starts the container's host program. Returns False if there is nothing to start, because the image
+        rule points to an already running server. Raises RuntimeServiceError.
         """
         programs, pod = self._programs, container.pod.config
         rule = None if programs is None else programs.find_rule(config.image)
@@ -373,7 +373,7 @@ class SimulatedRuntime:
         )
 
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ARG002, ASYNC109  # defined by CRI
-        """Every command succeeds without output."""
+        """Reports success without output, and does not run the command."""
         self.get_container(container_id)
         return ExecSyncResponse()
 

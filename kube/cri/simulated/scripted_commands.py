@@ -1,4 +1,4 @@
-"""Runs exec commands in a simulated container by replaying its transcript."""
+"""Simulates exec commands in a container by replaying the output that its transcript annotation specifies."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final

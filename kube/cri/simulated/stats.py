@@ -10,8 +10,8 @@ from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStat
 def sandbox_stats(
     sandbox_id: str, uid: str, containers: Iterable[tuple[ContainerStatus, Behaviour | None]], now: float
 ) -> PodSandboxStats:
-    """Returns a pod's statistics. A container that runs a host program has None as its behaviour and reports
-    no usage.
+    """Returns a pod's statistics. A container that runs a host program is passed with None as its behaviour,
+    and reports no usage.
     """
     running = [each for each in containers if each[0].state is ContainerState.RUNNING]
     return PodSandboxStats(

@@ -10,7 +10,7 @@ from msgspec import Struct
 from kube.cri.simulated import annotation_values
 
 REPEAT: Final = "repeat"
-"""A timeline that ends with this word starts again."""
+"""The keyword at the end of a timeline that makes it start over."""
 _PHASE: Final = re.compile(r"(.+?)(?:\.\.(.+?))?(?:\s+for\s+(.+))?", re.IGNORECASE | re.DOTALL)
 
 

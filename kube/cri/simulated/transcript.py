@@ -89,7 +89,7 @@ def _split_words(line: str) -> list[str]:
 
 
 def is_shell_script(command: Sequence[str]) -> bool:
-    """Whether the command is ``sh -c SCRIPT``."""
+    """Returns whether the command is ``sh -c SCRIPT``."""
     return len(command) == 3 and is_shell(command) and command[1] in ("-c", "-ec", "-lc")
 
 
