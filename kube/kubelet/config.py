@@ -33,8 +33,8 @@ DEFAULT_EVICTION_HARD: Final[Mapping[str, str]] = {
 }
 
 EVICTION_ON_SHARED_DISKS: Final[Mapping[str, str]] = {"nodefs.available": "1Gi", "imagefs.available": "1Gi"}
-"""Absolute eviction thresholds for nodes that share a disk with the host, which may be nearly full for
-unrelated reasons.
+"""Eviction thresholds for nodes that share a disk with the host. They are absolute amounts, because
+percentages would evict pods whenever the host's own files nearly fill the disk.
 """
 
 
@@ -82,13 +82,15 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     those that the kubelet would report.
     """
     port: int = 0
-    """The port of the kubelet's server. With 0 there is no server, and only this process can reach the kubelet."""
+    """The port of the kubelet's HTTP server. If it is 0, no server is started, and the kubelet can be reached
+    only from within this process.
+    """
     cluster_dns: tuple[str, ...] = ()
     """The addresses of the cluster's DNS servers, for pods with real containers."""
     cluster_domain: str = "cluster.local"
     node_lease_duration_seconds: int = 40
     node_status_update_frequency: float = 10.0
-    """How often the status is computed, and written if it has changed."""
+    """How often the node status is computed. It is written only if it has changed."""
     node_status_report_frequency: float = 300.0
     """How often the status is written even if it has not changed."""
     node_status_max_images: int = 50
@@ -146,10 +148,11 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SteadyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
-    """A scenario node that never fails. It sends a heartbeat only when its status changes, and a cluster that
-    receives it in ``nodes`` does not monitor it.
+    """The configuration of a simulated node that never fails. The node sends a heartbeat only when its status
+    changes. A cluster that is created with such configurations in ``nodes`` does not monitor the heartbeats.
 
-    This is a type and not a field, so that no file, snapshot or API object can switch off the node monitor.
+    This is a subclass instead of a field, so that only Python code can disable the monitoring, and not a
+    file, snapshot or API object.
     """
 
 

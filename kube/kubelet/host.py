@@ -1,4 +1,4 @@
-"""The interfaces through which kubelet components use the actor that runs them."""
+"""The interfaces through which the kubelet's components call the actor that runs the kubelet."""
 
 import asyncio
 from collections.abc import Callable, Coroutine

@@ -1,7 +1,7 @@
 """Deletes the conntrack entries of UDP flows to removed endpoints.
 
-The kernel translates every packet of a flow as it did the first. A UDP client that reuses its port would keep
-sending to a removed endpoint, so the flow's conntrack entry must be deleted.
+The kernel sends every packet of a flow to the endpoint that it chose for the first packet. A UDP client that
+reuses its port would keep sending to a removed endpoint, so the flow's conntrack entry must be deleted.
 
 The protocol is ctnetlink (linux/netfilter/nfnetlink_conntrack.h). The kernel responds synchronously.
 """

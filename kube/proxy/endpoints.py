@@ -24,7 +24,7 @@ class Endpoint(NamedTuple):
     is_terminating: bool
     zones: tuple[str, ...]
     nodes: tuple[str, ...]
-    """The zones and nodes in the endpoint's topology hints."""
+    """``zones`` and ``nodes`` are the endpoint's topology hints."""
 
 
 def endpoints_by_port(

@@ -41,7 +41,7 @@ class ServicePort(msgspec.Struct, frozen=True):
     """How long a client sticks to its endpoint after its last connection. 0 disables session affinity."""
     external_local: bool = False
     internal_local: bool = False
-    """Whether the external and internal traffic policies, respectively, are Local."""
+    """``external_local`` and ``internal_local`` are true if the corresponding traffic policy is Local."""
     health_check_node_port: int = 0
 
     @property

@@ -9,7 +9,7 @@ from kube.proxy.service_port import ServicePort
 
 
 class VirtualServer(msgspec.Struct, frozen=True):
-    """One port of a Service and its endpoints: all that a proxier needs.
+    """One port of a Service together with its endpoints. This is the unit that a proxier applies.
 
     If a virtual server is unchanged, the proxier has nothing to sync.
     """

@@ -1,8 +1,8 @@
 """Schedules a pod while taking nominated pods into account.
 
-A nominated pod may still end up on another node. Its resources are reserved and its anti-affinity applies,
-but it cannot satisfy another pod's affinity; only pods that already have a node can. Semantics:
-RunFilterPluginsWithNominatedPods in pkg/scheduler/framework/runtime/framework.go.
+A nominated pod may still end up on another node. It therefore counts for resource usage and anti-affinity,
+but does not satisfy the affinity of the pod being scheduled. Semantics: RunFilterPluginsWithNominatedPods in
+pkg/scheduler/framework/runtime/framework.go.
 """
 
 from kube.api.types.core_v1 import Pod

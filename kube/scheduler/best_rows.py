@@ -1,4 +1,4 @@
-"""Picks one of the highest-scoring node rows without scanning all rows for each pod."""
+"""Picks one of the highest-scoring nodes without scanning all nodes for each pod."""
 
 import random
 from collections.abc import Callable
@@ -9,13 +9,13 @@ import numpy as np
 from kube.scheduler.cache.columns import Bools, Ints
 
 REJECTED: Final = -1
-"""The score of a row where the pod does not fit."""
+"""The score of a node where the pod does not fit."""
 _DRAWS: Final = 16
 
 
 class BestRows:
-    """Tracks the highest-scoring rows. The caller owns ``scores`` and ``fits``, and must report each change
-    to a row.
+    """Tracks the indexes of the highest-scoring nodes. The caller owns the ``scores`` and ``fits`` arrays,
+    and must call ``on_score_changed`` after changing a node's entry.
     """
 
     def __init__(self, scores: Ints, fits: Bools) -> None:
@@ -23,13 +23,18 @@ class BestRows:
         self._fits = fits
         self._highest = REJECTED
         self._rows: Ints | None = None
-        """All rows with the highest score, plus some stale rows that no longer have it. None if unknown."""
+        """The indexes of all nodes with the highest score, plus some whose score has since dropped. None if
+        they must be recomputed.
+        """
         self._is_narrow = False
 
     def on_score_changed(self, row: int, before: int, score: int) -> None:
-        """Updates the candidates after a row's score changed from ``before`` to ``score``."""
+        """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to
+        ``score``.
+        """
         rows = self._rows
-        # While narrowed, even a change that doesn't raise the score may have made this row allowed.
+        # After ``restrict_to``, a node may have become allowed even if its score did not rise, so such
+        # changes can't be skipped.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:
@@ -38,21 +43,22 @@ class BestRows:
             self._rows = np.append(rows, row)
 
     def restrict_to(self, rows: Ints) -> None:
-        """Restricts the candidates to ``rows`` until ``clear_restriction`` is called, because no
-        higher-scoring row is currently allowed.
+        """Restricts the candidates to the node indexes in ``rows`` until ``clear_restriction`` is called. The
+        caller has found that no higher-scoring node is currently allowed.
         """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 
     def clear_restriction(self) -> None:
-        """Undoes ``restrict_to``, because other rows may now be allowed."""
+        """Undoes ``restrict_to``, because other nodes may now be allowed."""
         if self._is_narrow:
             self._rows, self._is_narrow = None, False
 
     def pick(self, chance: random.Random, is_allowed: Callable[[int], bool] | None) -> int | None:
-        """Picks uniformly at random among the allowed rows with the highest score. If ``is_allowed`` is None,
-        all rows are allowed.
+        """Returns the index of a random node that has the highest score and passes ``is_allowed``. If
+        ``is_allowed`` is None, all nodes are allowed.
 
-        Returns None if a few random draws find no such row. Allowed rows with a lower score may still exist.
+        Returns None if a few random draws find no such node. Allowed nodes with a lower score may still
+        exist.
         """
         rows, scores, fits = self._rows, self._scores, self._fits
         if rows is None:

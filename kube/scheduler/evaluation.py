@@ -1,8 +1,9 @@
 """The filter and score results of all nodes for one kind of pod, updated incrementally as more such pods are
 scheduled.
 
-A new evaluation runs every plugin on all rows. ``refresh`` runs them only on changed rows, unless a plugin
-reports that a change affects other rows too. Both give the same result.
+A new evaluation runs every plugin on all nodes. ``refresh`` reruns the plugins only on the nodes that
+changed, unless a plugin reports that a change affects other nodes too. A refreshed evaluation has the same
+results as a new one.
 """
 
 import random
@@ -24,11 +25,13 @@ from kube.scheduler.framework.status import unresolvable
 from kube.scheduler.row_answers import RowScoreCache
 
 _MAX_INCREMENTAL_ROWS: Final = 24
-"""With more changed rows than this, re-evaluating all rows at once is faster."""
+"""If more nodes than this have changed, re-evaluating all nodes at once is faster."""
 
 
 class Evaluation:
-    """The results for one kind of pod, over all node rows or only the rows that PreFilter selected."""
+    """The filter and score results for a set of equivalent pods, on all nodes or only on the nodes that
+    PreFilter selected.
+    """
 
     def __init__(
         self,
@@ -40,7 +43,9 @@ class Evaluation:
         only: Ints | None = None,
         narrowing: Sequence[str] = (),
     ) -> None:
-        """``only`` holds the rows, in ascending order, that the PreFilter plugins named in ``narrowing`` selected."""
+        """``only`` holds the indexes, in ascending order, of the nodes that PreFilter selected. ``narrowing``
+        names the plugins that selected them.
+        """
         self._framework = framework
         self._columns = columns
         self._structure = columns.structure
@@ -66,13 +71,13 @@ class Evaluation:
 
     @property
     def feasible(self) -> Bools:
-        """Whether the pod fits, for each row."""
+        """Whether the pod fits, for each node."""
         self._recompute_if_stale()
         return self._feasible
 
     @property
     def total(self) -> Ints:
-        """The weighted score of each row, or REJECTED if the pod does not fit."""
+        """The weighted score of each node, or REJECTED if the pod does not fit there."""
         self._recompute_if_stale()
         return self._total
 
@@ -115,8 +120,8 @@ class Evaluation:
         return True
 
     def _notify_plugins(self, changes: Iterable[Change]) -> bool:
-        """Reports the changed pods to the plugins that count pods across nodes. Returns whether other rows
-        are affected.
+        """Reports the changed pods to the plugins that count pods across nodes. Returns whether the results
+        may change for nodes other than those pods' own.
         """
         reaches_far = False
         for row, pod, sign in changes:
@@ -126,18 +131,18 @@ class Evaluation:
                     reaches_far |= report(self.state, self.pod, pod, row)
         return reaches_far
 
-    # All rows
+    # Evaluating all nodes
 
     def _evaluate_all_rows(self) -> None:
-        """Recomputes the pod-dependent filter and score results for all rows."""
+        """Recomputes, for all nodes, the filter and score results that depend on the pods on a node."""
         self._row_fits = fits = self._static_fits.copy()
         self._apply_filters(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._compute_feasible()
         self._compute_totals()
         self._best = None
-        """Set if the scores do not depend on which rows fit. In that case, cross-node filters run only on the
-        chosen row.
+        """Tracks the highest-scoring nodes. It is used only if no score depends on which other nodes are
+        feasible. Filters that count pods across nodes then run only on the chosen node.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestRows(self._base, self._row_fits)
@@ -181,7 +186,7 @@ class Evaluation:
         self._total = total
 
     def _compute_base_scores(self) -> None:
-        """Computes the scores that do not depend on which rows fit."""
+        """Computes the scores that do not depend on which other nodes are feasible."""
         self._framework.run_pre_score(self.state, self.pod)
         skipped = self.state.skip_score
         self._constant = 0
@@ -219,7 +224,7 @@ class Evaluation:
     def _add_normalized_scores(
         self, total: Ints, chosen: Bools | slice, scorer: Scorer, scores: Ints | None
     ) -> None:
-        """Adds normalized, weighted scores to the totals of the ``chosen`` (feasible) rows."""
+        """Adds normalized, weighted scores to the totals of the feasible nodes in ``chosen``."""
         if scores is None:
             total += scorer.of_zeros
             return
@@ -228,11 +233,11 @@ class Evaluation:
             check_score(scorer.plugin.name, array_min(normalized), array_max(normalized))
         total[chosen] += normalized * scorer.weight
 
-    # One row
+    # Evaluating one node
 
     def _refresh_row(self, row: int, *, reaches_far: bool) -> bool:
-        """Re-evaluates one row, and returns whether all totals must be recomputed. ``reaches_far`` means that
-        the cross-node plugins will be rerun on all rows anyway.
+        """Re-evaluates the node at index ``row``, and returns whether all total scores must be recomputed.
+        ``reaches_far`` means that the plugins that count pods across nodes will be rerun on all nodes anyway.
         """
         fits = self._static_fits.item(row) and not self._is_rejected(self._filters.by_row, row)
         before = 0
@@ -291,7 +296,9 @@ class Evaluation:
         return row is not None and row in self.feasible_rows()
 
     def best_rows(self) -> Ints:
-        """The rows with the highest score, ascending; empty if the pod fits nowhere."""
+        """Returns the indexes of the nodes with the highest score, in ascending order. The result is empty if
+        the pod fits nowhere.
+        """
         total = self.total
         highest = array_max(total) if len(total) else REJECTED
         if highest == REJECTED:
@@ -300,7 +307,9 @@ class Evaluation:
         return found if self._only is None else self._only[found]
 
     def pick_best_row(self, chance: random.Random) -> int | None:
-        """Picks one of the best rows uniformly at random. Returns None if the pod fits nowhere."""
+        """Returns the index of a random node among those with the highest score, or None if the pod fits
+        nowhere.
+        """
         if self._best is not None:
             row = self._best.pick(chance, self._passes_cross_node_filters if self._filters.by_pods else None)
             if row is not None:
@@ -313,8 +322,8 @@ class Evaluation:
         return rows.item(int(chance.random() * len(rows)))
 
     def diagnose(self) -> Diagnosis:
-        """Returns the first plugin that rejects each row, and its reason. The result is cached for the many
-        pending pods of this kind.
+        """Returns the first plugin that rejects each node, and its reason. The result is cached, because many
+        equivalent pods may be pending.
         """
         if self._reasons is None:
             self._reasons = self._diagnose()
@@ -336,7 +345,9 @@ class Evaluation:
         return np.flatnonzero(self.feasible) if self._only is None else self._only[self.feasible]
 
     def scores_by_plugin(self) -> dict[str, tuple[Ints, Ints]]:
-        """The raw and the normalized scores of each plugin, before weighting, for the rows that fit."""
+        """Returns the raw and the normalized scores of each plugin, before weighting, for the feasible
+        nodes.
+        """
         rows = self.feasible_rows()
         view = RowView(self._columns, rows)
         parts = {}

@@ -45,7 +45,7 @@ class EventHandlers:
         cycles: Mapping[str, SchedulingCycle],
         gangs: dict[str, dict[str, Pod]],
     ) -> None:
-        """``gangs`` is the mapping in ``Handle.gangs``."""
+        """``gangs`` maps each PodGroup to its pods. It is the same object as ``Handle.gangs``."""
         self._gangs = gangs
         self._cache = cache
         self._queue = queue
@@ -149,8 +149,8 @@ class EventHandlers:
                 self._queue.move_all(event, old, new, now)
 
     def _on_unassigned_pod(self, old: Pod | None, new: Pod, now: float) -> None:
-        """Queues an unassigned pod. If the cache already has the pod, it is being bound or the event is
-        stale, so it is not queued.
+        """Queues an unassigned pod, unless it is already in the scheduler cache. In that case the pod is
+        being bound, or the event is stale.
         """
         uid = new.metadata.uid
         if new.metadata.deletion_timestamp is not None:

@@ -36,8 +36,8 @@ class ExtenderCycle:
     async def run(
         self, pod: Pod, nominated: str, prepare: Callable[[], None]
     ) -> PlacementResult | RejectionResult:
-        """Schedules a pod with the extenders. ``prepare`` applies the nominations that this pod must respect
-        to the cache. Raises ExtenderError.
+        """Schedules a pod with the extenders. ``prepare`` is a callback that adds the nominated pods of equal
+        or higher priority to the cache. Raises ExtenderError.
         """
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns

@@ -81,7 +81,8 @@ class GangCycle:
             return self._fail_all_pods(found, waiting, PluginError(why), {})
         room = self._preempt_for_group(first.pod, waiting, found, held)
         if room is not None and not room.victims and room.nodes != held:
-            # Enough pods fit, but only on other nodes than they would get if placed one by one.
+            # Enough pods fit without preemption, but not on the nodes that they get when placed one by one.
+            # Nominate the nodes on which they do fit.
             self._nominate(waiting, room.nodes)
             placed = self._try_schedule_all(waiting)
             if not placed.why:
@@ -151,7 +152,7 @@ class GangCycle:
 
         def attempt() -> tuple[list[tuple[Pod, PlacementResult]], str]:
             tried = self._try_schedule_all(waiting)
-            self._nominations.apply_for_pod(pod)  # the last attempt may have hidden the nominations
+            self._nominations.apply_for_pod(pod)  # the attempt may have hidden the nominated pods
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods

@@ -56,8 +56,8 @@ class FailureInstruction(Struct, frozen=True):
     displaced: tuple[Pod, ...] = ()
     """The lower-priority pods that lose their nomination for the nominated node."""
     group: str = ""
-    """The UID of the PodGroup that the victims are preempted for, on any nodes. Empty if the preemption is
-    for a single pod.
+    """The UID of the PodGroup for which the victims are preempted. The victims may then be on several nodes.
+    Empty if the preemption is for a single pod.
     """
     waiting: tuple[str, ...] = ()
     """The UIDs of the group's pods that are waiting for this preemption."""

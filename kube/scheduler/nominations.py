@@ -1,9 +1,9 @@
 """Reserves node resources for nominated pods until they are scheduled, so that the space freed by preemption
 is not taken.
 
-A nominated pod counts on its node like an assumed pod, as a placeholder with a different UID, but only
-against pods of equal or lower priority. Semantics: pkg/scheduler/backend/queue/nominator.go,
-RunFilterPluginsWithNominatedPods.
+A nominated pod is added to the cache as a placeholder with a different UID. The placeholder takes up
+resources on its node only while a pod of equal or lower priority is being scheduled. Semantics:
+pkg/scheduler/backend/queue/nominator.go, RunFilterPluginsWithNominatedPods.
 """
 
 from typing import Final
@@ -100,8 +100,8 @@ class Nominations:
             self._set_min_priority(max(self._by_priority) + 1)
 
     def _restore_excluded_nomination(self) -> None:
-        """Restores the excluded nomination, because ``_set_min_priority`` expects all nominations of one
-        priority to be in the same state.
+        """Puts back the nomination that ``apply_for_pod`` left out of the cache. ``_set_min_priority``
+        expects the nominations of one priority to be either all in the cache or all absent.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]
@@ -118,7 +118,7 @@ class Nominations:
         for priority, group in self._by_priority.items():
             for nomination in group.values():
                 if nomination.counts == (priority >= lowest):
-                    break  # all nominations of this priority are already in that state
+                    break  # all nominations of this priority are already added or removed
                 self._set_in_cache(nomination, priority >= lowest)
 
     def _set_in_cache(self, nomination: _Nomination, counts: bool) -> None:

@@ -67,7 +67,7 @@ class AuthSummary(msgspec.Struct, frozen=True):
 
 
 class EtcdState(msgspec.Struct, frozen=True):
-    """The contents of an etcd database. ``state`` has no members."""
+    """The contents of an etcd database. ``state`` does not include the list of cluster members."""
 
     state: StateSnapshot
     users: AuthSummary
@@ -217,7 +217,7 @@ def _encode_member(member: MemberInfo) -> bytes:
 
 
 def read_state(database: Database) -> EtcdState:
-    """Reads the store's state from an etcd database. Raises DamagedError or SchemaError."""
+    """Reads the store's state from an etcd database. Raises CorruptFileError or SchemaError."""
     buckets = dict(database.buckets())
     for needed in (KEY, _META):
         if needed not in buckets:

@@ -28,12 +28,16 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""The size of a bbolt file is a multiple of this. etcd's tools detect an appended digest from the remainder."""
+"""The size of a bbolt file is a multiple of this. etcd's tools assume that a SHA-256 digest is appended if
+the file is 32 bytes longer than such a multiple.
+"""
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
 _STEP: Final = 200
-"""The number of elements encoded between yields, so that a chunk of small elements is built in several steps."""
+"""The number of elements encoded between two yields. It limits how long the event loop is blocked when the
+elements are small.
+"""
 
 
 class BackupError(Exception):
@@ -66,7 +70,7 @@ class Backup(Struct, frozen=True):
 
 
 def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
-    """Yields the backup in chunks of at most PIECE_BYTES. The last chunk ends with the digest.
+    """Yields the backup in chunks of at most CHUNK_BYTES. The last chunk ends with the digest.
 
     Each iteration takes at most a few milliseconds, and yields b"" if no chunk is ready yet.
     """
@@ -103,7 +107,7 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
 
 
 def read_backup_size(piece: bytes) -> int:
-    """Returns the total size of a backup stream, given its first chunk. Raises DamagedError."""
+    """Returns the total size of a backup stream, given its first chunk. Raises CorruptFileError."""
     meta = newest_meta(memoryview(piece))
     return meta.pages * meta.page_bytes + DIGEST_BYTES
 
@@ -115,8 +119,9 @@ def _state_or_empty(snapshot: Snapshot) -> StateSnapshot:
 
 
 def replay_storage(storage: Storage) -> Snapshot:
-    """Rebuilds a stopped member's state from its snapshot and its entire log. The last entries are included
-    because they may have been committed without the member knowing. Does blocking I/O.
+    """Rebuilds a stopped member's state from its snapshot and its entire log. Entries after the member's
+    commit index are applied too, because the cluster may have committed them without this member knowing.
+    Does blocking I/O.
     """
     snapshot = storage.snapshot()
     machine = StateMachine.restore(_state_or_empty(snapshot), lambda: 0.0)
@@ -225,7 +230,7 @@ def _check_digest(path: Path, size: int, digest: bytes, given: bytes) -> None:
 
 
 def _open_database(path: Path, size: int) -> Database:
-    """Memory-maps the first ``size`` bytes of the file as a database. Raises DamagedError."""
+    """Memory-maps the first ``size`` bytes of the file as a database. Raises CorruptFileError."""
     if not size:
         raise CorruptFileError(0, "the file is empty")
     with path.open("rb") as file:

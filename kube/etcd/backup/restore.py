@@ -20,8 +20,8 @@ def restored_cluster_id(digest: bytes, fresh: int) -> int:
     """Returns the cluster ID for a store restored from the backup with ``digest``. ``fresh`` is the ID that a
     new, empty store with the same members would have.
 
-    All members must start from the same state, so a member that starts empty or from a different backup gets
-    a different ID and can't join them.
+    All members must start from the same state. The ID depends on the backup so that a member that starts
+    empty, or from a different backup, can't join the restored cluster.
     """
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
@@ -52,8 +52,9 @@ def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: ob
     """Returns the first snapshot for the members of a restored store, with the backup's state and the Raft
     configuration ``conf``.
 
-    ``members`` overrides the membership fields of StateSnapshot. The index and term are both 1, so that a
-    member that joins later with an empty log must be sent the snapshot.
+    ``members`` overrides the membership fields of StateSnapshot. The snapshot's index and term are both 1.
+    The log therefore has no entry 1, which forces the leader to send the snapshot to a member that joins
+    later.
     """
     own = replace(state, **{"members": (), "removed_members": (), **members})
     return Snapshot(1, 1, conf, own)

@@ -53,7 +53,9 @@ ENDPOINT_FAILED: Final = (UnreachableError, ConnectionLostError, NoLeaderError, 
 _NOT_APPLIED: Final = (UnreachableError, NoLeaderError, LearnerError)
 _LEADER_WANTED: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
-"""Methods whose responses are never older than the newest revision known when the request was sent."""
+"""The linearizable methods. The revision in their responses is at least the newest revision that the client
+had seen when it sent the request.
+"""
 
 
 class EtcdClient:
@@ -143,8 +145,8 @@ class EtcdClient:
         return response
 
     async def get_call_metadata(self, endpoint: Endpoint) -> tuple[tuple[str, str], ...]:
-        """Returns the call metadata, which makes a leaderless member fail immediately instead of waiting.
-        Logs in if needed. Raises StoreError.
+        """Returns the gRPC metadata for a call, logging in first if needed. The metadata tells a member that
+        has no leader to fail the call immediately instead of waiting. Raises StoreError.
         """
         if not self.config.user:
             return (_LEADER_WANTED,)
@@ -205,7 +207,9 @@ class EtcdClient:
         return error.maybe_applied or isinstance(error, (*_NOT_APPLIED, TooManyRequestsError))
 
     def finalize_error(self, error: StoreError) -> StoreError:
-        """Returns the error to raise after all retries. An UnreachableError is widened to name all endpoints."""
+        """Returns the error to raise after the last retry. An UnreachableError is replaced by one whose
+        message lists all endpoints.
+        """
         if isinstance(error, UnreachableError):
             if self._connected:
                 self._connected = False
@@ -225,7 +229,7 @@ class EtcdClient:
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
     def _record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
-        """Validates and records a response header. Raises AnotherStoreError if the revision is below
+        """Validates and records a response header. Raises StoreReplacedError if the revision is below
         ``floor`` or the cluster ID has changed.
         """
         if not header.cluster_id:
@@ -255,8 +259,8 @@ class EtcdClient:
         self.compact_revision = max(self.compact_revision, revision)
 
     async def current_revision(self) -> int:
-        """Returns the current revision with a linearizable read. If MAX_READS requests are in flight, callers
-        share the next request.
+        """Returns the current revision with a linearizable read. If MAX_READS such reads are already in
+        flight, further callers wait and share a single new read.
         """
         if self._reads < MAX_READS:
             return await self._read_revision()

@@ -42,8 +42,9 @@ Message: TypeAlias = Any
 
 
 class Converter:
-    """Converts requests and results. ``scope`` is the (key, range_end) of all keys under the prefix.
-    ``pulse`` is a key in that range that callers can't address, which is written to force watch progress.
+    """Converts requests and results to and from protobuf messages. ``scope`` is the (key, range_end) of all
+    keys under the prefix. ``pulse`` is a reserved key in that range, which the client writes to make an idle
+    watch advance.
     """
 
     def __init__(self, prefix: bytes) -> None:
@@ -56,8 +57,8 @@ class Converter:
     # ---- keys
 
     def prefix_key(self, key: bytes) -> bytes:
-        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, which etcd could not detect once
-        it is prefixed.
+        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, because etcd would see only the
+        prefix and accept it.
         """
         if not self._cut:
             return key

@@ -18,14 +18,16 @@ from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.protobuf.descriptors import Method, methods_by_path
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
-"""The back-off after an endpoint fails. During it, the endpoint is used only if all endpoints are backing off."""
+"""The back-off after an endpoint fails. An endpoint that is backing off is used only if all other endpoints
+are backing off too.
+"""
 
 _OPTIONS: Final = (
     ("grpc.enable_retries", 0),  # only this client knows which requests are safe to retry
     ("grpc.max_receive_message_length", -1),
     ("grpc.max_send_message_length", -1),
     ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 1_000),  # also the connect timeout
+    ("grpc.min_reconnect_backoff_ms", 1_000),  # gRPC also uses this as the connect timeout
     ("grpc.max_reconnect_backoff_ms", 1_000),
     ("grpc.keepalive_time_ms", 10_000),  # etcd rejects pings more frequent than every 5 s
     ("grpc.keepalive_timeout_ms", 5_000),
@@ -129,7 +131,8 @@ class EndpointPool:
 async def _wait_for_grpc_tasks() -> None:
     """Waits for grpc's internal status tasks, which finish shortly after their calls.
 
-    The tasks can't be matched to a channel, so unrelated calls may prolong the wait up to its timeout.
+    grpc does not reveal which channel a task belongs to, so this also waits for the tasks of other clients,
+    up to a timeout.
     """
     waiting = [
         task

@@ -1,8 +1,8 @@
 """The feed is one ordered stream of all changes under the key prefix. All of the store's watches are served
 from it.
 
-Because there is a single order, progress is exact: when the feed reaches a revision, so does every watch,
-whatever its range. This module does no I/O; ``watches`` reads the stream.
+Because all watches share one ordered stream, each watch has reached the same revision as the feed, whatever
+its key range. This module does no I/O; the ``watches`` module reads the stream from etcd.
 """
 
 import asyncio
@@ -44,7 +44,9 @@ class FeedSubscription(Subscription):
         self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
-        """The revision at which the watch wants a progress notification, or 0."""
+        """The watch gets a progress notification when it reaches this revision. 0 means that no notification
+        was requested.
+        """
         self.feed: Feed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress
@@ -54,8 +56,8 @@ class FeedSubscription(Subscription):
             self._ask_progress(self)
 
     def deliver_events(self, events: Sequence[Event], revision: int) -> None:
-        """Delivers the events that pass the watch's filters and are new to it. If the receiver raises, the
-        error is logged and the watch ends.
+        """Delivers the events that pass the watch's filters and that it has not received yet. If the receiver
+        raises, the error is logged and the watch ends.
         """
         first, unwanted = self.next_revision, self.unwanted
         new = tuple(each for each in events if each.kv.mod_revision >= first and each.type not in unwanted)
@@ -80,7 +82,7 @@ class FeedSubscription(Subscription):
 
 class Feed:
     """Distributes changes to watches. ``position`` is the revision up to which all changes have been
-    received, and ``began`` is its initial value.
+    received. ``began`` is the revision at which the feed started.
     """
 
     def __init__(self, position: int) -> None:
@@ -88,7 +90,7 @@ class Feed:
         self._recent: deque[Event] = deque()
         self._recent_bytes = 0
         self._recent_after = position
-        """``_recent`` has every event of every revision above this one."""
+        """All events with a revision above this one are still buffered in ``_recent``."""
         self._index: WatchIndex[FeedSubscription] = WatchIndex()
         self._all: dict[FeedSubscription, None] = {}
         self._waiting: dict[FeedSubscription, None] = {}
@@ -102,8 +104,8 @@ class Feed:
     # ---- adding and removing watches
 
     def add(self, subscription: FeedSubscription) -> bool:
-        """Adds a watch. Returns False if it must catch up first, in which case the caller reads the older
-        events and passes them to ``deliver_history``.
+        """Adds a watch. Returns False if the watch needs events that the feed has not buffered. The caller
+        must then read those events from etcd and pass them to ``deliver_history``.
         """
         self._all[subscription] = None
         subscription.feed = self
@@ -122,7 +124,8 @@ class Feed:
             return True
         subscription.deliver_events(_filter_by_key_range(subscription, events), revision)
         if revision >= self.position:
-            if 0 < subscription.wanted <= revision:  # the history may be ahead of the feed
+            # The replay may already have passed the requested revision.
+            if 0 < subscription.wanted <= revision:
                 self._stop_waiting(subscription)
                 subscription.deliver_safely(WatchBatch((), revision))
             self._mark_caught_up(subscription)
@@ -177,7 +180,7 @@ class Feed:
         """Sends a progress notification as soon as the watch has reached ``target``."""
         if subscription.joined and self.position >= target:
             self._stop_waiting(subscription)
-            # Like etcd, skip watches that start in the future.
+            # As in etcd, a watch that starts at a future revision gets no progress notification.
             if subscription.next_revision <= self.position + 1:
                 subscription.deliver_safely(WatchBatch((), self.position))
         elif subscription in self._all:

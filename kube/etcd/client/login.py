@@ -26,6 +26,8 @@ class AuthTokenCache:
             return self._token
 
     def invalidate(self, token: str | None = None) -> None:
-        """Discards the cached token, unless it is already newer than the rejected ``token``."""
+        """Discards the cached token after etcd rejected ``token``. Does nothing if a newer token has been
+        cached in the meantime.
+        """
         if token is None or token == self._token:
             self._token = None

@@ -45,8 +45,9 @@ class Etcd3Store(RangeReader):
     """Implements ``kv.Store``. In addition to the documented errors, every method may raise the errors in
     ``kube.etcd.client.errors``.
 
-    Errors carry only the data that etcd returns. For example, a range's CompactedError includes the compacted
-    revision only if this client learned it from a watch or a compaction.
+    An error has only the details that etcd returns. For example, the CompactedError of a range request
+    includes the compacted revision only if this client already learned that revision from a watch or a
+    compaction.
     """
 
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
@@ -96,7 +97,7 @@ class Etcd3Store(RangeReader):
 
     async def txn(self, txn: Txn) -> TxnResult:
         if self.config.prefix:
-            check_txn(txn, sys.maxsize)  # check here, or the prefix would change the order of errors
+            check_txn(txn, sys.maxsize)  # validate before prefixing, to report errors in etcd's order
         request = self._convert.to_txn_request(txn)
         puts = [op for op in _flatten_ops(txn) if isinstance(op, Put)]
         asked = RequestContext(
@@ -154,8 +155,8 @@ class Etcd3Store(RangeReader):
         sink: WatchSink | None = None,
         patient: bool = False,  # noqa: ARG002  # writers never wait for watches here
     ) -> WatchStream:
-        """Starts a watch. All watches share one stream of all changes under the prefix, so other writers to
-        that prefix add traffic.
+        """Starts a watch. All watches share one etcd stream that carries every change under the key prefix,
+        including changes to keys that no watch asked for.
 
         A watch from a compacted revision still works if the stream has buffered all events since then.
         """
@@ -227,8 +228,8 @@ class Etcd3Store(RangeReader):
         in-use database size, because etcd does not report the size of its history. ``compact_revision`` is
         the newest one known to this client.
 
-        Some etcd versions report members and sizes only to the root user. For other users, the responding
-        member is shown as the only member and the leader.
+        Some etcd versions report the member list and database sizes only to the root user. For other users,
+        the status lists the responding member as the leader and only member.
         """
         client = self._client
         key, range_end = self._convert.scope

@@ -1,5 +1,5 @@
-"""A single etcd watch that survives reconnects, and yields every change of a range in order and in whole
-revisions.
+"""A single etcd watch that survives reconnects. It yields every change in a key range in order, and never
+splits the events of one revision.
 
 When a stream ends, the watch resumes on another member after the last complete revision. It does not rely on
 progress notifications, because requested notifications can overtake events in etcd before 3.4.31 and 3.5.13
@@ -35,8 +35,8 @@ log = get_logger(__name__)
 class WatchCursor(Struct):
     """The position of a watch. ``error`` is the reason why its last stream ended, if any.
 
-    ``is_live`` requests only new changes, but none before ``next_revision``. It is reset once the watch is
-    established.
+    If ``is_live`` is true, the watch starts at etcd's current revision instead of replaying history, and
+    drops events before ``next_revision``. The flag is cleared once the watch is established.
     """
 
     next_revision: int
@@ -118,7 +118,7 @@ async def _watch_endpoint(
                     yield events
             response = await call.read()
         raise await client.get_stream_error(call, endpoint)
-    # The latter comes from writing to a closed stream.
+    # grpc raises InvalidStateError on a write to a closed stream.
     except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
         raise await client.get_stream_error(call, endpoint) from None
     except TimeoutError:
@@ -132,7 +132,9 @@ async def _watch_endpoint(
 
 
 def _drop_events_before(revision: int, events: list[Any]) -> list[Any]:
-    """Drops events before ``revision``, which a member sends if it is lagging or reported a stale revision."""
+    """Drops events before ``revision``. An etcd member sends such events if it is lagging or reported a stale
+    revision.
+    """
     if events[0].kv.mod_revision >= revision:
         return events
     return [event for event in events if event.kv.mod_revision >= revision]

@@ -1,7 +1,8 @@
 """Serves watches from a real etcd: reads the feed, replays history for watches that start in the past, and
 ends all watches on close.
 
-A feed runs only while it has watches. There are at most two feeds: one with previous values and one without.
+A feed is an etcd watch on the whole key prefix, and runs only while it has subscribers. There are at most two
+feeds: one whose events include the previous value (``prev_kv``) and one whose events don't.
 """
 
 import asyncio
@@ -24,14 +25,16 @@ from kube.store.subscriptions import Subscription, create_stream
 SWEEP = 0.5
 """The interval in seconds between checks for idle watches."""
 PROGRESS_SWEEPS = 19
-"""The number of idle sweeps after which a watch with progress_notify gets a bookmark."""
+"""A watch with progress_notify gets a progress notification after it has been idle for this many ``SWEEP``
+intervals.
+"""
 TIMEOUT = 0.02
-"""How many seconds to wait for a change before forcing one with a write. A watch that was asked for progress
-can be stuck if nothing changes under the prefix.
+"""How many seconds a progress request waits for an event before the client writes a dummy key. Without that
+write, the watch would not advance while nothing changes under the key prefix.
 """
 LONG_TIMEOUT = 1.0
-"""The delay before forcing progress when there is no prefix. Every revision is then visible, so a missing one
-is probably just late.
+"""Replaces ``TIMEOUT`` when there is no key prefix. The client then receives the events of every revision, so
+a missing revision is probably just late.
 """
 
 log = get_logger(__name__)
@@ -99,8 +102,8 @@ class WatchManager:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> Feed:
-        """Returns the open feed, or opens one that starts at ``now`` or later. If the caller is cancelled,
-        the new feed stays open until the next sweep.
+        """Returns the open feed, or opens one that starts at revision ``now`` or later. If the caller is
+        cancelled, the new feed stays open until the periodic cleanup finds it unused.
         """
         while True:
             if self._closed:

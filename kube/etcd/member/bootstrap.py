@@ -2,9 +2,10 @@
 added to.
 
 A member must never restart with an empty log, because it would have lost entries that it acknowledged. A data
-directory prevents this. Without one, the members of a new store start only after each has contacted all the
-others and no peer knows an earlier incarnation of it. Members that kept running can therefore detect a
-restarted member. (Similarly, etcd rejects a member that "has already been bootstrapped".)
+directory prevents this. A member without one picks a random incarnation number at each start, and announces
+it to all other members before it runs. A peer that already knows a different number for that member has
+detected a restart, and the member refuses to start. (Similarly, etcd rejects a member that "has already been
+bootstrapped".)
 """
 
 import asyncio
@@ -35,8 +36,8 @@ _decode_members = msgspec.msgpack.Decoder(MembersResponse).decode
 
 
 class NewMember(msgspec.Struct, frozen=True):
-    """The IDs and first snapshot of a starting member. The snapshot holds the member list for a new store,
-    and is empty for a joining member.
+    """The IDs and first snapshot of a starting member. In a new store, the snapshot holds the member list.
+    For a member that joins an existing store, it is empty.
     """
 
     cluster_id: int
@@ -90,7 +91,7 @@ class MemberTableClient:
         self._clock = clock
 
     async def fetch_members(self, url: str, hello: Hello) -> MembersResponse:
-        """Requests the member table from one peer. Raises OSError or RefusedError."""
+        """Requests the member table from one peer. Raises OSError or HandshakeRejectedError."""
         dialled = OutboundConnection(hello, FrameKind.MEMBERS)
         connection = await dialled.connect(url, self._tls, self._clock.monotonic)
         try:
@@ -124,7 +125,8 @@ class MemberTableClient:
 async def check_not_bootstrapped(new: NewMember, cluster: InitialCluster, asker: MemberTableClient) -> None:
     """Raises BootstrapError if a peer knows that the member was started before.
 
-    The request has no cluster ID, so that peers in a restored store, which has a new ID, respond too.
+    The request omits the cluster ID. Peers that were restored from a backup have a different ID and would
+    otherwise reject it.
     """
 
     def was_started_before(answer: MembersResponse) -> bool:
@@ -179,7 +181,8 @@ async def announce_incarnation(
     rng: random.Random,
     waiting: Callable[[str], None],
 ) -> None:
-    """Waits until every other member of a new in-memory store has recorded this incarnation of the member.
+    """Waits until every other member of a new in-memory store has recorded this member's incarnation, a
+    random number that changes at each start.
 
     ``waiting`` is called once with the URL of each member that is not responding yet. Raises BootstrapError
     if a peer already knows a different incarnation.

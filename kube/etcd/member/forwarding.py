@@ -40,8 +40,9 @@ class ProposalForwarder:
         retry: Callable[[Sequence[Proposal]], None],
         first_number: int,
     ) -> None:
-        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is random, so
-        that late responses meant for this member's previous process match no batch.
+        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is the first
+        batch number. It is random so that a late response to a batch from before a restart is not matched to
+        a new batch.
         """
         self._member = member
         self._send_message = say
@@ -78,7 +79,7 @@ class ProposalForwarder:
             self._retry(proposals)
             return
         for proposal in proposals:
-            proposal.term = term  # from now on, the proposal may be applied
+            proposal.term = term  # marks the proposal as sent, so it may take effect
         self._batches[self._number] = _Batch(leader, term, proposals)
 
     def handle_response(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
@@ -101,8 +102,8 @@ class ProposalForwarder:
 
     def _record_appended(self, batch: _Batch, first: int, applied_index: int, applied_term: int) -> None:
         self._proposals.record_appended(batch.proposals, batch.term, first)
-        # Entries always arrive after the response, but a snapshot uses a separate connection and may already
-        # have covered them.
+        # This member may already have applied the proposals' indexes by installing a snapshot, which uses a
+        # separate connection and can overtake the response. Their results are then unknown, so fail them.
         self._proposals.fail_through_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]

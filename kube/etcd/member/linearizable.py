@@ -14,7 +14,9 @@ from kube.store.member import Member
 
 
 class _PendingRead(msgspec.Struct, eq=False):
-    """A pending read. ``last_sweep`` is the sweep count at which it times out."""
+    """A read that is waiting for a read index. It times out when the number of periodic timeout checks
+    reaches ``last_sweep``.
+    """
 
     future: "asyncio.Future[Member]"
     last_sweep: int
@@ -24,8 +26,8 @@ class LinearizableReads:
     """Batches reads into read index requests. ``ask(context)`` puts such a request into the member's mailbox."""
 
     def __init__(self, ask: Callable[[int], bool], first_context: int) -> None:
-        """``first_context`` is random, so that late responses meant for this member's previous process match
-        no request.
+        """``first_context`` is the ID of the first request. It is random so that a late response to a request
+        from before a restart is not matched to a new request.
         """
         self._ask = ask
         self._context = first_context
@@ -40,10 +42,12 @@ class LinearizableReads:
         return len(self._asked) + len(self._waiting)
 
     async def wait_for_read_index(self, sweeps: int) -> Member:
-        """Returns the member once it has applied every write acknowledged before this call. (The member
-        object may later be replaced by one rebuilt from the log.)
+        """Waits until the local member has applied every write acknowledged before this call, and returns
+        that member. Callers must not keep the result, because the Member object is replaced when it is
+        rebuilt from the log.
 
-        Waits for at most ``sweeps`` sweeps. Raises the errors passed to ``fail_all`` and ``check_timeouts``.
+        Times out after ``sweeps`` calls to ``check_timeouts``. Raises the errors passed to ``fail_all`` and
+        ``check_timeouts``.
         """
         loop = asyncio.get_running_loop()
         reader = _PendingRead(loop.create_future(), self._sweep + sweeps)

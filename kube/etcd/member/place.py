@@ -27,8 +27,8 @@ def load_member_table(storage: StableStorage) -> MemberTable:
 def check_member_identity(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
     """Raises BootstrapError if ``member`` is started at the address and under the name of another member.
 
-    ``urls`` are its advertised peer URLs. If the other member has never published a name, any name matches.
-    (etcd starts such a member, and its peers then reject it forever.)
+    ``urls`` are the advertised peer URLs of ``member``. If the other member has not published a name yet,
+    only the URLs are compared. (etcd lets such a member start, and its peers then reject it forever.)
     """
     own = next((each for each in table.members if each.id == member), None)
     if own is None or set(own.peer_urls) & set(urls) or own.name == name:

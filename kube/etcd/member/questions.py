@@ -11,8 +11,9 @@ class PeerRequestClient:
     """Sends requests to other members and matches their responses."""
 
     def __init__(self, member: int, say: Callable[[Question], bool], first_number: int) -> None:
-        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is random, so
-        that late responses meant for this member's previous process match no request.
+        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is the first
+        request number. It is random so that a late response to a request from before a restart is not matched
+        to a new request.
         """
         self._member = member
         self._send_message = say

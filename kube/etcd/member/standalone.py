@@ -90,8 +90,8 @@ class ConfChangeProposed(msgspec.Struct, frozen=True, eq=False):
 def initial_snapshot(table: MemberTable) -> Snapshot:
     """Returns the snapshot that every member of a new store starts with.
 
-    Its index is 1, so that a member that joins later with an empty log must be sent a snapshot, from which it
-    learns the member list.
+    The snapshot's index is 1, so the log has no entry 1. This forces the leader to send a snapshot to a
+    member that joins later, which is how that member learns the member list.
     """
     machine = StateMachine(lambda: 0.0)
     machine.members = table
@@ -298,7 +298,7 @@ class StandaloneFrontend(StoreFrontend):
             self._forwarding.send(waiting, leader, member.raft.term)
 
     def _requeue_proposals(self, proposals: Sequence[Proposal]) -> None:
-        """Queues proposals to be retried on the next leader change or sweep."""
+        """Queues proposals to be retried on the next leader change or periodic check."""
         self._unsent.extend(proposals)
 
     def _handle_forward_response(self, answer: Forwarded) -> None:
@@ -306,8 +306,8 @@ class StandaloneFrontend(StoreFrontend):
         self._forwarding.handle_response(answer, member.applied_index, member.applied_term)
 
     def _handle_forward(self, forward: Forward) -> None:
-        """Handles a forwarded batch. The response is sent now, so that it precedes the entries, which are
-        sent after the member has processed its mailbox.
+        """Handles a batch of proposals forwarded by a follower. The follower must get the response before the
+        new log entries, so the response is sent immediately.
         """
         if self._has_disk_space(forward.items):
             answer = propose_forwarded(self._member.node, forward)
@@ -353,8 +353,8 @@ class StandaloneFrontend(StoreFrontend):
     # ---- reads
 
     def get_read_member_nowait(self) -> Member | None:
-        """Returns the member if it can serve linearizable reads without a read index, which is only true of a
-        sole voter.
+        """Returns the local member if it is the only voter, because it can then serve linearizable reads
+        without a read index. Otherwise returns None.
         """
         member = self.serving
         if member is None or member.node.conf_state.voters != (self.id,):
@@ -392,7 +392,7 @@ class StandaloneFrontend(StoreFrontend):
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # otherwise the promotion succeeded and its response was lost
+                raise  # if it was a learner, an earlier attempt promoted it
 
     async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""
@@ -429,8 +429,8 @@ class StandaloneFrontend(StoreFrontend):
         self._network.send_message(Answer(question.from_, self.id, question.number, value, error))
 
     async def _execute_locally(self, ask: Ask) -> float | int:
-        """Executes a request on the local member, which must be the leader except for a hash request. Raises
-        NotLeaderError or the operation's own errors.
+        """Executes a peer's request on the local member. All requests except HashAt require this member to be
+        the leader. Raises NotLeaderError or the operation's own errors.
         """
         if isinstance(ask, HashAt):
             made = await self._hash_at_revision(ask.revision, HASH_PAUSE)

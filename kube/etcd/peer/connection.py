@@ -1,4 +1,6 @@
-"""A peer connection: it converts between the bytes of a socket and frames, which its owner interprets."""
+"""A connection to a peer. It splits the received bytes into frames, and passes them to a
+``ConnectionOwner``.
+"""
 
 import asyncio
 from collections.abc import Callable

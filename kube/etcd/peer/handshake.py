@@ -19,10 +19,10 @@ class Channel(Enum):
 class Hello(msgspec.Struct, frozen=True, array_like=True):
     """The first message from the dialing member.
 
-    - ``cluster``, ``to``: the IDs of the cluster and the receiver, or 0 if they are not known yet (MEMBERS).
+    - ``cluster``, ``to``: the IDs of the cluster and the receiver. They may be 0 in a MEMBERS request.
     - ``urls``: the sender's peer URLs.
-    - ``applied``: the sender's applied index. A receiver that is behind it may not know yet that the sender
-      is a member.
+    - ``applied``: the sender's applied index. A receiver with a lower index may not know yet that the
+      sender is a member.
     - ``incarnation``: a random number if the member keeps its data only in memory, otherwise 0.
     - ``process``: a random ID of the sending process, or 0.
     """
@@ -56,8 +56,8 @@ class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
 class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
     """The response to a MEMBERS request.
 
-    ``known`` is the first incarnation of the requesting member that the responder has seen. It is 0 if the
-    responder has itself been restarted and may have forgotten earlier incarnations.
+    ``known`` is the first ``Hello.incarnation`` that the responder received from the requesting member. It is
+    0 if the responder has been restarted, because the responder may then have forgotten earlier values.
     """
 
     cluster: int
@@ -78,8 +78,8 @@ class AdmissionPolicy(msgspec.Struct, frozen=True):
     def check_hello(self, hello: Hello) -> HandshakeRejection | None:
         """Returns the reason to reject the connection, or None.
 
-        An unknown member with a higher applied index is accepted, because the entry that adds it may not have
-        arrived here yet. It may even be the leader.
+        An unknown sender is accepted if its applied index is higher than this member's, because the log entry
+        that adds the sender may not have arrived yet. The sender may even be the leader.
         """
         if hello.channel is Channel.MEMBERS and not hello.cluster:
             return None

@@ -88,7 +88,7 @@ class OutboundConnection:
             self._welcome.set_exception(error)
 
     async def connect(self, url: str, tls: ssl.SSLContext | None, now: Callable[[], float]) -> Connection:
-        """Connects and performs the handshake. Raises OSError (including TimeoutError) or RefusedError."""
+        """Connects and performs the handshake. Raises OSError, TimeoutError or HandshakeRejectedError."""
         secure, host, port = split_url(url)
         if secure and tls is None:
             raise ConnectionError(f"{url} needs TLS, but this member has no peer certificate")
@@ -190,7 +190,7 @@ class PeerLink:
             await self._clock.sleep(self._backoff.next())
 
     async def _run_connection(self, url: str) -> None:
-        """Connects and waits until the connection closes. Raises OSError or RefusedError."""
+        """Connects and waits until the connection closes. Raises OSError or HandshakeRejectedError."""
         dialled = OutboundConnection(self._hello(), FrameKind.PONG)
         connection = await dialled.connect(url, self._tls, self._clock.monotonic)
         if not connection.is_open:

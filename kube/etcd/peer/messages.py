@@ -1,9 +1,9 @@
 """Defines the non-Raft messages between members, and the wire encoding of all peer messages.
 
-A follower sends its clients' proposals to the leader as a ``Forward``. The leader responds with the index of
-their first entry before it sends the entries, on the same ordered connection. The follower can therefore
-match applied entries to waiting clients by term and index. Leader-only requests (lease times and promotions)
-are sent as a ``Question``.
+A follower sends its clients' proposals to the leader as a ``Forward``. The leader responds with the log index
+of the first proposal, and then sends the log entries on the same ordered connection. The follower can
+therefore match applied entries to waiting clients by term and index. Requests that only the leader can serve
+(lease times and promotions) are sent as a ``Question``.
 """
 
 import operator
@@ -49,8 +49,7 @@ class Forwarded(_Addressed, frozen=True, tag=True):
     """The response to a Forward. Its proposals were appended starting at index ``first``, in the requested
     term.
 
-    If ``first`` is 0, nothing was or will be appended. ``error`` is then set if a retry would fail in the
-    same way.
+    If ``first`` is 0, the leader rejected the proposals. ``error`` is set if retrying them would not help.
     """
 
     number: int
@@ -75,7 +74,9 @@ class PromoteMember(msgspec.Struct, frozen=True, tag=True):
 
 
 class HashAt(msgspec.Struct, frozen=True, tag=True):
-    """Requests the hash of a member's key space at ``revision``. The member must have the same compacted revision."""
+    """Requests the hash of a member's key space at ``revision``. The receiver's compacted revision must equal
+    ``compact_revision``.
+    """
 
     revision: int
     compact_revision: int
@@ -122,7 +123,8 @@ _SERIALIZABLE_ERRORS: Mapping[str, type[StoreError]] = {
 def serialize_error(error: StoreError) -> ErrorData:
     """Serializes an error for ``Answer.error``.
 
-    An unsupported error type is sent as a timeout, because the request may have taken effect.
+    Any other error type is sent as a timeout error, which tells the caller that the request may have taken
+    effect.
     """
     name = type(error).__name__
     return (name, astuple(error)) if name in _SERIALIZABLE_ERRORS else ("RequestTimeoutError", ())

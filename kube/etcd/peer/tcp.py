@@ -67,8 +67,8 @@ class TCPNetwork:
         """Must be called on a running event loop. Raises AddressError for bad files in ``tls``.
 
         ``applied`` returns the state machine's applied index. ``removed`` is called when a peer reports that
-        this member was removed from the cluster. ``fresh`` is true if the member has never run before, so
-        this process has seen every incarnation that ever contacted it.
+        this member was removed from the cluster. ``fresh`` is true if the member has never run before, in
+        which case its record of the peers' incarnation numbers is complete.
         """
         self.cluster = cluster
         self.member = member
@@ -102,7 +102,7 @@ class TCPNetwork:
     def attach(self, member: int, inbox: Inbox) -> None:
         if member != self.member:
             raise ValueError(f"member {member:x} does not run in this process, {self.member:x} does")
-        self._inbox = inbox  # type: ignore[assignment]  # this inbox also accepts Talk
+        self._inbox = inbox  # type: ignore[assignment]  # also accepts NonRaftMessage
 
     def detach(self, member: int) -> None:
         if member == self.member:
@@ -200,7 +200,7 @@ class TCPNetwork:
                     link.ping()
             self._listener.close_idle_connections(SILENCE)
 
-    # ---- incoming connections (listener.Receiver)
+    # ---- incoming connections (listener.InboundHandler)
 
     def get_admission_policy(self) -> AdmissionPolicy:
         ids = tuple(each.id for each in self._table.members)
@@ -209,8 +209,8 @@ class TCPNetwork:
     def check_duplicate_member(self, hello: Hello) -> HandshakeRejection | None:
         """Rejects a second process that claims to be an already connected member.
 
-        Otherwise the two would keep replacing each other's connection. The first process wins as long as it
-        keeps sending data, which shows that it is alive.
+        Otherwise the two processes would keep replacing each other's connection. The first process keeps its
+        connection as long as it sends data.
         """
         incoming = self._inbound.get(hello.from_)
         if incoming is None or incoming.hello is None or incoming.connection is None:
@@ -247,8 +247,8 @@ class TCPNetwork:
             older.connection.abort("the member opened a newer one")
             self._report_disconnect(hello.from_)
         if hello.from_ not in self._links and hello.urls:
-            # The entry that adds this member has not arrived yet, and may not arrive until the member gets
-            # responses.
+            # The peer is not in the local member table yet. Connect to it anyway, because it may be the
+            # leader and need this member's responses in order to send the log entry that adds it.
             self._add_link(MemberInfo(hello.from_, peer_urls=hello.urls))
 
     def deliver(self, incoming: InboundConnection, messages: list[PeerMessage]) -> None:
@@ -295,7 +295,7 @@ class TCPNetwork:
             self._deliver(SnapshotReported(message.to, delivered))
 
     async def _transfer_snapshot(self, message: InstallSnapshot) -> None:
-        """Sends a snapshot on a new connection. Raises OSError or RefusedError."""
+        """Sends a snapshot on a new connection. Raises OSError or HandshakeRejectedError."""
         url = self._links[message.to].url
         dialled = OutboundConnection(self._build_hello(message.to, Channel.SNAPSHOT), FrameKind.RECEIVED)
         connection = await dialled.connect(url, self._client_tls, self._clock.monotonic)

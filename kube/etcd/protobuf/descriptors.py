@@ -60,7 +60,7 @@ class Method(Struct, frozen=True):
 def package_name(name: str) -> str:
     """Returns the package of a message or enum name: everything before the first capitalized part.
 
-    >>> package_of("etcdserverpb.RangeRequest.SortOrder")
+    >>> package_name("etcdserverpb.RangeRequest.SortOrder")
     'etcdserverpb'
     """
     parts = name.split(".")
@@ -68,7 +68,9 @@ def package_name(name: str) -> str:
 
 
 def parse_file_descriptors(text: str) -> dict[str, descriptor_pb2.FileDescriptorProto]:
-    """Parses a table into one file descriptor per package, like protoc's. Raises ValueError for an invalid row."""
+    """Parses the contents of ``fields.tsv`` or ``concurrency.tsv`` into one file descriptor per package.
+    Raises ValueError for an invalid line.
+    """
     rows = [line.split("\t") for line in text.splitlines() if line and not line.startswith("#")]
     enums = {cells[1] for cells in rows if cells[0] == "value"}
     files: dict[str, descriptor_pb2.FileDescriptorProto] = {}

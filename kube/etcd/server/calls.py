@@ -30,7 +30,9 @@ PREFIX: Final = 5
 HIGH_WATER: Final = 262_144
 """``drain`` blocks while more than this many bytes are queued on a stream."""
 _UNREAD: Final = 65_536
-"""The maximum bytes of unread requests. Beyond this, the client gets no flow control credit."""
+"""The maximum bytes of requests that the handler has not read yet. Beyond this, the server stops extending
+the client's flow control window.
+"""
 
 _HEAD: Final = encode([(b":status", b"200"), (b"content-type", b"application/grpc")])
 _OK: Final = encode([(b"grpc-status", b"0"), (b"grpc-message", b"")])
@@ -111,7 +113,7 @@ class Dispatcher:
         memo: list[tuple[Headers, RequestHead]] = []
 
         def on_new_stream(stream: Stream, headers: Headers) -> None:
-            if memo and memo[0][0] is headers:  # the decoder returns the same object for the same block
+            if memo and memo[0][0] is headers:  # the HPACK decoder caches repeated header blocks
                 head = memo[0][1]
             else:
                 head = parse_head(headers)

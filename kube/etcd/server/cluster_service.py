@@ -21,8 +21,9 @@ class ClusterService(Service):
     name = "etcdserverpb.Cluster"
 
     async def _header_and_members(self) -> dict[str, Any]:
-        """Returns the response header and the local member list, without contacting the leader. The change
-        has already been applied locally, and a removed member has no leader to contact.
+        """Returns the response header and the local member list. It does not contact the leader, because the
+        membership change has already been applied locally, and a member that just removed itself can't reach
+        the leader.
         """
         members = [to_member_message(info) for info in await self.store.members(linearizable=False)]
         return {"header": await self.current_header(), "members": members}

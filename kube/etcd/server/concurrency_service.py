@@ -62,8 +62,9 @@ class WaiterQueue:
     async def first_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
-        """Returns the first key in creation order (by default the owner's) and the revision of the read. Keys
-        created after the revision ``newest`` are ignored.
+        """Returns the first waiter key in creation order, and the revision of the read. With the default
+        ``order``, this is the key of the lock holder or leader. Keys created after the revision ``newest``
+        are ignored.
         """
         found = await self._store.range(
             self.prefix,

@@ -1,7 +1,8 @@
 """``/livez``, ``/readyz`` and ``/health`` for probes.
 
-``/livez`` fails when the process should be restarted, and ``/readyz`` when it should not receive requests.
-Both accept ``?verbose`` and ``?exclude=CHECK``, and each check also has its own subpath.
+``/livez`` fails when the process should be restarted, and ``/readyz`` fails when the process should not
+receive requests. These two paths accept ``?verbose`` and ``?exclude=CHECK``, and each check also has its own
+subpath.
 
 Follows etcd's ``etcdhttp/health.go``.
 """

@@ -56,7 +56,9 @@ class KVService(Service):
         return txn_response(result, self.header(result.revision))
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
-        """``physical`` is ignored, because compacted revisions are unreadable as soon as this call returns."""
+        """Compacts the store. The request's ``physical`` flag is ignored, because compacted revisions are
+        always unreadable when this call returns.
+        """
         await self.store.compact(request.revision)
         return messages.CompactionResponse(header=await self.current_header())
 

@@ -23,8 +23,8 @@ _REQUIRE_LEADER: Final = "hasleader"
 
 
 class LeadershipMonitor(CallAdmission):
-    """Mirrors etcd's interceptors: a call with ``hasleader: true`` metadata requires a leader when it starts
-    and for as long as it streams.
+    """Rejects calls that have ``hasleader: true`` metadata while there is no leader, and cancels such streams
+    when the leader is lost, like etcd's interceptors.
 
     A learner serves only its status, snapshots and serializable ranges.
     """
@@ -69,7 +69,7 @@ class LeadershipMonitor(CallAdmission):
         except StoreError:
             return None
 
-    # ---- Admission
+    # ---- CallAdmission
 
     def needs_check(self, head: RequestHead) -> bool:
         return self._learner or _REQUIRE_LEADER in head.metadata

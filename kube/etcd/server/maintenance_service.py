@@ -24,8 +24,8 @@ class MaintenanceService(Service):
     async def alarm(self, request: messages.AlarmRequest) -> messages.AlarmResponse:
         """Lists, raises or disarms alarms. Raises RpcError for an unknown alarm type or action.
 
-        As in etcd, a request without a type raises no alarm, and each request disarms one alarm of one
-        member.
+        As in etcd, a request to raise an alarm does nothing if it has no alarm type. A request to disarm
+        applies to one alarm of one member.
         """
         try:
             wanted = Alarm(request.memberID, AlarmType(request.alarm))

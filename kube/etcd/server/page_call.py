@@ -1,4 +1,6 @@
-"""Serves the plain HTTP pages over HTTP/2, which probes and curl negotiate when TLS is on."""
+"""Serves the health, version and metrics pages over HTTP/2, because probes and curl negotiate HTTP/2 when TLS
+is on.
+"""
 
 import asyncio
 
@@ -10,7 +12,7 @@ from kube.etcd.server.page_router import PageRouter
 
 
 class PageCall:
-    """A stream receiver that responds with a page."""
+    """Responds to an HTTP/2 GET request for a health, version or metrics page. Implements StreamReceiver."""
 
     def __init__(self, pages: PageRouter, connection: Connection, stream: Stream, target: str) -> None:
         """``target`` must be a path that ``pages`` serves."""

@@ -1,4 +1,4 @@
-"""Routes HTTP/1 and HTTP/2 requests to pages."""
+"""Routes HTTP/1 and HTTP/2 requests to the health, version and metrics pages."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus

@@ -100,7 +100,9 @@ class ServerProtocol(asyncio.Protocol):
 
     @property
     def has_http2_preface(self) -> bool:
-        """Whether the client has completed the HTTP/2 preface. HTTP/1 connections close after their first response."""
+        """Whether the client has sent the HTTP/2 preface. This is never true of an HTTP/1 connection, which
+        closes after its first response.
+        """
         return self._http2 is not None and self._http2.greeted
 
     def ping(self) -> None:

@@ -36,7 +36,7 @@ from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 from kube.store.local import LocalStore
 
 GRPC_OVERHEAD: Final = 512 * 1024
-"""How many bytes a gRPC message may exceed the request size limit by (etcd's grpcOverheadBytes)."""
+"""The bytes by which a gRPC message may exceed the request size limit (etcd's grpcOverheadBytes)."""
 PREFACE_TIMEOUT: Final = 120.0
 """How long a client has to send the HTTP/2 preface (grpc-go's connection timeout). Without it, silent clients
 would hold sockets for hours.

@@ -1,10 +1,10 @@
 """etcd's Watch service: many watches on one stream.
 
-Each watch has a sink in the store that fills its queue. One task per stream writes the queues as fast as the
-client reads. The queues share a size limit. A watch that hits the limit unsubscribes, and once its queue has
-drained it resubscribes and reads the missed events from history. A slow client therefore loses no events,
-delays no other client, and uses bounded memory. If its position is compacted in the meantime, its watch is
-cancelled with the compacted revision.
+The store delivers each watch's events to a queue. One task per stream sends the queued events as fast as the
+client reads them. The queues of a stream share a size limit. A watch that hits the limit unsubscribes from
+the store. Once its queue has drained, it resubscribes and reads the missed events from history. A slow client
+therefore loses no events, delays no other client, and uses bounded memory. If the missed events have been
+compacted in the meantime, the watch is cancelled.
 """
 
 import asyncio
@@ -27,8 +27,8 @@ MAX_PENDING: Final = 10_000
 MAX_PENDING_BYTES: Final = 16_777_216
 """The maximum bytes of keys and values queued on one stream."""
 FRAGMENT_BYTES: Final = 2_097_152
-"""Larger responses are split if the watch allows fragments. This is etcd's request size limit plus its gRPC
-overhead.
+"""A response larger than this many bytes is split if the watch allows fragments. The value is etcd's request
+size limit plus its gRPC overhead.
 """
 _RESPONSE_EVENTS: Final = 1_000
 """The maximum number of events per response, unless a single revision has more."""
@@ -69,8 +69,8 @@ class EventEncoder:
         self._known: LruCache[tuple[int, bool], tuple[tuple[Event, ...], bytes]] = LruCache(
             _ENCODED, 4 * _RESPONSE_BYTES, lambda _, known: len(known[1])
         )
-        """A cache keyed by the id() of the events. Each entry keeps its events alive, so that the ID can't be
-        reused.
+        """Caches encoded batches by the id() of their events tuple. Each entry keeps a reference to the
+        tuple, so that Python can't reuse its ID.
         """
 
     def encode(self, events: tuple[Event, ...], *, prev_kv: bool) -> bytes:
@@ -201,7 +201,7 @@ class WatchSession:
         self._ready: dict[StreamedWatch, None] = {}
         """Watches with batches in their queues."""
         self._progress_of: dict[StreamedWatch, None] = {}
-        """The watches that have not yet answered the client's progress request."""
+        """The watches whose progress is still unknown since the client's last progress request."""
         self._progress_wanted = False
         self._work: asyncio.Future[None] | None = None
         self._control_room: asyncio.Future[None] | None = None
@@ -289,8 +289,8 @@ class WatchSession:
         )
 
     async def _open_store_watch(self, watch: StreamedWatch, start_revision: int) -> None:
-        """Subscribes a watch to the store. If its queue fills at the very end of the history replay, the sink
-        is too late to cancel this task, so the subscription is cancelled here.
+        """Subscribes a watch to the store. If the watch's queue fills up just as the history replay ends,
+        ``_receive_batch`` can no longer cancel this task, so the subscription is cancelled here instead.
         """
         handle = await self._store.watch(
             watch.key,
@@ -314,7 +314,7 @@ class WatchSession:
     def _receive_batch(self, watch: StreamedWatch, batch: WatchBatch) -> None:
         """Queues a batch from the store. This is the watch's sink and must not block."""
         if watch.resume_revision or self._watches.get(watch.id) is not watch:
-            return  # the watch is unsubscribing and will replay this batch
+            return  # the watch will get this batch again when it resubscribes
         error = batch.error
         if isinstance(error, SlowWatcherError):
             watch.resume_revision = error.resume_revision
@@ -371,8 +371,9 @@ class WatchSession:
             self._wake_writer()
 
     def _take_progress_revision(self) -> int:
-        """Returns the revision that every watch will have reached once the current queues are written, or 0
-        if progress is not wanted or not known.
+        """Returns the revision for a progress notification: the one that every watch will have reached once
+        its queued events are sent. Returns 0 if no notification was requested or the revision is not known
+        yet.
         """
         if not self._progress_wanted:
             return 0
@@ -399,8 +400,8 @@ class WatchSession:
 
     async def _run_writer(self) -> None:
         while True:
-            # Batches that arrive during this round go into the next round, and are not covered by this
-            # round's progress notification.
+            # Take a snapshot of the ready watches. Batches that arrive while these are being written wait for
+            # the next iteration, and this iteration's progress notification does not cover them.
             round_, self._ready = self._ready, {}
             progress = self._take_progress_revision()
             while self._control:

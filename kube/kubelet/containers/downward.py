@@ -80,8 +80,8 @@ def _resource_amount(facts: PodRuntimeInfo, container: Container, resource: str)
 
 
 def apply_pod_level_limits(facts: PodRuntimeInfo) -> PodRuntimeInfo:
-    """Overrides the node's allocatable amounts with the pod-level limits. This applies to environment
-    variables, but not to downward API volumes.
+    """Returns a copy of ``facts`` in which the pod-level limits replace the node's allocatable amounts. The
+    copy is used for environment variables, but not for downward API volumes.
     """
     resources = facts.pod.spec.resources
     if resources is None:

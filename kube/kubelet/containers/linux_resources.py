@@ -63,8 +63,8 @@ def container_resources(pod: Pod, container: Container, memory_capacity: int) ->
 
 
 def pod_resources(pod: Pod) -> LinuxContainerResources:
-    """Returns the settings for a pod's cgroup. A limit applies only if it is set at the pod level or on every
-    container.
+    """Returns the settings for a pod's cgroup. The cgroup gets a CPU or memory limit only if the pod, or
+    every one of its containers, sets that limit.
     """
     qos = pod_qos(pod)
     if qos == "BestEffort":
@@ -116,7 +116,9 @@ def is_critical(pod: Pod) -> bool:
 
 
 def _unassigned_memory(pod: Pod) -> int:
-    """Returns each container's share of the pod-level memory request that is not assigned to any container."""
+    """Returns the pod-level memory request minus the containers' own requests, divided evenly among the
+    containers.
+    """
     spec = pod.spec
     if spec.resources is None or not is_pod_level_requests_set(spec):
         return 0
@@ -128,6 +130,8 @@ def _unassigned_memory(pod: Pod) -> int:
 
 
 def _scaled_quantity(quantities: Mapping[str, Quantity], name: str, unit: int = _UNIT) -> int:
-    """The quantity with this name in units of ``unit`` nanos, rounded up. A missing quantity counts as 0."""
+    """Returns the named quantity as a multiple of ``unit``, rounded up. ``unit`` is in billionths of the base
+    unit. A missing quantity counts as 0.
+    """
     found = quantities.get(name)
     return 0 if found is None else -(-parse_quantity(found) // unit)

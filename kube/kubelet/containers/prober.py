@@ -78,7 +78,7 @@ class Prober(Struct):
         self.seconds.observe(seconds)
 
     def record_result(self, success: bool, now: float) -> bool:
-        """Records a probe result and returns whether ``good`` changed."""
+        """Records a probe result, and returns whether the probe switched between passing and failing."""
         if success:
             self.successes += 1
         else:
@@ -108,8 +108,8 @@ IMPLIED_READINESS: Final = Probe(period_seconds=1, failure_threshold=1, success_
 class ContainerProbes:
     """The probes of one container instance, which started at ``started_at``.
 
-    If a previous kubelet already probed the container, ``started`` and ``ready`` come from the pod's status.
-    They apply until a probe returns a different result.
+    If the kubelet restarted while the container was running, the initial ``started`` and ``ready`` values
+    come from the pod's status. They apply until a probe returns a different result.
     """
 
     __slots__ = ("probers",)

@@ -177,8 +177,8 @@ def container_security_context(
 
 
 def volume_owner(pod: Pod) -> int | None:
-    """Returns the UID that all containers run as, which then owns the token files. Returns None if the
-    containers run as different users.
+    """Returns the UID that all containers run as, or None if they run as different users. This UID owns the
+    pod's service account token files.
     """
     users = {effective_security_context(pod, each).run_as_user for each in all_containers(pod.spec)}
     return users.pop() if len(users) == 1 else None

@@ -13,8 +13,8 @@ MASTER = ("default", "kubernetes")
 
 
 def build_service_env_vars(services: Iterable[Service], namespace: str, *, links: bool) -> dict[str, str]:
-    """Returns the Service environment variables for a pod. ``links`` is the pod's ``enableServiceLinks``,
-    which includes the Services in its namespace.
+    """Returns the Service environment variables for a pod. If ``links`` (the pod's ``enableServiceLinks``) is
+    true, all Services in ``namespace`` are included.
     """
     chosen: dict[str, Service] = {}
     for service in services:

@@ -45,7 +45,9 @@ class Usage:
         return self._allocatable[1]
 
     def get_pod_requests(self, pod: Pod) -> Amounts:
-        """The pod's requests, cached because an admitted pod is added right after the check."""
+        """Returns the pod's resource requests. The last result is cached, because the admission check and
+        ``add`` need it in quick succession.
+        """
         if self._cached_requests is None or self._cached_requests[0] is not pod:
             self._cached_requests = pod, pod_requests(pod)
         return self._cached_requests[1]
@@ -62,7 +64,9 @@ class Usage:
             self.ports[port] = pod.metadata.uid
 
     def find_differences(self, wanted: "Usage", passed_over: Container[str]) -> Iterator[str]:
-        """Describes each difference from ``wanted``, ignoring the pods whose UIDs are in ``passed_over``."""
+        """Describes each difference between the recorded usage and ``wanted``, ignoring the pods whose UIDs
+        are in ``passed_over``.
+        """
         for uid in sorted({*self.pods, *wanted.pods}):
             if uid not in passed_over and self.pods.get(uid) != wanted.pods.get(uid):
                 yield f"pod {uid} is counted with {self.pods.get(uid)}, not with {wanted.pods.get(uid)}"
@@ -101,8 +105,8 @@ def pod_ports(spec: PodSpec) -> tuple[PodPort, ...]:
 
 
 def check_admission(pod: Pod, node: Node, usage: Usage, *, is_room_made: bool = False) -> Rejection | None:
-    """Returns a rejection, or None if the pod may run; the caller then adds the pod to the usage.
-    ``is_room_made`` skips the resource check.
+    """Returns a rejection, or None if the pod may run. The caller must add an admitted pod to ``usage``. If
+    ``is_room_made`` is true, the check for free resources is skipped.
     """
     os = pod.spec.os
     if os is not None and os.name != node.status.node_info.operating_system:

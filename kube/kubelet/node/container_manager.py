@@ -52,9 +52,9 @@ for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
 done
 rm -rf --one-file-system -- "$@"
 """
-"""The script that removes a pod's directories. It runs inside the node because, in rootless mode, only the
-node can access the files of every container user. It removes nothing while a host directory is still mounted
-there.
+"""The script that removes a pod's directories. It runs inside the node because, in rootless mode, the host
+user can't access files that containers created as other users. The script removes nothing while a host
+directory is still mounted in those directories.
 """
 
 
@@ -80,7 +80,9 @@ class ContainerManager:
         self._streams = machine.streams
         self._resolv_conf = machine.resolv_conf
         self.isolate = isolate
-        """Enforces NetworkPolicies for the IP addresses of a new sandbox. Raises RuntimeServiceError."""
+        """A callback that enforces NetworkPolicies for the IP addresses of a new sandbox. It raises
+        RuntimeServiceError on failure.
+        """
         self._cgroups = Cgroups()
         self._limits: dict[tuple[str, str], LinuxContainerResources] = {}
         """The limits that the runtime enforces, keyed by pod UID and container name."""
@@ -132,7 +134,9 @@ class ContainerManager:
         return complete, warning
 
     async def check_devices(self, pod: Pod) -> None:
-        """See ``kube.kubelet.node.devices``."""
+        """Raises an error if the pod needs a DRA driver or a device plugin. See
+        ``kube.kubelet.node.devices``.
+        """
         await check_devices(self._client, pod)
 
     def prepare_pod(self, pod: Pod, config: PodSandboxConfig) -> None:
@@ -169,7 +173,7 @@ class ContainerManager:
         target_id: str = "",
     ) -> ContainerConfig:
         """Returns the complete configuration for a container whose volumes are already mounted. ``target_id``
-        is the container whose PID namespace it joins. Raises ValueError or OSError.
+        is the ID of the container whose PID namespace the new container joins. Raises ValueError or OSError.
         """
         uid, username = (0, "") if image is None or not image.username else (None, image.username)
         if image is not None and image.uid is not None:

@@ -1,4 +1,4 @@
-"""Prevents a pod from running without its devices. Real nodes support neither DRA drivers nor device plugins.
+"""Rejects pods that need devices, because real nodes support neither DRA drivers nor device plugins.
 
 Semantics: ``PrepareResources`` of pkg/kubelet/cm/dra, and ``Allocate`` of pkg/kubelet/cm/devicemanager.
 """
@@ -14,8 +14,8 @@ from kube.kubelet.container import ResourceClaimError
 
 
 async def check_devices(client: TypedClient, pod: Pod) -> None:
-    """Raises ClaimError if the pod needs a DRA driver, ValueError if it needs a device plugin, or ApiError if
-    a request fails.
+    """Raises ResourceClaimError if the pod needs a DRA driver, ValueError if it needs a device plugin, or
+    ApiError if a request fails.
 
     An extended resource that a user added to the Node's status is only used for accounting and needs no
     plugin.

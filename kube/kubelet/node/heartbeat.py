@@ -37,9 +37,9 @@ from kube.kubelet.objects.watch import ObjectWatch
 RETRY: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
 ALIGNMENT_FRACTION: Final = 0.0251327
-"""Heartbeats are aligned to this fraction of their interval, so that the store can batch the writes of many
-nodes. The value is deliberately not round, so that in a simulation heartbeats don't coincide with other work
-and reorder it.
+"""Heartbeat times are rounded to a multiple of this fraction of the heartbeat interval, so that the store can
+batch the writes of many nodes. The value is deliberately not round. Otherwise, in a simulation, heartbeats
+would coincide with other timers and change the order in which those run.
 """
 STATUS_TRIES: Final = 5
 
@@ -77,7 +77,7 @@ class Heartbeat:
         self._images: tuple[Image, ...] = ()
         self._pressures: frozenset[str] = frozenset()
         self._outdated = False
-        """Another component has written the Node since its status was computed."""
+        """Whether another component has updated the Node since the kubelet last computed its status."""
         self._deleted = False
         self._last_error = ""
 
@@ -108,7 +108,8 @@ class Heartbeat:
         node = None
         if config.register_node:
             with ignoring(errors.is_already_exists):
-                node = await client.create(new, field_manager="kubelet")  # see KwokController
+                # Tells KwokController that a kubelet registered this Node.
+                node = await client.create(new, field_manager="kubelet")
         if node is not None:
             state.set_pod_cidr(first)
         else:
@@ -182,7 +183,8 @@ class Heartbeat:
         heartbeat alignment period.
         """
         state = self._state
-        # Pulling an image again, as every pod with a ``latest`` tag does, does not change the status.
+        # The image list is compared because pulling an image again, as every pod with a ``latest`` tag does,
+        # signals a change but leaves the status the same.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period
@@ -203,7 +205,8 @@ class Heartbeat:
             else:
                 self._lease = await self._client.update(renew_lease(lease, config, now))
         except ApiError:
-            await self._update_status_if_needed(now)  # a node whose Lease is rejected must still become Ready
+            # The node must become Ready even if its Lease is rejected.
+            await self._update_status_if_needed(now)
             raise
         await self._update_status_if_needed(now)
 
@@ -218,7 +221,9 @@ class Heartbeat:
             await self._post_status(images, now, due=is_due)
 
     async def _read_node(self) -> None:
-        """Read the Node after a failure, because its watch may reconnect much later. Raises ApiError."""
+        """Fetches the Node after a failed heartbeat, because the watch on the Node may take much longer to
+        reconnect. Raises ApiError.
+        """
         node: Node | None = None
         with ignoring(errors.is_not_found):
             node = await self._client.get(Node, self._state.config.node_name)

@@ -37,8 +37,8 @@ class RuntimeHelper:
     """The implementation for simulated containers, which have no files, hooks or cgroups.
     ``kube.kubelet.runtimes`` has subclasses for the other runtimes.
 
-    ``script`` returns the annotations to pass to the runtime for a pod. Coroutines raise RuntimeServiceError;
-    in subclasses they may also raise ApiError, OSError and ValueError.
+    ``script`` returns the annotations that control a pod's simulated containers. The async methods raise
+    RuntimeServiceError; in subclasses they may also raise ApiError, OSError and ValueError.
     """
 
     def __init__(
@@ -54,8 +54,8 @@ class RuntimeHelper:
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
-        """Returns the ID of the new sandbox, or None if containers must wait for a pod status that has the
-        sandbox's IP addresses.
+        """Creates the pod's sandbox and returns its ID. Returns None if the containers can't start until the
+        sandbox's IP addresses have been read from the runtime.
         """
         return await self._runtime.run_pod_sandbox(self._sandbox_config(pod, attempt))
 
@@ -74,14 +74,14 @@ class RuntimeHelper:
         )
 
     def complete_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
-        """Adds information that the runtime lacks to the status. ``hooked`` holds the IDs of containers whose
-        postStart hook is running.
+        """Returns the runtime's pod status with the information added that only the kubelet has. ``hooked``
+        holds the IDs of containers whose postStart hook is running.
         """
         return status
 
     def update_script(self, pod: Pod) -> bool:
-        """Passes updated annotations to a runtime that reads them, and returns whether they affect the
-        runtime. Raises ValueError.
+        """Passes the pod's updated annotations to a simulated runtime. Returns whether the update affects the
+        pod's containers. Raises ValueError.
         """
         apply = getattr(self._runtime, "apply_annotations", None)  # CRI has no such call
         return apply is not None and apply(pod.metadata.uid, self._script(pod), _container_names(pod))

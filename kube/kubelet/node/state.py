@@ -72,19 +72,22 @@ class NodeState:
         self.registrar = registrar
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR for a new Node, if it is known before the controller assigns one. It is used only
-        once, because it can be reassigned after this Node is deleted.
+        """The pod CIDR with which to register the Node, if it is known in advance. Only the first
+        registration uses it, because the controller may give the CIDR to another node once this Node is
+        deleted.
         """
         self._scripts = simulation
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
-        """Caches the most recent pod and its script, because each pod sync needs the script several times."""
+        """The result of the last call to ``script``, with its pod. It is cached because each pod sync needs
+        it several times.
+        """
         self.runtime_version = f"{runtime.name}://{runtime.version}"
         self.node = NO_NODE
         """The newest known version of the Node."""
         self.usage = Usage()
         self.deferred: dict[str, tuple[int, bool]] = {}
-        """Maps the UID of each pod that is waiting for free node resources, to start or to grow, to its rank
-        in the queue.
+        """The pods that are waiting for free node resources in order to start or be resized. Maps each pod's
+        UID to its sort key in the queue.
         """
         self.pressures: frozenset[str] = frozenset()
         """The node's active pressure conditions, such as MemoryPressure and DiskPressure."""
@@ -132,7 +135,9 @@ class NodeState:
         await self._change.wait()
 
     def admit(self, pod: Pod, *, is_room_made: bool = False) -> Rejection | None:
-        """Returns a rejection, or None if the pod may run on this node; the caller then adds the pod to the usage."""
+        """Returns a rejection, or None if the pod may run on this node. The caller must add an admitted pod
+        to ``usage``.
+        """
         refusal, context = None, pod.spec.security_context
         if self.pressures:
             refusal = check_node_pressure(pod, self.pressures)
@@ -185,7 +190,9 @@ class NodeState:
         return {*self._container_backoffs, *self._image_backoffs}
 
     def defer_pod(self, pod: Pod) -> None:
-        """Queue the pod until the node has room. If it is queued already, it keeps its place."""
+        """Queues the pod until the node has enough free resources. A pod that is already queued keeps its
+        position.
+        """
         rank = -(pod.spec.priority or 0), pod_qos(pod) != GUARANTEED
         self.deferred[pod.metadata.uid] = rank
 

@@ -150,7 +150,7 @@ def node_status(
     network_error: str = "",
     pressures: Collection[str] = (),
 ) -> NodeStatus:
-    """The status to write. Fields and conditions of other components are kept.
+    """Returns the Node status to write, keeping the fields and conditions that other components have set.
 
     ``runtime_error`` says why pods can't run and ``network_error`` why they can't get an IP address; both are
     empty if there is no error. ``pressures`` holds the active pressure conditions.
@@ -318,7 +318,9 @@ def _largest_images(images: tuple[Image, ...], most: int) -> tuple[ContainerImag
 
 
 def new_lease(config: KubeletConfig, node: Node | None, now: float) -> Lease:
-    """The Node owns the Lease, so that both are deleted together. Before the Node exists the Lease has no owner."""
+    """Returns a new Lease for the node. If the Node exists, it is set as the owner, so that the Lease is
+    deleted with it.
+    """
     owners: tuple[OwnerReference, ...] = ()
     if node is not None and node.metadata.uid:
         owners = (

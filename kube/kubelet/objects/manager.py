@@ -1,8 +1,8 @@
 """Reads and watches the ConfigMaps, Secrets and PVCs that a node's pods refer to.
 
-Upstream's configmap and secret managers watch each object for as long as a pod refers to it. Here an object
-is read when a container starts, and watched only while it is missing or lacks a key. So most objects cost one
-read and no memory.
+Upstream's configmap and secret managers watch each object for as long as a pod refers to it. This kubelet
+reads an object when a container starts, and watches the object only while it is missing or lacks a required
+key. Most objects therefore cost one read and no memory.
 """
 
 from collections.abc import Callable
@@ -28,8 +28,8 @@ Key = tuple[type, str, str]
 
 
 class ObjectReader:
-    """Reads the objects that pods refer to. ``root_cas`` maps each namespace to the time until which ROOT_CA
-    need not be read again; several kubelets may share it.
+    """Reads the objects that pods refer to. ``root_cas`` maps each namespace to the time until which its
+    ``kube-root-ca.crt`` ConfigMap is assumed to exist. Several kubelets may share that mapping.
     """
 
     def __init__(
@@ -40,7 +40,7 @@ class ObjectReader:
         self._root_cas: LruCache[str, float] = LruCache(MAX_NAMESPACES) if root_cas is None else root_cas
 
     def has_root_ca(self, namespace: str) -> bool:
-        """Whether ROOT_CA has recently been read in this namespace."""
+        """Returns whether the ``kube-root-ca.crt`` ConfigMap has recently been read in this namespace."""
         until = self._root_cas.get(namespace)
         return until is not None and self.clock.monotonic() < until
 
@@ -98,7 +98,7 @@ class ObjectManager:
         """Calls ``changed`` once for this pod when the object differs from ``seen``. If ``deletion`` is true,
         deleting the object also triggers the call.
         """
-        if not reference.name:  # no such object can ever exist
+        if not reference.name:  # an object with an empty name can never exist
             return
         key = reference.kind, namespace, reference.name
         wait = self._waits.get(key)
@@ -128,7 +128,7 @@ class ObjectManager:
                 self._on_change(uid)
 
     def forget_pod(self, uid: str) -> None:
-        """Cancels all of a pod's waits."""
+        """Stops watching objects on behalf of the pod with this UID."""
         for key, wait in tuple(self._waits.items()):
             if uid in wait.pods:
                 del wait.pods[uid]

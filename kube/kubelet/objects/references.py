@@ -74,7 +74,7 @@ def _item_keys(items: Sequence[KeyToPath]) -> tuple[str, ...]:
 
 
 def is_mounted(pod: Pod, volume: str) -> bool:
-    """Whether a container mounts the volume. Other volumes are not set up."""
+    """Returns whether any container mounts the volume. Unmounted volumes are not set up."""
     for container in all_containers(pod.spec):
         if any(mount.name == volume for mount in container.volume_mounts):
             return True

@@ -35,8 +35,8 @@ class KillAction(Struct, frozen=True):
     """An action that stops a running container; a later step restarts it if necessary. If ``grace`` is None,
     the pod's grace period applies.
 
-    If ``replaced`` is true, the container restarts regardless of its restart policy, because its spec
-    changed.
+    If ``replaced`` is true, the container's spec has changed, so the container restarts regardless of its
+    restart policy.
     """
 
     status: ContainerStatus
@@ -81,8 +81,9 @@ def compute_pod_actions(
     """Returns the next actions for a pod.
 
     ``health`` maps container IDs to probe results. ``under_way`` holds the IDs of containers that were
-    started but are still CREATED. ``replaced`` maps container names to the IDs killed because their spec
-    changed. ``resized`` holds the IDs that must restart for a resize. The caller applies back-off.
+    started but are still CREATED. ``replaced`` maps container names to the IDs of instances that were killed
+    because their spec changed. ``resized`` holds the IDs of containers that must restart for a resize. The
+    caller applies the restart back-off.
     """
     sandbox = status.sandbox
     if sandbox is None or sandbox.state is not SandboxState.READY:
@@ -113,7 +114,8 @@ def _triggers_restart_all(container: Container, known: ContainerStatus | None) -
 
 def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
     """Returns all containers in the order in which RestartAllContainers removes them. The containers that
-    triggered the restart come last, so a kubelet that restarts midway still finds them and continues.
+    triggered the restart come last. If the kubelet restarts midway, their exit status still exists and makes
+    it finish the removal.
     """
     causes: list[ContainerStatus] = []
     others: list[ContainerStatus] = []
@@ -125,8 +127,8 @@ def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerS
 
 
 def _initial_start_actions(spec: PodSpec, status: PodStatus) -> tuple[StartAction, ...]:
-    """Returns the containers to start along with a new sandbox. If the pod already has containers, they are
-    handled in the next step.
+    """Returns the containers to start along with a new sandbox. Returns nothing if the pod has had containers
+    before; the next sync step then decides which of them to restart.
     """
     if status.containers:
         return ()

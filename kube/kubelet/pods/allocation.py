@@ -26,8 +26,8 @@ terminates.
 
 
 class PodAllocation:
-    """The resources allocated to one pod. ``resize`` is the unfinished resize, if any. The ``status``
-    arguments are the runtime's pod status.
+    """The resources allocated to one pod. ``resize`` is the unfinished resize, if any. Each method's
+    ``status`` argument is the pod's status in the runtime.
     """
 
     __slots__ = ("_node", "resize")

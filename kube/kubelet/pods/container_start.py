@@ -73,7 +73,7 @@ class ContainerStarter:
                 if reference is not None:
                     self._node.record_event(reference, events.STARTED_CONTAINER, "Container started")
         if not self.under_way:
-            self.under_way.clear()  # frees the table's memory, which pop() keeps
+            self.under_way.clear()  # unlike pop(), clear() frees the dict's memory
 
     async def start(
         self, pod: Pod, start: StartAction, status: PodStatus, sandbox_id: str, background: BackgroundRunner
@@ -171,8 +171,8 @@ class ContainerStarter:
     async def _ensure_images(
         self, pod: Pod, container: Container, reference: ObjectReference, background: BackgroundRunner
     ) -> str | None:
-        """Returns the ID of the container's image once it and the images of its volumes are on the node, or
-        None until then.
+        """Returns the ID of the container's image. Returns None while that image, or an image that the
+        container mounts as a volume, is not on the node yet.
         """
         volumes = _image_volumes(pod, container)
         for source in volumes:
@@ -226,8 +226,8 @@ class ContainerStarter:
             self.hooked.pop(container_id, None)
 
     def _next_attempt(self, pod: Pod, container: Container, status: PodStatus) -> int:
-        """Returns the container's next attempt number, counting from 0. After a power failure, only the pod's
-        API status has the previous number.
+        """Returns the container's next attempt number, counting from 0. If the runtime has lost the
+        container, as after a power failure, the previous number is taken from the pod's API status.
         """
         known = status.find(container.name)
         if known is not None:

@@ -64,8 +64,8 @@ WaitingReasons = Mapping[str, tuple[str, str]]
 
 
 class PodStatusInputs(Struct, frozen=True):
-    """The inputs, other than the pod, from which a pod status is computed. ``ended`` is the phase, reason and
-    message that the kubelet imposes, for example on a pod past its deadline.
+    """The inputs, other than the pod, from which a pod status is computed. If ``ended`` is set, it overrides
+    the pod's phase, reason and message, for example when the pod is past its deadline.
     """
 
     runtime: RuntimeStatus
@@ -107,7 +107,7 @@ def container_status(
         return _missing_container_status(pod, container, before, waiting, facts, initial=initial)
     replaced = facts.replaced and facts.replaced.get(known.name) == known.id
     if replaced and waiting is None and before is not None and not facts.terminal:
-        return before  # until the new container starts or fails to start
+        return before  # keep the old status until the new container starts or fails
     return _convert_runtime_status(container, known, before, waiting, facts, initial=initial, ends=ends)
 
 
@@ -230,7 +230,8 @@ def _last_state(known: ContainerStatus, before: ApiStatus | None, facts: PodStat
         return _RESET
     if before is None:
         return _NO_STATE
-    # A copied cluster has a different runtime.
+    # Compare the IDs without their ``runtime://`` prefix, which differs in a cluster that was copied from a
+    # real one.
     if before.container_id and not before.container_id.endswith(known.id):
         if before.state.terminated is not None:
             return before.state

@@ -18,8 +18,8 @@ MIN_GRACE: Final = 1.0
 
 
 class ContainerStopper:
-    """Stops a pod's containers. The ``status`` arguments are the pod's runtime status. The coroutines raise
-    RuntimeServiceError.
+    """Stops a pod's containers. Each method's ``status`` argument is the pod's status in the runtime. The
+    async methods raise RuntimeServiceError.
     """
 
     def __init__(self, node: NodeState) -> None:
@@ -59,7 +59,9 @@ class ContainerStopper:
         await self._node.runtime.remove_container(container.id)
 
     async def stop_all(self, pod: Pod, status: PodStatus, grace: float) -> None:
-        """Stops all containers, then the sidecars in reverse order. ``grace`` is the total grace period in seconds."""
+        """Stops the pod's containers concurrently, and then its sidecars in reverse order. ``grace`` is the
+        total grace period in seconds.
+        """
         clock = self._node.clock
         grace = max(grace, MIN_GRACE)
         end = clock.monotonic() + grace

@@ -71,7 +71,8 @@ class ImagePuller:
                 return image.id, None
             if policy == "Never":
                 return None, self._report_never_pull(container, reference)
-        if self._node.helper.pulls_instantly(spec):  # pull inline, which saves a status update for the wait
+        # Pulling inline avoids a status update that says "waiting".
+        if self._node.helper.pulls_instantly(spec):
             await self._begin_pull(pod, container.name, spec, reference)
             return self._pulled[container.image], None
         return None, self._pull_or_wait(pod, container, spec, reference, background)

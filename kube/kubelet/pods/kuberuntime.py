@@ -25,7 +25,9 @@ from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_STEPS: Final = 64
-"""The maximum number of steps in one sync. It exceeds the number of containers that a pod starts sequentially."""
+"""The maximum number of steps in one pod sync. It must exceed the number of containers that a pod starts one
+after another.
+"""
 RESET_SECONDS: Final = 1.0
 """The minimum interval between two RestartAllContainers actions. Upstream checks for exited containers once a
 second.
@@ -62,7 +64,9 @@ class PodRuntime:
         self._sandbox_id: str | None = ""
         self._reset_due = 0.0
         self._has_changes = node.helper.has_volumes(pod.metadata.uid)
-        """Whether an object that backs a volume may have changed, for example while the kubelet was restarting."""
+        """Whether the ConfigMaps, Secrets or other sources of the pod's volumes may have changed, for example
+        while the kubelet was restarting.
+        """
 
     @property
     def starter(self) -> ContainerStarter:
@@ -77,7 +81,7 @@ class PodRuntime:
         return self._own_stopper
 
     def release_idle_state(self) -> None:
-        """Discards the starter and stopper if they are idle, to save memory."""
+        """Discards the pod's ContainerStarter and ContainerStopper if they are idle, to save memory."""
         if self._starter is not None and self._starter.is_idle:
             self._starter = None
         if self._own_stopper is not None and self._own_stopper.is_idle:
@@ -86,8 +90,8 @@ class PodRuntime:
     # Syncing
 
     async def sync(self, started_at: float, background: BackgroundRunner) -> None:
-        """Takes every step that is currently possible to make the pod run. ``started_at`` is the pod's
-        status.startTime in wall-clock seconds.
+        """Creates the sandbox and starts or kills containers until the pod matches its spec or has to wait.
+        ``started_at`` is the pod's status.startTime in wall-clock seconds.
 
         Raises RuntimeServiceError if a runtime call fails, or ApiError if an API request fails.
         """

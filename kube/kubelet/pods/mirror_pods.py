@@ -17,7 +17,9 @@ from kube.kubelet.pods.status_manager import StatusManager
 
 
 class MirrorPodManager(StatusManager):
-    """The status manager for one static pod. ``node_uid`` returns the UID of the Node, which owns the mirror pod."""
+    """Writes one static pod's status to its mirror pod. ``node_uid`` returns the UID of the Node, which owns
+    the mirror pod.
+    """
 
     def __init__(self, client: TypedClient, node_uid: Callable[[], str], log: Logger) -> None:
         super().__init__(client)
@@ -27,8 +29,8 @@ class MirrorPodManager(StatusManager):
         """The latest known version of the mirror pod."""
 
     async def write(self, pod: Pod, status: PodStatus) -> Pod | None:
-        """Writes the status to the mirror pod and returns the static pod, which keeps running even if the API
-        server rejects its mirror. Raises ApiError.
+        """Writes the status to the mirror pod, and returns the static pod. The static pod keeps running even
+        if the API server rejects the mirror pod. Raises ApiError.
         """
         try:
             self.mirror = await super().write(await self._ensure_mirror_pod(pod), status)

@@ -108,8 +108,8 @@ async def check_env_references(pod: Pod, container: Container, objects: ObjectMa
 
 
 async def _check_reference(pod: Pod, reference: Reference, objects: ObjectManager, *, variable: bool) -> str:
-    """Returns the reason that a referenced object can't be used, or an empty string. If it can't be used, the
-    pod waits for the object to change.
+    """Returns the reason that a referenced object can't be used, or an empty string. In the first case, the
+    object is watched so that the pod is synced again when the object changes.
     """
     metadata = pod.metadata
     found = await objects.reader.get(reference, metadata.namespace)

@@ -49,7 +49,7 @@ class ProbeManager:
                 probes.keep_only_readiness()
 
     def reset(self) -> None:
-        """Discards all probe state, because annotations that imply probes have changed."""
+        """Discards all probe state. Called when the annotations that simulate probe results have changed."""
         self._generation = -1
         self.probes.clear()
 
@@ -77,8 +77,8 @@ class ProbeManager:
         return next_due
 
     def _can_skip_probes(self, pod: Pod, probes: ContainerProbes) -> bool:
-        """Returns whether to skip probes that have succeeded and can never fail. In a scenario, they would
-        take most of the run time.
+        """Returns whether the probes can be skipped because they have succeeded and can never fail. Such
+        probes would otherwise take most of the run time of a simulation.
         """
         return (
             isinstance(self._node.config, SteadyNodeConfig)

@@ -45,8 +45,8 @@ def replace_resources(pod: Pod, wanted: ResourcesByContainer) -> Pod:
 
 
 def restore_allocated_resources(pod: Pod) -> ResourcesByContainer | None:
-    """Returns the resources that a previous kubelet allocated to a pod with a pending resize, or None if no
-    resize is pending.
+    """Returns the resources that were allocated to the pod before the kubelet restarted, or None if the pod
+    has no pending resize.
     """
     if find_condition(pod.status.conditions, RESIZE_PENDING) is None:
         return None
@@ -125,8 +125,8 @@ class PodResize:
         return frozenset(found)
 
     def mark_actuated(self, left: Collection[str]) -> int | None:
-        """Marks all containers as resized, except the IDs in ``left``. Returns the resize's generation if
-        that completes it, or else None.
+        """Marks all containers as resized, except the IDs in ``left``. Returns the pod generation of the
+        resize if the resize is now complete, or else None.
         """
         self.former = {key: value for key, value in self.former.items() if key in left}
         if self.former or RESIZE_IN_PROGRESS not in self._conditions:

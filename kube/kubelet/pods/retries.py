@@ -12,7 +12,9 @@ from kube.kubelet.node.state import NodeState
 
 RETRY_SECONDS: Final = 1.0
 MAX_RETRY_SECONDS: Final = 10.0
-"""Upstream's backOffPeriod. Upstream waits this long even after the first failure."""
+"""The maximum retry delay (upstream's backOffPeriod). Upstream always waits this long, even after the first
+failure.
+"""
 
 
 class SyncRetryTracker:

@@ -126,8 +126,8 @@ class StaticPodManager:
     # Notifications from the kubelet
 
     def on_mirror_pod_event(self, mirror: Pod, *, gone: bool) -> None:
-        """Handles a change to a mirror pod. A mirror without a static pod is deleted, except on a simulated
-        copy of a real node, which lacks the manifests.
+        """Handles a change to a mirror pod. A mirror pod that has no static pod is deleted. The exception is
+        a simulated copy of a real node, which keeps such pods because it doesn't have the manifests.
         """
         running = self._running.get(_pod_key(mirror))
         if running is None:

@@ -96,8 +96,8 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: f
 
 
 def _pod_resources(pod: Pod) -> ResourceRequirements:
-    """Returns the pod-level resources for the status (KEP-5419). The pod has a limit only if every container
-    has that limit.
+    """Returns the pod-level resources for the status (KEP-5419). Container limits add up to a pod limit only
+    if every container limits that resource.
     """
     spec, claims = pod.spec, pod.status.node_allocatable_resource_claim_statuses
     return _compute_pod_resources(
@@ -139,7 +139,9 @@ def _intern_requirements(
 def _ephemeral_statuses(
     pod: Pod, old: PodStatus, initial: ApiState, facts: PodStatusInputs
 ) -> tuple[ApiStatus, ...]:
-    """Ephemeral containers are never ready, and don't count for the pod's phase."""
+    """Returns the statuses of the ephemeral containers. They are never ready, and don't affect the pod's
+    phase.
+    """
     if not pod.spec.ephemeral_containers:
         return ()
     found = [

@@ -52,15 +52,17 @@ def merge_status(current: PodStatus, ours: PodStatus) -> PodStatus:
 
 
 def kubelet_owned_fields(status: PodStatus) -> tuple[object, ...]:
-    """Returns the parts of a status that the kubelet owns. Other components add conditions too, as the
-    scheduler does when it preempts a pod.
+    """Returns the parts of a status that the kubelet owns. This excludes the conditions that other components
+    add, such as the scheduler's DisruptionTarget.
     """
     own = [each for each in status.conditions if each.type in KUBELET_CONDITIONS]
     return own, *(getattr(status, name) for name in _OWNED_FIELDS)
 
 
 class StatusManager:
-    """Writes pod statuses. It is stateless, so callers must keep the pod that is returned."""
+    """Writes pod statuses to the API server. It caches nothing, so callers must keep the updated pod that
+    ``write`` returns.
+    """
 
     __slots__ = ("_client",)
 

@@ -18,8 +18,8 @@ class PodTable(dict[str, "PodWorker"]):
         return [worker.pod_with_latest_status for worker in self.values()]
 
     def find(self, namespace: str, name: str) -> Pod | None:
-        """Finds a pod by name. A removed pod is found only if it is static, because its mirror pod exists
-        until it has stopped.
+        """Finds a pod by name. A pod that has been deleted is not returned, unless it is a static pod, whose
+        mirror pod stays in the API until the containers have stopped.
         """
         for worker in reversed(self.values()):
             metadata = worker.pod.metadata

@@ -1,4 +1,4 @@
-"""Runs the lifecycle of one pod on a node. A worker is not an actor but a small object of its kubelet.
+"""Runs the lifecycle of one pod on a node. Each worker is a plain object owned by the kubelet actor.
 
 Semantics: pkg/kubelet/pod_workers.go. A pod is synced, then terminating, then terminated, and never goes back.
 """
@@ -159,7 +159,7 @@ class PodWorker:
                 self.stage = PodWorkerStage.TERMINATING
                 return
         status = self._generate_status(terminal=False)
-        if is_phase_terminal(status.phase):  # its resources count as free, so its containers must stop
+        if is_phase_terminal(status.phase):  # a terminal pod's resources are freed, so stop its containers
             self.stage = PodWorkerStage.TERMINATING
             return
         await self._write_status(status)
@@ -175,8 +175,8 @@ class PodWorker:
         return is_phase_terminal(self._generate_status(terminal=False).phase)
 
     def _terminate(self) -> None:
-        """Stops all containers within the pod's current grace period. If the grace period was shortened, the
-        stop is restarted.
+        """Stops all containers within the pod's current grace period. If the grace period has been shortened,
+        the stop in progress is cancelled and started again.
         """
         grace = self._effective_grace_period()
         if self._kill is not None:
@@ -328,8 +328,8 @@ class PodWorker:
         self._runtime.pod = self.with_allocated_resources(pod)
 
     def _deduplicate_pod(self, same: Pod) -> None:
-        """Keeps only the watch's copy of a pod version. Over HTTP, the write response and the watch event are
-        separate copies of the same version.
+        """Saves memory by keeping only the watch's copy of a pod version. Over HTTP, the write response and
+        the watch event are decoded into two equal objects.
         """
         old, self.pod = self.pod, same
         if self._written is old.status:

@@ -1,5 +1,5 @@
-"""The logic shared by host programs and real containers: environment variables and volumes that are filled
-from API objects.
+"""The logic shared by real containers and simulated containers that run a host program: environment variables
+and volumes that are filled from API objects.
 
 Semantics: ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
@@ -50,8 +50,9 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
         defaults: Mapping[str, str],
         services: Mapping[str, str],
     ) -> ContainerConfig:
-        """Resolves the container's environment, command and mounts. Its own environment variables override
-        ``defaults`` and ``services``, and may refer to ``services``.
+        """Resolves the container's environment, command and mounts. The variables in the container's spec
+        override those in ``defaults`` and ``services``, and their values may refer to the variables in
+        ``services``.
         """
         objects = self._node.objects
         from_file = partial(self._volumes.read_env_file_value, facts, objects)

@@ -65,7 +65,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> None:
         """Starts the sandbox and waits until the pod's NetworkPolicies are enforced, so that no container
-        starts without them. Also raises ClaimError and VolumeError.
+        starts unprotected. May also raise ResourceClaimError and VolumeError.
         """
         config, manager, runtime = self._sandbox_config(pod, attempt), self._manager, self._runtime
         await manager.check_devices(pod)
@@ -161,7 +161,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
         if container is None or hook is None or known.state is not ContainerState.RUNNING or grace <= 0:
             return 0.0
         node, began = self._node, self._node.clock.monotonic()
-        with suppress(TimeoutError):  # a hook that outlasts the grace period has not failed
+        with suppress(TimeoutError):  # as the grace period is over, a timeout is not a hook failure
             async with asyncio.timeout(grace):
                 if await self._hooks.run(hook, pod, container, known.id, node.pod_ip(status)):
                     reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))

@@ -24,8 +24,8 @@ _SUBRESOURCES: Final = {
     "logs": ("log",),
     "checkpoint": ("checkpoint",),
 }
-"""Maps the first path segment to the Node subresources that authorize it; permission for any one of them is
-enough. Other paths map to ``proxy``.
+"""Maps the first segment of a request path to Node subresources. A user needs permission for any one of them.
+Other paths need the ``proxy`` subresource.
 """
 
 

@@ -1,6 +1,6 @@
 """Serves the node's container logs under the kubelet's `/logs/` path.
 
-Upstream serves the node's /var/log with Go's file server, and tools parse its directory listings.
+The directory listings have the format of Go's file server, which upstream uses, because tools parse them.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,6 @@
-"""The script of a cluster's simulated nodes and pods: the file of ``kube up --simulation``, or ``simulation=``."""
+"""The description of a cluster's simulated nodes and pods, as passed to ``kube up --simulation`` or the
+``simulation=`` argument.
+"""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path

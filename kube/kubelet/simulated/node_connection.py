@@ -22,7 +22,7 @@ class NodeConnection:
         self._clock = unwrap_stall_guard(clock)
         self._inner = make(name)
         self._changed: asyncio.Event | None = None
-        """None unless a fault is injected. The event fires when the injected faults change."""
+        """An event that is set when the injected faults change, or None while no fault is injected."""
         self.is_cut = False
         self.is_mute = False
         """Whether heartbeats are dropped."""

@@ -1,6 +1,7 @@
-"""A runtime view of the pods that KWOK Stages drive.
+"""Presents the pods that KWOK Stages manage as if they ran in a container runtime.
 
-Their state comes from the API. Their annotations define their log output, command output and resource usage.
+A pod's state is read from its API status. Its annotations define its log output, command output and resource
+usage.
 """
 
 import random

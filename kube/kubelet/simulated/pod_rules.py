@@ -75,8 +75,8 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return any(matches_wildcard(self.image, name) for name in image_name_variants(container.image))
 
     def applies_to_container(self, container: Container) -> bool:
-        """Returns whether the rule applies to this container of a matching pod. An empty script counts as
-        accepting the defaults.
+        """Returns whether the rule applies to this container of a matching pod. A rule with an empty script
+        still applies, and gives the container the default behaviour.
         """
         if self.containers and not self.script.texts:
             return container.name in self.containers
@@ -132,7 +132,7 @@ def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | Non
     for rule in rules:
         if rule.matches_pod(pod):
             for key, container, text in rule.script_entries(pod):
-                if key not in found:  # otherwise a value for all containers is already set
+                if key not in found:  # an earlier value for all containers takes precedence
                     found.setdefault(f"{key}.{container}" if container else key, text)
     if seed is not None:
         found.setdefault(SEED, str(seed))

@@ -1,4 +1,6 @@
-"""Recreates a pod's containers from its status in the simulated runtime of a copied cluster. Does no I/O."""
+"""Restores a pod's containers in a simulated runtime from the pod's API status, so that the pods of a copied
+cluster keep running. Does no I/O.
+"""
 
 from collections.abc import Iterator, Mapping
 

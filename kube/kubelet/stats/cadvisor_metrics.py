@@ -54,7 +54,7 @@ _METRICS: Final[dict[str, tuple[str, Labels]]] = {
         for how, who in (("stalled", "all processes waited"), ("waiting", "a process waited"))
     },
 }
-"""Maps each metric name to its help string and the labels that follow the ``_OWNER_LABELS`` labels."""
+"""Maps each metric name to its help string and its extra labels, which come after ``_OWNER_LABELS``."""
 _MACHINE: Final = ("boot_id", "machine_id", "system_uuid")
 
 

@@ -75,8 +75,8 @@ class PodDiskStats:
         return replace(found, pods=tuple(completed))
 
     def _volume_paths(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
-        """Yields the pod's PVC volumes and ephemeral volumes with their paths. In-memory volumes are mounted
-        only inside the node.
+        """Yields the pod's PVC volumes and ephemeral volumes that have a directory, each with its path. The
+        contents of in-memory volumes are visible only inside the node.
         """
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:

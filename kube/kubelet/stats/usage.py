@@ -50,12 +50,12 @@ class UsageCollector:
     def __init__(self, node: NodeState) -> None:
         self._node = node
         self._samples: Samples = {}
-        """Maps each container or sandbox ID (an empty string for the node) to its last CPU sample and the
-        rate up to that sample.
+        """Maps each container or sandbox ID to its last CPU sample and the usage rate computed from that
+        sample. The key for the node is an empty string.
         """
         self._simulated: CpuUsage | None = None
         self._declared: dict[str, CpuUsage] = {}
-        """The last CPU sample of each container whose usage API objects declare, by container ID."""
+        """The last CPU sample of each container whose usage is declared in an API object, by container ID."""
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:
         """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or OSError."""
@@ -85,8 +85,8 @@ class UsageCollector:
         )
 
     def _simulated_cpu(self, pods: Iterable[CpuUsage | None], now: float) -> CpuUsage:
-        """Returns a simulated machine's CPU usage. The total is accumulated separately, so that it does not
-        decrease when a pod is removed.
+        """Returns a simulated machine's CPU usage. The cumulative CPU time is kept in its own counter,
+        because a sum over the pods would decrease when a pod is removed.
         """
         since = self._node.node.metadata.creation_timestamp
         last = self._simulated or CpuUsage(now if since is None else to_seconds(since), 0)

@@ -117,4 +117,4 @@ def _write_file(path: Path, file: File) -> None:
             with suppress(PermissionError):  # root may lack the capability
                 os.chown(path, file.owner, -1)
                 return
-        path.chmod(file.mode | 0o044)  # the node's user keeps ownership; the parent directory is private
+        path.chmod(file.mode | 0o044)  # if chown is not possible, let every user in the pod read it

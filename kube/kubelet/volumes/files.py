@@ -51,7 +51,8 @@ def nested_mount_points(pod: Pod, volume: str) -> Iterator[str]:
     """Yields the directories in a volume where containers mount other volumes. The container engine can't
     create them inside a read-only mount.
 
-    A subPath may be a file, so its mount point is left to the engine.
+    Mounts with a subPath are skipped, because their mount point may have to be a file. The container engine
+    creates those.
     """
     for container in all_containers(pod.spec):
         whole = [each for each in container.volume_mounts if not each.sub_path and not each.sub_path_expr]

@@ -42,7 +42,8 @@ _PROPAGATION: Final = {
 
 class MemoryStorage(NamedTuple):
     """The in-memory storage that keeps Secrets and tokens off the disk. ``folder`` maps a pod UID to its
-    private directory inside the node. ``reach`` translates such a path for this process.
+    private directory inside the node. ``reach`` converts a path inside the node to a path that this process
+    can open.
     """
 
     folder: Callable[[str], Path]
@@ -58,7 +59,9 @@ class _PodVolumes:
         self.renew_at: dict[str, float] = {}
         """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
         self.on_disk: set[str] = set()
-        """The volumes with Secrets that an earlier release stored on disk and that running containers still mount."""
+        """The Secret-bearing volumes that an earlier kube-actors release stored on disk, and that running
+        containers still mount.
+        """
 
 
 class VolumeManager(ABC):
@@ -260,7 +263,7 @@ class VolumeManager(ABC):
             for (
                 reference,
                 found,
-            ) in seen:  # if the object has changed since it was read, the watch reports that
+            ) in seen:  # the watch also reports a change made since the object was read
                 objects.notify_on_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )

@@ -20,7 +20,7 @@ def set_volume_ownership(
     """Applies the fsGroup to a directory tree. ``policy`` is the pod's fsGroupChangePolicy, and ``read_only``
     is true for files that the kubelet wrote.
 
-    Only root can change files to a container's group. Without root, read-only files are made world-readable
+    Only root can give files to an arbitrary group. Without root, read-only files are made world-readable
     instead, and a world-writable directory is left unchanged. Raises OSError.
     """
     if group is None:

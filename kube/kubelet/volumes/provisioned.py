@@ -1,8 +1,8 @@
 """Stores the data of volumes that the ``local-path-provisioner`` controller creates.
 
-The volumes use the same paths as in kind, whose nodes have their own file systems. Nodes here share the
-host's file system, so they store the data in a cluster directory instead. Directories that earlier releases
-created at the literal path stay in place.
+The PersistentVolumes have the same host paths as in kind, where each node has its own file system. Here the
+nodes share the host's file system, so those paths are mapped into the cluster's directory. If an earlier
+release created a volume at the unmapped path, that directory is still used.
 """
 
 from collections.abc import Awaitable, Callable, Collection
@@ -59,8 +59,9 @@ class ProvisionedVolumes:
 
 
 def provisioned_directory_name(volume: PersistentVolume) -> str:
-    """Returns the directory name of a provisioned volume, or an empty string for other volumes. Only the path
-    is checked, so that a user can create a new PersistentVolume for retained data.
+    """Returns the directory name of a provisioned volume, or an empty string for other volumes. A provisioned
+    volume is recognized by its path alone, so that a user can reach retained data by creating a new
+    PersistentVolume with that path.
     """
     source = volume.spec.host_path
     path = PurePosixPath("" if source is None else source.path)

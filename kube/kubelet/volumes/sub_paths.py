@@ -31,9 +31,9 @@ for name in $2; do
     fi
 done
 """
-"""A script that changes into a directory of the volume, which a container can then no longer swap, and sets
-``entry`` to the subPath's name there. If a mount target ``place`` is given, it creates missing directories
-with the volume's mode.
+"""A shell script that changes into the subPath's parent directory and sets ``entry`` to the subPath's last
+component. Working from inside that directory prevents a container from swapping it for a symlink. If a mount
+target ``place`` is given, the script creates missing directories with the volume's mode.
 """
 _BIND: Final = f"""{_FIND}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}
@@ -70,8 +70,9 @@ def resolve_sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
 
 
 async def bind_mount_sub_path(volume: Path, path: str, place: Path, run: Run) -> Path:
-    """Bind-mounts a subPath at ``place``, which only the kubelet can modify and which ends with
-    ``VOLUME/CONTAINER/INDEX``. Raises ValueError without details, because they could reveal host files.
+    """Bind-mounts a subPath at ``place``, a path that ends with ``VOLUME/CONTAINER/INDEX`` and that only the
+    kubelet can modify. Raises ValueError on failure. The message has no details, because they could reveal
+    host files.
     """
     try:
         await run("sh", "-ec", _BIND, "sh", str(volume), path, str(place))

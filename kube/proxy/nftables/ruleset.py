@@ -1,7 +1,7 @@
 """The table with the rules of all virtual servers of one IP family.
 
-Every decision about a Service is made in the ``services`` chain. The chain sees only a connection's first
-packet, because netfilter applies the same translation to later packets.
+All Service traffic is dispatched from the ``services`` chain. The chain sees only a connection's first
+packet, because netfilter applies the same address translation to later packets.
 """
 
 from typing import Final
@@ -40,12 +40,12 @@ class Ruleset:
         self.servers: dict[ServicePortName, VirtualServer] = {}
         self._rules: dict[ServicePortName, ServiceRules] = {}
         self._requested_verdicts: dict[Element, dict[ServicePortName, str]] = {}
-        """Maps each element to the verdicts that virtual servers request for it. The server whose name sorts
-        first wins.
+        """Maps each nftables map element to the verdict that each Service port requests for it. If several
+        Service ports claim the same element, the one whose name sorts first wins.
         """
         self._stale: dict[str, float] = {}
-        """Maps each unused chain to the time it became unused. The chain is kept empty for a moment, because
-        kernels before 6.2 are slow to notice that it was removed from a map and reject its deletion.
+        """Maps each unused chain to the time it became unused. Such a chain is emptied first and deleted
+        later, because kernels before 6.2 reject deleting a chain that a map referred to just before.
         """
 
     def update(self, changes: Changes, now: float) -> None:

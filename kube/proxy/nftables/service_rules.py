@@ -107,7 +107,8 @@ def _affinity_rules(own: dict[str, Address], protocol: str, ip: str) -> tuple[st
     """Builds session affinity rules. Known clients match first. For a new client, the first rule matches with
     probability 1/n, the next with 1/(n - 1), and so on.
 
-    A rule whose set is full does not match. The last rule then picks a random endpoint without affinity.
+    If an endpoint's affinity set is full, its rule does not match a new client. The last rule is a fallback
+    that picks a random endpoint without affinity.
     """
     lead = {
         name: f"update @{name} {{ {ip} saddr }} meta l4proto {protocol} dnat to {join_host_port(*endpoint)}"
@@ -133,8 +134,8 @@ def _external_chain_rules(
 
 
 def _firewall_rule(server: VirtualServer, settings: ProxierSettings) -> str:
-    """Builds the source range rule. If the node's IP is allowed, so are the load balancer IPs, because the
-    node's connections can use them as their source.
+    """Builds the rule for loadBalancerSourceRanges. If the ranges include the node's IP, the load balancer
+    IPs are allowed too, because connections from the node can have those as their source address.
     """
     ranges = server.port.source_ranges
     if any(ip_address(ip) in ip_network(each) for ip in settings.node_ips for each in ranges):

@@ -1,9 +1,9 @@
 """A helper process that runs nftables scripts in a node's network namespace. It exits when its standard input
 is closed.
 
-libnftables is about twenty times as fast as running ``nft`` for each change, because it caches the kernel's
-state. It needs a separate process because it opens its own socket and so can't target another network
-namespace.
+Calling libnftables is about twenty times as fast as running ``nft`` for each change, because the library
+caches the kernel's state. The library opens its own netlink socket, so it must run in a process inside the
+node's network namespace.
 
 Each message is a four-byte big-endian length followed by that many bytes. The response to a script is an
 error message, which is empty if the kernel accepted the whole script.

@@ -56,10 +56,11 @@ class UserspaceProxier:
             if cidr not in self._local:
                 self._local[cidr] = None
                 await self._update_local_route("replace", cidr)
-                # Retry all servers, because binding addresses in this range may have failed before.
+                # Sync all virtual servers again, because binding their addresses may have failed while this
+                # range had no local route.
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
         cidrs, ips = self._node_ports
-        # The node may not have had an address in these ranges yet.
+        # Also look the addresses up again if none was found last time, because the node may have one now.
         if cidrs != settings.node_port_cidrs or not ips:
             self._node_ports = settings.node_port_cidrs, await self._node_port_ips(settings)
             if self._node_ports[1] != ips:
@@ -78,7 +79,7 @@ class UserspaceProxier:
                 if isinstance(listener, UdpListener) and virtual is not None:
                     listener.close_stale_flows(virtual.serving)
             new += ((server, each) for each in server.frontends if each not in server.listeners)
-        for server, listening in new:  # after closing the old listeners, which may have used the same address
+        for server, listening in new:  # listen last, as an old listener may have had the same address
             await self._listen(server, listening)
 
     async def aclose(self) -> None:

@@ -42,8 +42,8 @@ class PodTerms(Struct, frozen=True):
     anti_affinity: tuple[Term, ...]
     preferred: tuple[Term, ...]
     error: str = ""
-    """The error for terms that could not be parsed. Such a pod is not scheduled, but still counts on its node
-    if it is already assigned.
+    """The parse error, if the pod's terms are invalid. A pod with invalid terms is not scheduled, but still
+    counts on its node if it is already assigned.
     """
 
     def __iter__(self) -> Iterator[Term]:
@@ -88,10 +88,14 @@ def _parse_affinity(
 
 
 class AssignedTerm(Struct, frozen=True, eq=False):
-    """An affinity term of assigned pods. ``rows`` maps each node row to the number of pods there that have the term."""
+    """An affinity term that assigned pods have. ``rows`` maps each node index to the number of pods with this
+    term on that node.
+    """
 
     name: tuple[Key, int]
-    """The key of the pods' terms, and this term's index among them."""
+    """Identifies the term by the ``Key`` of the set of terms that it belongs to, and its index in that
+    set.
+    """
     term: Term
     forbids: bool
     """Whether this is required anti-affinity."""
@@ -215,7 +219,9 @@ class AffinityTerms:
         ]
 
     def counts_on_row(self, row: int) -> dict[Key, int]:
-        """Returns the number of pods on a row for each set of terms. This scans all terms."""
+        """Returns the number of pods on the node at index ``row`` for each set of terms. This scans all
+        terms.
+        """
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 

@@ -19,7 +19,9 @@ from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.cache.pod_facts import PodFacts, PodFactsCache, status_resources_differ
 
 _MAX_LOGGED_BYTES: Final = 64 << 10
-"""When a larger pod is removed, the change log is dropped so that it doesn't keep the pod in memory."""
+"""When a pod larger than this many bytes is removed, the change log is cleared so that the log doesn't keep
+the pod in memory.
+"""
 
 
 class AssignedPod(Struct, eq=False, gc=False):
@@ -114,7 +116,9 @@ class Cache:
         return was_assumed
 
     def _refresh_pod_facts(self, known: AssignedPod, pod: Pod) -> PodFacts:
-        """Returns the cached facts, unless the pod's resource requests or host ports changed."""
+        """Returns the pod's cached ``PodFacts``, or new ones if its resource requests or host ports
+        changed.
+        """
         before, spec = known.pod, pod.spec
         if (
             before.spec.containers is spec.containers

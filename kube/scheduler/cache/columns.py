@@ -1,8 +1,9 @@
-"""The state of the nodes as numpy columns: one row for each node, one column for each resource, label key and
-port.
+"""The state of the nodes as NumPy arrays (columns), one for each resource, label key and port. Each node has
+the same index in all columns, which the code calls its ``row``.
 
-An event changes only one row, regardless of the number of nodes. Rows of deleted nodes are reused. Readers
-that cache results use ``changed_since`` and ``structure`` to find out what changed.
+An event updates only one node's entries, so its cost is independent of the cluster size. The indexes of
+deleted nodes are reused. Code that caches results uses ``changed_since`` and ``structure`` to find out what
+changed.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -32,15 +33,19 @@ Bools = npt.NDArray[np.bool_]
 AnyArray = npt.NDArray[Any]
 
 Change = tuple[int, Pod | None, int]
-"""A change log entry: (row, pod, 1 if added or -1 if removed). A change of allocatable resources is (row, None, 0)."""
+"""A change log entry: (node index, pod, 1 if added or -1 if removed). A change of allocatable resources is
+(node index, None, 0).
+"""
 
 _FIRST_CAPACITY: Final = 64
 _LOG_LIMIT: Final = 256
-"""The maximum length of the change log. Readers that fall further behind recompute everything, which is
-cheaper than that many row updates.
+"""The maximum length of the change log. A reader that falls further behind recomputes all nodes, which is
+cheaper than applying that many changes one by one.
 """
 EXACT_LIMIT: Final = 1 << 45
-"""Below this limit, an amount times 100 is exact as a float, and so is the rounded quotient of two such amounts."""
+"""Scores can be computed exactly with floats for amounts below this limit: an amount times 100, and the
+rounded quotient of two amounts, lose no precision.
+"""
 
 
 def array_min(numbers: Ints) -> int:
@@ -53,8 +58,8 @@ def array_max(numbers: Ints) -> int:
 
 
 class NodeColumns:
-    """The node state in columns. ``size`` is the number of rows, used or free, and ``count`` is the number of
-    nodes.
+    """The state of all nodes, as arrays indexed by node. ``size`` is the number of node indexes, including
+    free ones, and ``count`` is the number of nodes.
 
     ``log`` holds the latest changes to pods and allocatable resources. Every other change increments
     ``structure``.
@@ -72,7 +77,7 @@ class NodeColumns:
         """The topology labels that pods receive when they are bound to each node."""
         self.pods: list[dict[str, Pod]] = []
         self.versions: list[int] = []
-        """A counter per row, incremented when its pods or allocatable resources change."""
+        """A counter for each node, incremented when the node's pods or allocatable resources change."""
         self._free: list[int] = []
         self.resources = ResourceColumns(capacity)
         self.non_zero_cpu: Ints = np.zeros(capacity, np.int64)
@@ -113,13 +118,15 @@ class NodeColumns:
         return None if start < 0 else self.log[start:]
 
     def drop_log(self) -> None:
-        """Clears the log to release its pods. Readers that are behind will recompute everything."""
+        """Clears the change log so that the pods in it can be garbage collected. Readers that have not read
+        the whole log will recompute everything.
+        """
         self._log_base, self.log = self.log_position, []
 
     @contextmanager
     def suppress_change_log(self) -> Iterator[None]:
-        """Hides changes from the log, for changes that are reverted before the block ends. The block must not
-        use anything that caches results, such as scores.
+        """Suspends the change log during a block that reverts all of its changes before it ends. The block
+        must not read cached results such as scores, because they won't reflect those changes.
         """
         log, base, versions = self.log, self._log_base, self.versions
         self.log, self.versions = [], versions.copy()
@@ -149,7 +156,7 @@ class NodeColumns:
     # Nodes
 
     def put_node(self, node: Node) -> int:
-        """Adds or updates a node and returns its row."""
+        """Adds or updates a node and returns its index."""
         name = node.metadata.name
         row = self.row_of.get(name)
         old: Node | None = None
@@ -180,7 +187,7 @@ class NodeColumns:
         return row
 
     def remove_node(self, name: str) -> int | None:
-        """Removes a node and returns its freed row. The caller must remove the node's pods first."""
+        """Removes a node and returns the index that it had. The caller must remove the node's pods first."""
         row = self.row_of.pop(name, None)
         if row is None:
             return None
@@ -258,8 +265,8 @@ class NodeColumns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[Cells]:
-        """Returns every column that determines a row's free capacity for the requested resources. The result
-        becomes stale when ``structure`` changes.
+        """Returns every column that determines how much of the requested resources a node has free. The
+        result becomes stale when ``structure`` changes.
         """
         found: list[Cells] = []
         for name in {*self.resources.common, *requested}:
@@ -315,7 +322,9 @@ class NodeColumns:
 
 
 class RowView:
-    """The rows that a plugin evaluates: either all rows, as a zero-copy slice, or an array of row numbers."""
+    """The nodes that a plugin evaluates: either all nodes, as a zero-copy slice, or an array of node
+    indexes.
+    """
 
     __slots__ = ("columns", "rows", "size")
 

@@ -1,4 +1,6 @@
-"""Resource usage converted to floats, which scoring needs for every new kind of pod."""
+"""Caches the nodes' resource usage as floats, so that scoring does not convert it again for each new kind of
+pod.
+"""
 
 from typing import Final
 
@@ -15,7 +17,8 @@ _MAX_INCREMENTAL_ROWS: Final = 16
 class FloatUsage:
     """The allocatable and the used amount of some resources.
 
-    If a node has zero allocatable for a resource, its ``whole`` is 1 and ``lacking`` is true.
+    ``whole`` holds the allocatable amounts, with 0 replaced by 1 to avoid division by zero. ``lacking`` is
+    true if any node needed that replacement.
     """
 
     def __init__(self) -> None:
@@ -27,8 +30,8 @@ class FloatUsage:
     def refresh(
         self, columns: NodeColumns, sources: list[tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]]
     ) -> list[int] | None:
-        """Updates the floats from ``sources``, which holds (allocatable, used) columns. Returns the changed
-        rows, or None if all were recomputed.
+        """Updates the floats from ``sources``, which holds (allocatable, used) columns. Returns the indexes
+        of the changed nodes, or None if all nodes were recomputed.
         """
         changes = columns.changed_since(self._position) if self._structure == columns.structure else None
         self._position, self._structure = columns.log_position, columns.structure

@@ -1,6 +1,7 @@
-"""The images of the nodes: for each name, its size and the rows that have it.
+"""The images on the nodes: for each image name, its size and the nodes that have it.
 
-Every image has the size that was reported first, as in pkg/scheduler/backend/cache (imageStates).
+If nodes report different sizes for an image, the first report is used, as in pkg/scheduler/backend/cache
+(imageStates).
 """
 
 from collections.abc import Sequence
@@ -23,7 +24,9 @@ class ImageStates:
         return self._states.get(name)
 
     def names_on_row(self, row: int) -> set[str]:
-        """Returns the names of the images on a row. This scans all images of all nodes."""
+        """Returns the names of the images on the node at index ``row``. This scans all images of all
+        nodes.
+        """
         return {name for name, state in self._states.items() if row in state.rows}
 
     def update_row(self, row: int, old: Sequence[ContainerImage], new: Sequence[ContainerImage]) -> None:

@@ -9,8 +9,8 @@ Codes = npt.NDArray[np.int64]
 
 
 class LabelColumn:
-    """One label key. ``codes`` holds each row's index into ``values``, with 0 for a missing label. ``sizes``
-    counts the rows with each value and is not meaningful for index 0.
+    """The values of one label key on all nodes. ``codes`` holds each node's index into ``values``, or 0 if
+    the node lacks the label. ``sizes`` counts the nodes with each value, and is not meaningful for index 0.
     """
 
     def __init__(self, capacity: int) -> None:
@@ -31,7 +31,9 @@ class LabelColumn:
 
 
 class LabelColumns:
-    """The labels of all nodes. A key is stored in a dictionary and gets a column only on first use."""
+    """The labels of all nodes. Labels are stored in dictionaries, and a NumPy column is built for a label key
+    when it is first queried.
+    """
 
     def __init__(self) -> None:
         self._columns: dict[str, LabelColumn] = {}
@@ -60,11 +62,13 @@ class LabelColumns:
             column.codes = np.concatenate([column.codes, np.zeros(missing, np.int64)])
 
     def labels_on_row(self, row: int) -> dict[str, str]:
-        """Returns a row's labels. This scans all keys of all nodes."""
+        """Returns the labels of the node at index ``row``. This scans all keys of all nodes."""
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
     def labels_from_columns(self, row: int) -> dict[str, str | None]:
-        """Returns a row's labels as stored in the columns, for comparison with ``labels_on_row``."""
+        """Returns a node's labels as stored in the NumPy columns. A consistency check compares them with
+        ``labels_on_row``.
+        """
         return {key: column.values[column.codes.item(row)] for key, column in self._columns.items()}
 
     def column(self, key: str) -> LabelColumn:

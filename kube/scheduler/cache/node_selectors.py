@@ -15,7 +15,7 @@ def match_selector(selector: NodeSelector, columns: NodeColumns) -> Bools:
 
 
 def match_term(term: NodeSelectorTerm, columns: NodeColumns) -> Bools:
-    """Returns a mask of the rows that a term matches. An empty term matches no rows."""
+    """Returns a mask of the nodes that a term matches. An empty term matches no nodes."""
     matched = np.full(columns.size, bool(term.match_expressions or term.match_fields))
     for requirement in term.match_expressions:
         column = columns.labels.column(requirement.key)

@@ -1,7 +1,7 @@
 """The pod properties that plugins use, parsed once and shared by equivalent pods.
 
-Pods that share a facts object get the same results on every node (KEP-5598). Units are millicores, bytes and
-counts, as in pkg/scheduler/framework/types.go.
+Pods that share a ``PodFacts`` object get the same filter and score results on every node (KEP-5598). Units
+are millicores, bytes and counts, as in pkg/scheduler/framework/types.go.
 """
 
 from collections.abc import Iterable, Mapping
@@ -111,8 +111,8 @@ class PodFactsCache:
         """
 
     def get_facts(self, pod: Pod) -> PodFacts:
-        """Returns a pod's facts. For a pod that is being resized, they include the resources that its node
-        reports (KEP-1287).
+        """Returns the pod's ``PodFacts``. For a pod that is being resized, they also account for the
+        resources in the pod's status (KEP-1287).
         """
         if status_resources_differ(pod):
             return PodFacts(pod, use_status=True)
@@ -146,7 +146,7 @@ def status_resources_differ(pod: Pod) -> bool:
 
 
 def pod_signature(pod: Pod) -> Any:
-    """Returns a hashable key that is equal for pods with equal facts."""
+    """Returns a hashable key. Pods with equal keys can share one ``PodFacts`` object."""
     spec = pod.spec
     rest: Any = None
     if spec.affinity is not None or spec.tolerations or spec.volumes or spec.resources is not None:

@@ -1,4 +1,4 @@
-"""Groups pods by namespace and labels, and counts each group's pods per node row.
+"""Groups pods by namespace and labels, and counts each group's pods on each node.
 
 Plugins that compare pods with each other match a selector once for each group, not for each pod.
 """
@@ -14,8 +14,8 @@ from kube.api.types.core_v1 import Pod
 
 
 class PodGroup(Struct):
-    """A group of pods with the same labels. ``pod`` is a representative, and ``rows`` maps each row to the
-    group's pod count.
+    """A group of pods with the same labels. ``pod`` is any one of them, and ``rows`` maps each node index to
+    the number of the group's pods on that node.
     """
 
     pod: Pod
@@ -59,13 +59,13 @@ class PodGroups:
     def matching_row_counts(
         self, namespace: str, matches: Callable[[Pod], bool]
     ) -> Iterator[Mapping[int, int]]:
-        """Yields the per-row pod counts of each matching group."""
+        """Yields, for each matching group, a mapping from node index to pod count."""
         for group in self.namespaces.get(namespace, {}).values():
             if matches(group.pod):
                 yield group.rows
 
     def count_pods(self, namespace: str, matches: Callable[[Pod], bool], size: int) -> npt.NDArray[np.int64]:
-        """The number of matching pods on each of the first ``size`` rows."""
+        """Returns the number of matching pods on each node, as an array of length ``size``."""
         counts = np.zeros(size, np.int64)
         for rows in self.matching_row_counts(namespace, matches):
             number = len(rows)
@@ -73,7 +73,7 @@ class PodGroups:
         return counts
 
     def counts_on_row(self, row: int) -> dict[Any, int]:
-        """Returns each group's pod count on a row. This scans all groups."""
+        """Returns each group's pod count on the node at index ``row``. This scans all groups."""
         return {
             (group.pod.metadata.namespace, _group_key(group.pod)): group.rows[row]
             for group in self

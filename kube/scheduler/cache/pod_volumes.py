@@ -1,4 +1,4 @@
-"""Indexes the pods that use PVCs or disks, by row and by PVC."""
+"""Indexes the pods that use PVCs or disks, by node and by PVC."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -12,9 +12,9 @@ _NOWHERE: Final[dict[int, int]] = {}
 class PodVolumes:
     def __init__(self) -> None:
         self.pods: dict[int, dict[str, Pod]] = {}
-        """The pods of each row, by uid."""
+        """Maps each node index to the node's pods that use storage, by UID."""
         self._users: dict[str, dict[int, int]] = {}
-        """Maps each PVC to the number of pods that use it on each row."""
+        """For each PVC, maps node indexes to the number of pods on that node that use the PVC."""
         self._followers: list[set[int]] = []
 
     def update_pod_count(self, row: int, pod: Pod, sign: int) -> None:
@@ -39,8 +39,8 @@ class PodVolumes:
         return self._users.get(claim, _NOWHERE)
 
     def track_changed_rows(self) -> set[int]:
-        """Returns a set to which every changed row will be added. It initially holds all rows that have pods
-        with storage.
+        """Returns a set to which a node's index is added whenever its pods with storage change. The set
+        initially holds all nodes that have such pods.
         """
         changed = set(self.pods)
         self._followers.append(changed)

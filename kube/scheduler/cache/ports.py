@@ -1,4 +1,4 @@
-"""The number of pods that use each host port, for each row.
+"""Counts the pods that use each host port on each node.
 
 A port on 0.0.0.0 conflicts with the same port on every IP, as in HostPortInfo of
 k8s.io/kube-scheduler/framework.
@@ -40,14 +40,16 @@ class PortColumns:
             self._columns[key] = np.concatenate([column, np.zeros(capacity - len(column), np.int64)])
 
     def counts_on_row(self, row: int) -> dict[HostPort, int]:
-        """The number of pods that use each port on a row."""
+        """Returns the number of pods that use each host port on the node at index ``row``."""
         return {port: count for port, column in self._columns.items() if (count := column.item(row))}
 
     def totals(self) -> dict[HostPort, int]:
         return dict(self._totals)
 
     def conflicting_columns(self, port: HostPort) -> list[Counts]:
-        """Returns the columns that conflict with a port. The port is in use on any row where one of them is nonzero."""
+        """Returns the pod counts, per node, of each host port that conflicts with ``port``. The port is
+        unavailable on a node if any of those counts is nonzero.
+        """
         ip, protocol, number = port
         keys = ((_ALL, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))
         return [column for key in keys if (column := self._columns.get(key)) is not None]

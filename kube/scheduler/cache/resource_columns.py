@@ -16,11 +16,11 @@ Ints = npt.NDArray[np.int64]
 
 FIRST_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _DENSE_FRACTION: Final = 1 / 16
-"""The fraction of rows above which a dense column takes less memory than a dictionary."""
+"""If more than this fraction of the nodes has a resource, an array takes less memory than a dictionary."""
 
 
 class Cells(Protocol):
-    """Read access to a resource's amount by row."""
+    """Read access to a resource's amount by node index."""
 
     def __getitem__(self, row: int, /) -> int: ...
 
@@ -55,8 +55,8 @@ class ResourceColumns:
         return (*self.common, *self._rare)
 
     def set_allocatable(self, row: int, before: Iterable[str], amounts: Mapping[str, int]) -> list[str]:
-        """Sets a row's allocatable amounts. ``before`` names the resources that the row had. Returns the
-        resources that are now common enough for a dense column.
+        """Sets the allocatable amounts of the node at index ``row``. ``before`` names the resources that the
+        node had until now. Returns the resources that enough nodes now have to justify a dense column.
         """
         for name in before:
             if name not in amounts:
@@ -77,7 +77,9 @@ class ResourceColumns:
             self._sparse_columns(name)[0].pop(row, None)
 
     def add_requested(self, name: str, row: int, amount: int) -> None:
-        """Adds to a row's requested amount. ``amount`` is negative when a pod is removed."""
+        """Adds to the requested amount of a resource on the node at index ``row``. ``amount`` is negative
+        when a pod is removed.
+        """
         pair = self.common.get(name)
         if pair is not None:
             pair[1][row] += amount
@@ -94,8 +96,8 @@ class ResourceColumns:
         return pair
 
     def ensure_dense(self, name: str) -> bool:
-        """Converts a resource to dense columns, and returns whether it was sparse before. If so, its
-        ``cells`` become stale.
+        """Converts a resource to dense columns, and returns whether it was sparse before. The conversion
+        invalidates earlier results of ``cell_views``.
         """
         if name in self.common:
             return False
@@ -104,15 +106,17 @@ class ResourceColumns:
         return True
 
     def drop_unused(self, names: Iterable[str]) -> None:
-        """Drops the named resources that no node has any more. Their ``cells`` become stale."""
+        """Drops those of the named resources that no node has any more. This invalidates their
+        ``cell_views``.
+        """
         for name in names:
             pair = self._rare.get(name)
             if pair is not None and not any(pair):
                 del self._rare[name]
 
     def cell_views(self, name: str) -> tuple[Cells, Cells]:
-        """Returns live views of the allocatable and requested amounts. They stay valid until rows are added,
-        or the resource becomes common or is dropped.
+        """Returns live views of a resource's allocatable and requested amounts. The views become invalid when
+        the columns grow, or when the resource is converted to dense columns or dropped.
         """
         pair = self.common.get(name)
         return self._sparse_columns(name) if pair is None else (to_cell_view(pair[0]), to_cell_view(pair[1]))

@@ -1,4 +1,6 @@
-"""Node taints. There are few distinct sets of taints, so each row stores only the index of its set."""
+"""Node taints. There are few distinct sets of taints, so each set is stored once and nodes refer to it by
+index.
+"""
 
 import numpy as np
 import numpy.typing as npt
@@ -7,7 +9,9 @@ from kube.api.types.core_v1 import Taint
 
 
 class TaintSets:
-    """``column`` has each row's index in ``sets``; index 0 is the empty set."""
+    """The distinct sets of taints. ``column`` holds, for each node, the index of its taints in ``sets``.
+    Index 0 is the empty set.
+    """
 
     def __init__(self, capacity: int) -> None:
         self.column: npt.NDArray[np.int64] = np.zeros(capacity, np.int64)

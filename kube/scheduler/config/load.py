@@ -114,7 +114,7 @@ def load_scheduler_config(
     try:
         Scheduler(
             random.Random(0), profiles=made, registry=registry
-        )  # the plugins check the remaining rules themselves
+        )  # the plugins' constructors validate the rest of the configuration
     except ValueError as error:
         raise file.error_at(("profiles",), f"initializing profiles: {error}") from None
     return SchedulerConfiguration(
@@ -211,8 +211,8 @@ def _decode_args(name: str, args: dict[str, Any], form: type[Any], file: ConfigF
 
 
 def _merge_default_plugins(chosen: PluginSet) -> dict[str, int]:
-    """Merges multiPoint plugins with the defaults. Default plugins keep their order, minus those disabled and
-    with weights overridden; additional plugins follow.
+    """Merges the configured multiPoint plugins with the default plugins. The default plugins come first in
+    their usual order, except those that are disabled. Configured weights override default weights.
     """
     disabled = {plugin.name for plugin in chosen.disabled}
     enabled = _enabled_plugin_weights(chosen)

@@ -51,7 +51,9 @@ class AllocatedDevices:
         self._update_device_usage(allocation, 1)
 
     def get_in_flight(self, uid: str) -> AllocationResult | None:
-        """Returns a claim's in-flight allocation, which exists until the informer cache shows it."""
+        """Returns the allocation that the scheduler has chosen for a claim but that the informer cache does
+        not show yet, if any.
+        """
         found = self._decided.get(uid)
         return None if found is None else found.allocation
 

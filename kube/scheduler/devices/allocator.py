@@ -33,7 +33,7 @@ MAX_SEARCH_STEPS: Final = 20_000
 
 
 class _TooManyDevicesError(Exception):
-    """Raised when a claim would get more than MOST_DEVICES devices."""
+    """Raised when a claim would get more than MAX_DEVICES_PER_CLAIM devices."""
 
 
 class Allocator(Struct, frozen=True, eq=False):
@@ -216,7 +216,9 @@ class _AllocationSearch:
             raise AllocationError(f"node {self._node.metadata.name}: timed out trying to allocate devices")
 
     def _is_candidate(self, claim: int, request: ResolvedRequest, pooled: PooledDevice) -> bool:
-        """Returns whether the request could have the device if no other device had been chosen."""
+        """Returns whether the device can satisfy the request, ignoring the devices that this search has
+        already chosen.
+        """
         return (
             not self._has_owner(request, pooled.id)
             and self._matches_selectors(claim, request, pooled)

@@ -1,8 +1,8 @@
 """Caches which nodes can satisfy a set of ResourceClaims, because most pods of a workload request the same
 devices.
 
-When one node's devices change, only that node is re-evaluated, so the cost depends little on the number of
-nodes.
+When one node's devices change, only that node is re-evaluated, so the cost per pod barely grows with the
+cluster size.
 """
 
 from collections.abc import Iterable, Sequence
@@ -25,17 +25,21 @@ from kube.scheduler.devices.node_changes import NodeChangeTracker
 from kube.scheduler.devices.requests import DeviceClassLookup, ResolvedRequest, resolve_requests
 
 _UNKNOWN, _HAS, _LACKS, HAS_INVALID = range(4)
-"""``HAS_INVALID`` means that the node lacks the devices and some of its pools are inconsistent."""
+"""What is known about whether a node has the requested devices. ``HAS_INVALID`` means that it lacks them and
+that some of its device pools are invalid.
+"""
 
 MAX_ALTERNATIVES: Final = 8
 """The maximum length of a ``firstAvailable`` list, which is also the score of its first entry."""
 
 _CACHE_SIZE: Final = 256
-"""An entry needs a byte for each node, and about 1 KB if there are alternatives."""
+"""The maximum number of cached ``NodeAllocationResults``. Each takes one byte per node, and about 1 KB if the
+claims have ``firstAvailable`` requests.
+"""
 
 
 class SharedAllocationResult(Struct, eq=False):
-    """The allocation result shared by all nodes with the same inventory."""
+    """The allocation result shared by all nodes that can access the same devices."""
 
     inventory: Inventory
     candidates: dict[int, CandidateDevices] = field(default_factory=dict)
@@ -58,11 +62,13 @@ class NodeAllocationResults(Struct, eq=False):
     requests: list[list[tuple[ResolvedRequest, ...]]]
     """The requests of each claim, with their alternatives."""
     states: NDArray[np.int8]
-    """For each row, whether its node is known to have the devices or to lack them."""
+    """For each node, whether it has the requested devices, lacks them, or has not been checked."""
     devices: dict[int, list[list[ChosenDevice]]] = field(default_factory=dict)
-    """Maps each row to the devices that each claim would get on that node. Stored only if the score depends on them."""
+    """Maps each node index to the devices that each claim would get on that node. Stored only if the node's
+    score depends on which devices are chosen.
+    """
     common: dict[int, SharedAllocationResult] = field(default_factory=dict)
-    """The shared results, keyed by inventory number."""
+    """The results shared by nodes that can access the same devices, keyed by ``Inventory.number``."""
     positions: tuple[int, int] = (0, 0)
     """The change log positions up to which the results are valid."""
 
@@ -71,7 +77,9 @@ class NodeAllocationResults(Struct, eq=False):
         return any(options[0].parent for of_claim in self.requests for options in of_claim)
 
     def score(self, row: int) -> int:
-        """Returns a node's score, which is higher when requests get their earlier alternatives."""
+        """Returns a node's score, which is higher if the node can satisfy earlier entries of the
+        ``firstAvailable`` lists.
+        """
         score, devices = 0, self.devices.get(row)
         for requests, chosen in zip(self.requests, devices or (), strict=bool(devices)):
             names = {each.request.name for each in chosen}
@@ -142,8 +150,8 @@ class AllocationCache:
     def allocate_on_row(
         self, row: int, claims: Sequence[ResourceClaim], answers: NodeAllocationResults
     ) -> list[list[ChosenDevice]] | None:
-        """Returns the devices for each claim on the row's node, or None if they don't fit. Raises
-        AllocationError or SelectorError.
+        """Returns the devices for each claim on the node at index ``row``, or None if the node can't satisfy
+        the claims. Raises AllocationError or SelectorError.
         """
         if answers.states[row] >= _LACKS:
             return None
@@ -176,8 +184,8 @@ class AllocationCache:
     def rows_lacking_devices(
         self, claims: Sequence[ResourceClaim], answers: NodeAllocationResults, view: RowView, asked: Bools
     ) -> Bools:
-        """Returns a mask of the ``asked`` rows whose nodes can't satisfy the claims. Raises AllocationError
-        or SelectorError.
+        """Returns a mask of the nodes that can't satisfy the claims. Only the nodes in ``asked`` are checked.
+        Raises AllocationError or SelectorError.
         """
         rows = np.arange(view.size) if isinstance(view.rows, slice) else view.rows
         is_free = ~self._columns.valid[rows]

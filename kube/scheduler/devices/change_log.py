@@ -9,7 +9,7 @@ MAX_ENTRIES: Final = 100_000
 
 
 class ChangeLog(Generic[K]):
-    """A change log with one entry per key, not per change. Beyond ``MAX_ENTRIES`` entries, the oldest are
+    """A log that keeps only the latest change of each key. Beyond ``MAX_ENTRIES`` keys, the oldest are
     dropped.
     """
 

@@ -101,7 +101,9 @@ class PartialAllocation:
         return share if has_free_capacity(pooled.device, share, taken) else None
 
     def has_free_counters(self, pooled: PooledDevice) -> bool:
-        """Returns whether other claims leave enough of the counters that the device needs."""
+        """Returns whether the pool's shared counters have enough left for the device, after subtracting what
+        other claims consume.
+        """
         if not pooled.counters or pooled.device.allow_multiple_allocations:
             return True
         self._remaining_counters(pooled.pool)

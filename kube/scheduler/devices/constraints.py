@@ -20,8 +20,8 @@ class Constraint:
         return not self._requests or not self._requests.isdisjoint((request, request.partition("/")[0]))
 
     def matching_positions(self, inventory: Inventory) -> Sequence[int] | None:
-        """Returns the inventory positions of devices with the same value as the chosen devices, or None if
-        other values are also allowed.
+        """Returns the inventory positions of the devices whose attribute value matches that of the devices
+        already chosen. Returns None if the constraint does not require a particular value.
         """
         if self._is_distinct or not self._values:
             return None

@@ -73,8 +73,8 @@ def build_device_requests(
     """Returns the device requests that replace the pod's extended resources, and the mapping from containers
     to requests.
 
-    Non-sidecar init containers reuse the devices of later containers, and share one extra request for
-    anything they need beyond that.
+    A non-sidecar init container reuses the devices of the containers that start after it. If init containers
+    need more devices than that, they share one extra request.
     """
     requests: dict[str, DeviceRequest] = {}
     mappings: list[ContainerExtendedResourceRequest] = []

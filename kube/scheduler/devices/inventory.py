@@ -35,10 +35,12 @@ class Pool(Struct, eq=False):
     fault: str = ""
     devices: list[PooledDevice] = field(default_factory=list)
     others: list[tuple[DeviceId, Counters]] = field(default_factory=list)
-    """The devices that only other nodes can access. They may consume the same counters."""
+    """The pool's devices that this node can't access. They are tracked because they may consume the pool's
+    shared counters.
+    """
     counters: Counters = field(default_factory=dict)
     attributes: dict[str, dict[str, tuple[str, Any] | None]] = field(default_factory=dict)
-    """Caches attribute lookups for constraints: attribute, then device name, to (type, value)."""
+    """Caches attribute lookups for constraints, as ``attributes[attribute][device name] = (type, value)``."""
     binds_late: bool = False
     """Whether the pool has a device with binding conditions, which becomes ready only after allocation. Such
     pools are tried last.
@@ -54,8 +56,8 @@ class Pool(Struct, eq=False):
 
 
 class Inventory:
-    """The pools that a node can access. ``number`` is positive if the inventory can be shared by all nodes
-    that access exactly these pools.
+    """The device pools that a node can access. If several nodes can share this inventory because they access
+    the same pools, ``number`` is a positive ID. Otherwise it is 0.
     """
 
     def __init__(self, pools: Iterable[Pool], number: int = 0) -> None:
@@ -95,7 +97,9 @@ class Inventory:
 
 
 class CandidateDevices:
-    """Caches which devices of an inventory a request could have if no other device had been chosen."""
+    """Caches which devices of an inventory can satisfy a request, ignoring the devices chosen for the pod's
+    other requests.
+    """
 
     def __init__(self, devices: int) -> None:
         self.open = bytearray(b"\1" * devices)

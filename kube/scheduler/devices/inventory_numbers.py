@@ -1,4 +1,4 @@
-"""Tracks which nodes share an inventory, so that one allocation result serves them all."""
+"""Tracks which nodes can access the same devices, so that the allocator runs once for all of those nodes."""
 
 from typing import TypeVar
 
@@ -12,7 +12,7 @@ S = TypeVar("S", bound=np.generic)
 
 
 class InventoryNumbers:
-    """The inventory number of each node row. After a change, only the affected nodes are recomputed."""
+    """The ``Inventory.number`` of each node. After a change, only the affected nodes are recomputed."""
 
     def __init__(self, columns: NodeColumns, pools: DevicePools) -> None:
         self._columns = columns
@@ -21,7 +21,7 @@ class InventoryNumbers:
         self._position = 0
 
     def numbers_by_row(self) -> Ints:
-        """Returns each row's ``Inventory.number``, which is 0 if the node's inventory is not shared."""
+        """Returns each node's ``Inventory.number``, which is 0 if the node's inventory is not shared."""
         columns, log = self._columns, self._pools.changes
         changed = (
             set(log.keys_changed_since(self._position)) if log.is_complete_since(self._position) else {""}

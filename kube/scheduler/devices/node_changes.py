@@ -7,7 +7,7 @@ from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.devices.pools import DevicePools
 
 _FREE: tuple[str, None] = "", None
-"""The placeholder for a row without a node."""
+"""The placeholder for an unused node index."""
 
 
 class NodeChangeTracker:
@@ -16,7 +16,7 @@ class NodeChangeTracker:
         self._pools = pools
         self._structure = -1
         self._seen: list[tuple[str, Mapping[str, str] | None]] = []
-        """For each row, the name and the labels of its node."""
+        """The name and labels of the node at each index, as of the last ``refresh``."""
 
     def refresh(self) -> None:
         """Records the changed nodes in the pools' change log."""

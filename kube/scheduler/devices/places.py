@@ -18,7 +18,7 @@ class ClaimAvailability(Struct, frozen=True, eq=False):
     readiness: BindingConditionWaiter
 
     def usable_rows(self, claim: ResourceClaim, view: RowView) -> Bools:
-        """Returns a mask of the rows where pods can use an allocated claim."""
+        """Returns a mask of the nodes on which pods can use an allocated claim."""
         assert claim.status.allocation is not None
         if binding_failure_message(claim) or self.readiness.has_timed_out(claim):
             return np.zeros(view.size, np.bool_)

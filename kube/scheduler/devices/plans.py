@@ -36,7 +36,7 @@ class AllocationPlan(Struct, eq=False):
 class AllocationPlans(Struct, eq=False):
     by_key: dict[int, AllocationPlan]
     key_of: Ints
-    """The key of each row's plan."""
+    """For each node, the key of the allocation plan that applies to it."""
 
     def plan_for_row(self, row: int) -> AllocationPlan:
         return self.by_key[int(self.key_of[row])]
@@ -64,7 +64,7 @@ class AllocationPlanner:
         if found != self._provided:
             self._provided.clear()
             self._provided.update(found)
-            self._columns.structure += 1  # cached results may say that a node lacks the resource
+            self._columns.structure += 1  # invalidate results that say a node lacks the resource
 
     def on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
         claim = old if new is None else new

@@ -29,8 +29,8 @@ class PodClaims:
 
     @staticmethod
     def helps_only_users(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
-        """Returns whether the change can help only pods that use the claim. Other pods benefit only when its
-        devices are freed.
+        """Returns whether the change to a claim can make only the pods that use this claim schedulable. That
+        is the case unless the change frees devices.
         """
         return old is None or old.status.allocation is None or claim.status.allocation is not None
 

@@ -40,8 +40,8 @@ class DevicePools:
         self._slices: _Slices = {}
         self._by_pool: dict[PoolId, _Slices] = {}
         self._counters: dict[PoolId, _Slices] = {}
-        """The slices that hold each pool's shared counters. They have no devices and are part of the pool on
-        every node.
+        """The ResourceSlices that define each pool's shared counters. These slices have no devices, and apply
+        to every node that uses the pool.
         """
         self._by_node: dict[str, _Slices] = {}
         """The node-local slices, by node name."""
@@ -131,7 +131,7 @@ class DevicePools:
             before = self._faulty.pop(key, None)
             now = (
                 self._resolve_pool(key, slices, lambda _: False) if slices else None
-            )  # as seen by a node that can't access its devices
+            )  # build the pool as seen by a node that can access none of its devices
             if now is not None and now.fault:
                 self._faulty[key] = now
             if before is not None or key in self._faulty:

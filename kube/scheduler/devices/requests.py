@@ -21,7 +21,9 @@ DeviceClassLookup = Callable[[str], DeviceClass | None]
 
 
 class AllocationError(Exception):
-    """An error in a claim or device, which no other node would fix. The message matches Kubernetes."""
+    """An error in a claim or device that would occur on any node. The message is the same as in
+    Kubernetes.
+    """
 
 
 class ResolvedRequest(Struct, frozen=True, eq=False):

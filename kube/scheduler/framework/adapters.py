@@ -1,5 +1,5 @@
-"""Adapts per-node plugins to the vector interface by calling them for each row. As in kube-scheduler, a
-status of None means success.
+"""Wraps a plugin that handles one node at a time as a ``VectorPlugin``, by calling it for each node. As in
+kube-scheduler, a status of None means success.
 """
 
 from collections.abc import Callable
@@ -45,8 +45,8 @@ class PerNodePluginAdapter(VectorPlugin):
     codes_of = filter_all
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
-        """Returns 0 if the pod fits, or else a code for the status. Statuses are numbered in order of first
-        appearance.
+        """Returns 0 if the pod fits, or else an integer that ``status_of`` converts back to the plugin's
+        status.
         """
         status: Any = self._plugin.filter(state, pod.pod, NodeInfo(columns, row))
         if status is None:

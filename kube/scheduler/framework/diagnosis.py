@@ -19,7 +19,7 @@ from kube.scheduler.framework.status import Code, Status
 
 
 class Rejection(Struct, frozen=True):
-    """The rows that one plugin has rejected with one status."""
+    """The nodes that one plugin has rejected with one status."""
 
     status: Status
     rows: Ints
@@ -47,7 +47,7 @@ class Diagnosis(Struct):
         return frozenset(status.plugin for status in statuses if status.code is Code.PENDING)
 
     def rows_with_code(self, code: Code, columns: NodeColumns) -> Ints:
-        """The rows of the nodes that were rejected with this code, ascending."""
+        """Returns the indexes of the nodes that were rejected with this code, in ascending order."""
         found = [rejection.rows for rejection in self.rejections if rejection.status.code is code]
         if self.absent.code is code:
             rejected = np.concatenate([np.zeros(0, np.int64), *(each.rows for each in self.rejections)])
@@ -64,7 +64,7 @@ class Diagnosis(Struct):
 def diagnose(
     filters: Iterable[VectorPlugin], state: CycleState, pod: PodInfo, columns: NodeColumns, rows: Ints
 ) -> Diagnosis:
-    """Find the first plugin that rejects each row, and its reason."""
+    """Finds the first plugin that rejects each node, and its reason."""
     found = Diagnosis()
     plugins = set()
     for plugin in filters:

@@ -42,7 +42,9 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. Hints receive updates only of the waiting pod itself, but additions of all pods."""
+    """A pod without a node. A queued pod's hint functions are called when any such pod is added, but for
+    updates only when the queued pod itself changes.
+    """
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
     STORAGE_CLASS = "StorageClass"
@@ -115,9 +117,11 @@ class ClusterEventWithHint(Struct, frozen=True):
     event: ClusterEvent
     hint: HintFunction | None = None
     helps_only_users: Callable[[Any, Any], bool] | None = None
-    """Takes (old claim, new claim) and returns whether the hint is false for every pod that doesn't use the claim."""
+    """Takes the old and new version of a claim, and returns True if the change can't help pods that don't use
+    this claim.
+    """
     helps_gated: bool = True
-    """Whether the event can help a pod that the plugin's PreEnqueue gates."""
+    """Whether the event can unblock a pod that this plugin's PreEnqueue has rejected."""
 
 
 _NOTHING: Final = Action(0)

@@ -34,8 +34,8 @@ _UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
 }
-"""Extension points that these plugins implement in kube-scheduler but not here. They are accepted because
-exhaustive configuration files list them.
+"""Extension points that these plugins implement in kube-scheduler but not in this scheduler. Enabling them is
+not an error, because configuration files that list every default plugin include them.
 """
 
 
@@ -91,5 +91,7 @@ def validate_plugins(points: Mapping[str, ExtensionPointConfig], plugins: Mappin
 
 
 def _has_any_method(plugin: Plugin, methods: tuple[str, ...]) -> bool:
-    """Uses hasattr, because an isinstance check against a Protocol takes 15 µs."""
+    """Returns whether the plugin has any of the methods. It uses hasattr, because an isinstance check against
+    a Protocol takes 15 µs.
+    """
     return any(hasattr(plugin, method) for method in methods)

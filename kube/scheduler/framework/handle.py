@@ -20,7 +20,7 @@ ListerOf = Callable[[type[Any]], Lister[Any]]
 
 
 async def no_op_sleep(_seconds: float) -> None:
-    """The ``sleep`` of a scheduler without a clock."""
+    """Returns immediately. This is the default ``Handle.sleep``, for a scheduler without a clock."""
 
 
 class Handle(Struct, frozen=True):
@@ -58,8 +58,8 @@ PluginFactory = Callable[[Any, Handle], Any]
 
 
 class LazyPluginFactory(Struct, frozen=True):
-    """A factory for a plugin that few clusters need. The plugin is imported, added to its profile and starts
-    its watches when the first pod needs it. ``home`` is its import path, as in ``package.module:Class``.
+    """A factory for a plugin that few clusters need. The plugin is not imported or created until a pod needs
+    it. ``home`` is the plugin's import path, as in ``package.module:Class``.
     """
 
     home: str

@@ -1,13 +1,14 @@
 """The extension points (KEP-624): a plugin is an object with a ``name`` and the methods of its points.
 
 Filter and Score have two forms. The per-node form is upstream's: it handles one node at a time, and is all
-that an out-of-tree plugin needs. The vector form handles all rows of a ``RowView`` at once, and declares with
-``reads_pods`` whether a row's result depends on the pods on that node.
+that an out-of-tree plugin needs. The vector form handles all nodes of a ``RowView`` at once, and declares
+with ``reads_pods`` whether a node's result depends on the pods on that node.
 
-Results are cached and reused for equivalent pods. A vector plugin therefore guarantees that its results
-depend only on the pod's facts and the row. If they depend on other pod fields, it implements ``sign_pod``; if
-they depend on pods on other nodes, it implements ``add_pod`` and ``remove_pod``. The results of a per-node
-plugin are reused only if it implements ``sign_pod``. Semantics: k8s.io/kube-scheduler/framework/interface.go.
+Results are cached and reused for equivalent pods. By default, a vector plugin's result must therefore depend
+only on the node and on the pod's ``PodFacts``. A plugin that reads other pod fields implements ``sign_pod``.
+A plugin that depends on pods on other nodes implements ``add_pod`` and ``remove_pod``. The results of a
+per-node plugin are reused only if it implements ``sign_pod``. Semantics:
+k8s.io/kube-scheduler/framework/interface.go.
 """
 
 from collections.abc import Callable, Sequence
@@ -82,11 +83,11 @@ class Plugin(Protocol):
     # Filtering
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """Returns a hashable signature of the pod properties, other than its facts, that the plugin's results
-        depend on (KEP-5598).
+        """Returns a hashable signature of the pod fields that the plugin's results depend on, other than
+        those in ``PodFacts`` (KEP-5598).
 
-        Pods with equal signatures share results. ``()`` means that the facts are sufficient, and None that
-        this pod's results must not be reused.
+        Pods with equal signatures share results. Return ``()`` if the results depend only on ``PodFacts``, or
+        None if this pod's results must not be reused.
         """
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status] | None:
@@ -99,12 +100,14 @@ class Plugin(Protocol):
         """Updates the cycle state for an added pod. Needed by plugins whose PreFilter counts pods on other
         nodes.
 
-        Every pod that is placed later is reported here, and every pod that is removed is reported to
-        ``remove_pod``. Both return whether the results for rows other than the pod's own may change, in which
-        case Filter runs on all rows again. After any change, Score runs on all feasible rows.
+        ``row`` is the index of the added pod's node. This method is called for every pod that is placed after
+        PreFilter ran, and ``remove_pod`` for every pod that is removed. Each returns whether the results for
+        other nodes may change, in which case Filter runs on all nodes again. After any change, Score runs on
+        all feasible nodes.
 
-        If PreFilter returns Skip, the plugin is not notified of pods and must not score. Skip is reused for
-        pods with the same signature, so the signature must change when a later pod can matter.
+        If PreFilter returned Skip, these two methods are not called, and the plugin must not score. The Skip
+        is cached for all pods with the same signature. If a newly placed pod could make the plugin relevant,
+        ``sign_pod`` must therefore return a different signature from then on.
         """
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool: ...
@@ -162,9 +165,11 @@ class VectorPlugin:
     rejection: Status
     """The status of rejected nodes, for a plugin that has only one rejection reason."""
     filter_all: Callable[[CycleState, PodInfo, RowView], AnyArray | None]
-    """Returns a code for each row, which is 0 or false if the pod fits. Returns None if it fits everywhere."""
+    """Returns a code for each node, which is 0 or false if the pod fits. Returns None if the pod fits on all
+    nodes.
+    """
     score_all: Callable[[CycleState, PodInfo, RowView], Ints | None]
-    """Returns a score for each row, or None if all scores are 0."""
+    """Returns a score for each node, or None if all scores are 0."""
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         """Return the result of ``filter_all`` for one node."""
@@ -177,7 +182,9 @@ class VectorPlugin:
         return 0 if scores is None else int(scores[0])
 
     def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # used by subclasses
-        """Return the rejection codes of rejected rows, for ``status_of``. Called only if no node fits."""
+        """Return a rejection code for each rejected node, which ``status_of`` converts to a status. Called
+        only if no node fits.
+        """
         return np.ones(view.size, np.int64)
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # used by subclasses

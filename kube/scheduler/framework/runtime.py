@@ -50,7 +50,9 @@ class Framework:
         self._lazy_plugins: dict[Callable[[Pod], bool], dict[str, LazyPluginFactory]] = {}
         """The plugins that are not loaded yet, keyed by the predicate that says which pods need them."""
         self._admitted: PodSpec | None = None
-        """The spec of the last pod checked, which other pods from its template share."""
+        """The spec of the last pod that was checked for lazily loaded plugins. Pods from the same template
+        share this spec and skip the check.
+        """
         for name in self.weights:
             factory = registry.get(name)
             if factory is None:
@@ -133,7 +135,7 @@ class Framework:
             yield Scorer(_to_vector_plugin(plugin, "score_all"), self.weights[plugin.name] or 1, normalize)
 
     def is_gang_member(self, pod: Pod) -> bool:
-        """Whether the pod is scheduled together with others."""
+        """Returns whether the pod must be scheduled together with the other pods of its PodGroup."""
         return self.gangs is not None and self.gangs.is_member(pod)
 
     def pod_signature(self, pod: PodInfo) -> Any:

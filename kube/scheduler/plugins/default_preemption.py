@@ -43,13 +43,13 @@ _GROUP_PREEMPTION_IN_PROGRESS: Final = unresolvable(
     "waiting for the preemption for this pod group to be finished"
 )
 _CACHE_SIZE: Final = 16
-"""The number of kinds of pods whose candidates are cached."""
+"""The number of distinct pod signatures for which preemption candidates are cached."""
 NOT_HELPFUL: Final = unresolvable("Preemption is not helpful for scheduling")
 
 
 def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
     """Returns whether a preempted lower-priority pod is still terminating on the node. Returns False if the
-    pod would not fit there anyway.
+    pod being scheduled would not fit on that node even after preemption.
     """
     trial: Trial = rejected.trial
     row = trial.cache.columns.row_of.get(node)
@@ -60,8 +60,8 @@ def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
 
 
 class DefaultPreemptionArgs(Struct, frozen=True):
-    """Preemption looks for this percentage of the nodes where it could help, but at least the absolute number
-    of candidates.
+    """Limits the search for preemption candidates to a percentage of the nodes where preemption could help.
+    The absolute number is a lower bound for that limit.
     """
 
     min_candidate_nodes_percentage: int = 10
@@ -69,7 +69,9 @@ class DefaultPreemptionArgs(Struct, frozen=True):
 
 
 class _CandidateCache(Struct):
-    """Caches (row version, candidate or rejection status) for each row. The search starts at row ``first``."""
+    """Caches (node version, candidate or rejection status) for each node. The search for candidates starts at
+    node index ``first``.
+    """
 
     state: Any
     first: int
@@ -140,13 +142,15 @@ class DefaultPreemption:
             return None
 
     def _preemption_units(self, cache: Cache) -> PreemptionUnitFinder | None:
-        """Returns the preemption units, or None if no pod has a group and pods are preempted individually."""
+        """Returns the object that finds which pods must be preempted together. Returns None if no pod has a
+        PodGroup, so that pods are preempted individually.
+        """
         if not self._handle.gangs or self._pod_group_lister is None:
             return None
         return PreemptionUnitFinder(self._pod_group_lister, self._handle.gangs, cache)
 
     def _find_candidates(self, trial: "Trial", rejected: Diagnosis) -> tuple[list[Candidate], Diagnosis]:
-        """Finds enough candidate nodes, starting at a random row, and returns them with a diagnosis of the
+        """Finds enough candidate nodes, starting at a random node, and returns them with a diagnosis of the
         rejected nodes.
         """
         why = Diagnosis(absent=NOT_HELPFUL)
@@ -186,7 +190,8 @@ class DefaultPreemption:
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
         key = trial.signature, priority_of(trial.info.pod)
         known = self._known.get(key) if trial.signature is not None else None
-        # Nothing is reused when PodGroups exist, because their pods on other nodes matter too.
+        # Cached candidates are not reused if PodGroups exist, because a node's victims then also depend on
+        # group members on other nodes.
         if known is None or known.state != state or self._handle.gangs:
             known = _CandidateCache(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:
@@ -197,7 +202,8 @@ class DefaultPreemption:
         """Selects victims on a node by removing all lower-priority pods and then reprieving as many as
         possible, most important first.
 
-        Returns a rejection status if the pod does not fit even without those pods.
+        Returns a rejection status if the pod being scheduled does not fit even after all lower-priority pods
+        are removed.
         """
         units = self._preemption_units(trial.cache)
         if units is not None:

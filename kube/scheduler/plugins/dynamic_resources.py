@@ -162,7 +162,7 @@ class DynamicResources(VectorPlugin):
         return None, SUCCESS
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
-        """Returns a rejection code for each row. Raises PluginError."""
+        """Returns a rejection code for each node. Raises PluginError."""
         claims: _ClaimsState = state.read(self.name)
         codes = np.zeros(view.size, np.int64)
         if claims.left is not None:
@@ -187,7 +187,9 @@ class DynamicResources(VectorPlugin):
         return _STATUSES[code]
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[None, Status]:
-        """Deallocates a claim that no other pod uses, because different devices might let all claims be satisfied."""
+        """Deallocates one of the pod's claims that no other pod uses, so that the next attempt can choose
+        different devices for it.
+        """
         claims: _ClaimsState | None = state.data.get(self.name)
         if claims is None:
             return None, unschedulable("no new claims to deallocate")

@@ -41,7 +41,9 @@ _REASONS: Final = {
 """Maps each attempt result, as labelled in metrics, to the condition's reason."""
 
 _Joined = tuple[Pod | None, Mapping[str, Pod], int, bool]
-"""Caches (newly added pod, its group's members, their count, whether the group has enough members)."""
+"""A cached result of ``_completes_gang``: (newly added pod, its group's members, their count, whether the
+group has enough members).
+"""
 _NO_POD: Final[_Joined] = None, {}, 0, False
 
 
@@ -68,7 +70,7 @@ class GangScheduling:
         return self._groups is not None and pod_group_key(pod) is not None
 
     def members(self, pod: Pod) -> Mapping[str, Pod]:
-        """The pods of the pod's group by uid, with or without a node."""
+        """Returns the pods in this pod's PodGroup by UID, whether or not they are assigned to a node."""
         return self._handle.gangs.get(pod_group_key(pod) or "", {})
 
     def min_count(self, pod: Pod) -> int:

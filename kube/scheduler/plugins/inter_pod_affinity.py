@@ -67,7 +67,9 @@ class InterPodAffinity(VectorPlugin):
         return SUCCESS
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """Pods are equivalent if they have the same terms and are matched by the same terms of existing pods."""
+        """Returns a signature that is equal for pods that have the same affinity terms and are matched by the
+        same terms of existing pods.
+        """
         known = self._terms
         if pod.pod.spec.affinity is None and not known.by_label:
             return ()
@@ -102,7 +104,7 @@ class InterPodAffinity(VectorPlugin):
         return found.update_for_pod(removed, row, -1)
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
-        """Returns a rejection code for each row. If several reasons apply, the lowest code wins."""
+        """Returns a rejection code for each node. If several reasons apply, the lowest code wins."""
         found: AffinityCounts = state.read(self.name)
         codes = np.zeros(view.size, np.int64)
         for by_key, code in (
@@ -119,7 +121,7 @@ class InterPodAffinity(VectorPlugin):
             codes[lacks[domains.of_row[view.rows]]] = _AFFINITY_MISMATCH
         return codes
 
-    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
+    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
         found: AffinityCounts = state.read(self.name)
@@ -168,8 +170,9 @@ class InterPodAffinity(VectorPlugin):
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Returns whether an assigned pod now satisfies the pod's affinity or no longer conflicts with it.
-        Removing a matching pod also counts, because the first pod of a self-affine group can go to any node.
+        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable: the assigned
+        pod now satisfies its affinity, or no longer violates anti-affinity. Deleting a matching pod may help
+        too, because a pod with affinity to its own labels can go to any node once no matching pod is left.
         """
         before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (

@@ -1,4 +1,6 @@
-"""The per-domain counts of matching pods that InterPodAffinity keeps for one kind of pod."""
+"""Counts of matching pods per topology domain, which InterPodAffinity keeps for each set of equivalent
+pending pods.
+"""
 
 from collections.abc import Iterable, Mapping
 from functools import partial
@@ -18,8 +20,8 @@ class DomainCounts:
     """A count for each domain of a topology key. Nodes without the key are in domain 0, whose count is always
     0.
 
-    ``reach`` is the minimum domain size at which a count changing to or from 0 affects nodes other than the
-    pod's own.
+    When a domain's count changes to or from 0, other nodes are reported as affected only if the domain has at
+    least ``reach`` nodes.
     """
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
@@ -29,7 +31,9 @@ class DomainCounts:
         self.numbers: Ints = np.zeros(len(column.values), np.int64)
 
     def add(self, row: int, number: int) -> bool:
-        """Adds to the count of the row's domain, and returns whether that affects other nodes."""
+        """Adds ``number`` to the count of the domain that contains the node at index ``row``. Returns whether
+        that affects other nodes.
+        """
         domain = self.of_row.item(row)
         if not domain:
             return False
@@ -38,7 +42,9 @@ class DomainCounts:
         return (not before or not after) and self._column.sizes[domain] >= self._reach
 
     def add_all(self, rows: Mapping[int, int], weight: int) -> None:
-        """Adds ``weight`` to each row's domain, multiplied by the row's pod count in ``rows``."""
+        """For each node in ``rows``, which maps node indexes to pod counts, adds ``weight`` times the pod
+        count to the node's domain.
+        """
         size = len(rows)
         domains = self.of_row[np.fromiter(rows, np.int64, size)]
         np.add.at(self.numbers, domains, np.fromiter(rows.values(), np.int64, size) * weight)
@@ -46,7 +52,7 @@ class DomainCounts:
 
 
 Contribution = tuple[DomainCounts, int]
-"""The counts that a pod contributes to, and the weight that it adds to its domain."""
+"""The ``DomainCounts`` that an existing pod is counted in, and the weight that it adds to its domain."""
 
 
 class AffinityCounts:
@@ -62,13 +68,17 @@ class AffinityCounts:
         self.unwanted: dict[str, DomainCounts] = {}
         """Counts the pods that match a required anti-affinity term."""
         self.hostile: dict[str, DomainCounts] = {}
-        """Counts the pods whose required anti-affinity matches this pod."""
+        """Counts the existing pods whose required anti-affinity matches the pod being scheduled."""
         self.liked: dict[str, DomainCounts] = {}
         """Sums the weights of the preferred terms that match."""
         self._of_selected: list[tuple[tuple[Term, ...], list[Contribution]]] = []
-        """Pairs this pod's terms with the contributions of any pod that matches all of those terms."""
+        """Pairs terms of the pod being scheduled with the counts to update for an existing pod that matches
+        all of those terms.
+        """
         self._of_owners: dict[Key, list[Contribution]] = {}
-        """The contributions of existing pods whose own terms match this pod, keyed by those terms."""
+        """The counts to update for existing pods whose own terms match the pod being scheduled, keyed by
+        those terms.
+        """
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_match_pod(terms.affinity, pod)
         if terms is not None:
@@ -85,8 +95,8 @@ class AffinityCounts:
 
     @property
     def is_first_of_group(self) -> bool:
-        """Whether this is the first pod of a group with affinity to itself. Such a pod may go to any node
-        that has the topology keys.
+        """Whether the pod matches its own required affinity and no existing pod does. Such a pod may go to
+        any node that has the topology keys.
         """
         return self._matches_itself and not any(each.numbers.any() for each in self.wanted.values())
 
@@ -95,7 +105,8 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # The first-pod rule depends on all domains, so every change to ``wanted`` affects other nodes.
+            # ``is_first_of_group`` depends on the counts of all domains, so a change to ``wanted`` affects
+            # other nodes even in a one-node domain.
             reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
             by_key[key] = DomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
@@ -119,7 +130,9 @@ class AffinityCounts:
                     domains.add_all(rows, weight)
 
     def _matching_row_counts(self, terms: tuple[Term, ...]) -> Iterable[Mapping[int, int]]:
-        """Yields the per-row pod counts of each pod group that matches all of these terms."""
+        """Yields a mapping from node index to pod count for each group of pods that matches all of these
+        terms.
+        """
         first, groups = terms[0], self._columns.groups
         names = groups.namespaces if first.namespace_selector.selectable else first.namespaces
         for namespace in names:

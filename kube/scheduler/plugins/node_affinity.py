@@ -17,7 +17,7 @@ from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
 
 _NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)
 _NOT_ENFORCED: Final = 2
-"""The code of a node that the added affinity excludes."""
+"""The rejection code for a node that the profile's ``addedAffinity`` excludes."""
 _ENFORCED: Final = unresolvable("node(s) didn't match scheduler-enforced node affinity")
 _CONFLICT: Final = unresolvable("pod affinity terms conflict")
 
@@ -54,7 +54,7 @@ class NodeAffinity(VectorPlugin):
         enforced = match_selector(self._required, view.columns)[view.rows]
         return np.where(enforced, 0 if rejected is None else rejected, _NOT_ENFORCED)
 
-    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
+    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         return _ENFORCED if code == _NOT_ENFORCED else self.rejection

@@ -6,9 +6,9 @@ and number of overflow pages. Pages 0 and 1 are meta pages, which bbolt writes a
 the higher transaction ID is current. A meta page holds the root bucket's first page and the page count.
 
 A bucket is a B+tree of branch and leaf pages. Fixed-size element headers follow the page header, and each
-holds the offset of its data relative to itself. A nested bucket is a leaf element with the flag
-``BUCKET_ELEMENT`` and a ``BUCKET`` as its value. If its root is 0, it is an inline bucket, whose only page is
-stored in the value.
+stores the distance from that header to the element's data. A nested bucket is a leaf element with the flag
+``BUCKET_ELEMENT`` and a ``BUCKET`` header as its value. A bucket whose root page ID is 0 is an inline bucket:
+its only page is stored in the element's value.
 """
 
 from functools import reduce

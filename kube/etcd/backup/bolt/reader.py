@@ -40,7 +40,7 @@ def _read_meta_at(data: memoryview, offset: int) -> Meta | str:
 
 
 def newest_meta(data: memoryview) -> Meta:
-    """Returns the valid meta page with the higher transaction ID. Raises DamagedError."""
+    """Returns the valid meta page with the higher transaction ID. Raises CorruptFileError."""
     first = _read_meta_at(data, 0)
     second: Meta | str = "it is not found"
     places = _META_PLACES if isinstance(first, str) else (first.page_bytes,)
@@ -60,7 +60,7 @@ class Database:
     """A read-only bbolt database. ``size`` is the total bytes of the pages in use; the file may be longer."""
 
     def __init__(self, data: memoryview) -> None:
-        """Raises DamagedError if the meta pages are invalid or ``data`` is truncated."""
+        """Raises CorruptFileError if the meta pages are invalid or ``data`` is truncated."""
         self._data = data
         self.meta = newest_meta(data)
         self.size = self.meta.pages * self.meta.page_bytes
@@ -71,12 +71,12 @@ class Database:
                 "bytes",
             )
         self._parents = array("Q", bytes(8 * self.meta.pages))
-        """The parent of each page read so far. A second parent is an error, because it could make a traversal
-        loop forever.
+        """The parent of each page read so far. A page with two parents is rejected, because a cycle in the
+        tree would make a traversal loop forever.
         """
 
     def buckets(self) -> Iterator[tuple[bytes, "Bucket"]]:
-        """Yields (name, bucket) for each top-level bucket. Raises DamagedError."""
+        """Yields (name, bucket) for each top-level bucket. Raises CorruptFileError."""
         root = Bucket(self, self.meta.root, _ROOT_PARENT, None, 0)
         for name, value, flags, offset in root.elements():
             if not flags & BUCKET_ELEMENT:
@@ -84,7 +84,7 @@ class Database:
             yield name, self.open_bucket(value, offset)
 
     def open_bucket(self, value: memoryview, offset: int) -> "Bucket":
-        """Opens the bucket stored in the ``value`` of the element at ``offset``. Raises DamagedError."""
+        """Opens the bucket stored in the ``value`` of the element at ``offset``. Raises CorruptFileError."""
         if len(value) < BUCKET.size:
             raise CorruptFileError(offset, f"{len(value)} bytes are too few for a bucket")
         root, _ = BUCKET.unpack_from(value)
@@ -94,7 +94,7 @@ class Database:
     def read_node(self, page: int, parent: int) -> tuple[memoryview, int, int, int]:
         """Returns a node's bytes, page type, element count and file offset.
 
-        ``parent`` is the offset of the element that refers to the node. Raises DamagedError.
+        ``parent`` is the offset of the element that refers to the node. Raises CorruptFileError.
         """
         page_bytes, pages = self.meta.page_bytes, self.meta.pages
         if not 2 <= page < pages:
@@ -138,13 +138,13 @@ class Bucket:
         """Yields keys and values in ascending key order. A nested bucket has an empty value, as in bbolt's
         ForEach.
 
-        Raises DamagedError.
+        Raises CorruptFileError.
         """
         for key, value, flags, _ in self.elements():
             yield key, value[:0] if flags & BUCKET_ELEMENT else value
 
     def elements(self) -> Iterator[tuple[bytes, memoryview, int, int]]:
-        """Yields (key, value, flags, offset) for each element. Raises DamagedError."""
+        """Yields (key, value, flags, offset) for each element. Raises CorruptFileError."""
         last: bytes | None = None
         for node, count, offset in self._iter_leaves():
             free = _element_headers_end(node, count, LEAF_ELEMENT.size, offset)
@@ -190,7 +190,7 @@ class Bucket:
 
 
 def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tuple[int, int]]:
-    """Returns (page ID, offset of the referring element) for each child of a branch. Raises DamagedError."""
+    """Returns (page ID, offset of the referring element) for each child. Raises CorruptFileError."""
     if not count:
         raise CorruptFileError(offset, "a branch has no children")
     free = _element_headers_end(node, count, BRANCH_ELEMENT.size, offset)
@@ -212,9 +212,9 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
 
 def _element_headers_end(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
     """Returns the offset at which the element headers end. The elements' data must follow in order without
-    overlapping, or a small file could expand to any size.
+    overlapping. Otherwise a small corrupt file could decode to an unlimited amount of data.
 
-    Raises DamagedError.
+    Raises CorruptFileError.
     """
     end = PAGE.size + count * element_bytes
     if end > len(node):

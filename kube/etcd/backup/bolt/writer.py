@@ -31,7 +31,7 @@ LEAF_BYTES: Final = 4 * PAGE_BYTES
 half empty.
 """
 STEP: Final = 500
-"""The number of elements that the first pass handles between yields."""
+"""The number of elements that ``BulkWriter.lay_out`` assigns to pages between two yields."""
 _INLINE_BYTES: Final = PAGE_BYTES // 4
 """bbolt's size limit for an inline bucket."""
 _MAX_ELEMENTS: Final = 0xFFFF
@@ -39,7 +39,9 @@ _FREELIST_PAGE: Final = 2
 
 
 class Bucket(Protocol):
-    """A bucket to write. Keys must be unique, non-empty and ascending, and both passes must see the same entries."""
+    """A bucket to write. Keys must be unique, non-empty and ascending. ``sizes`` and ``items`` must describe
+    the same entries.
+    """
 
     @property
     def name(self) -> bytes: ...
@@ -110,7 +112,9 @@ def pages_needed(size: int) -> int:
 
 
 class BulkWriter:
-    """Writes a bbolt file in two passes. Exhaust ``lay_out`` first, then iterate over ``nodes``."""
+    """Writes a bbolt file in two passes. First exhaust ``lay_out``, which assigns the pages. Then iterate
+    over ``encode_nodes`` to get the bytes.
+    """
 
     def __init__(self, buckets: Sequence[Bucket]) -> None:
         """``buckets`` are the top-level buckets, sorted by name."""
@@ -121,7 +125,7 @@ class BulkWriter:
         """The size of the file in bytes; known after ``lay_out``."""
 
     def lay_out(self) -> Iterator[None]:
-        """Runs the first pass, which assigns pages. Yields periodically so that the caller can do other work."""
+        """Assigns pages to all buckets. Yields periodically so that the caller can do other work."""
         behind = _FREELIST_PAGE + 1
         for bucket in self._buckets:
             tree = _TreeLayout()
@@ -137,7 +141,9 @@ class BulkWriter:
         self.size = self._root.assign_pages(behind) * PAGE_BYTES
 
     def encode_nodes(self) -> Iterator[tuple[int, bytes]]:
-        """Runs the second pass. Yields (element count, padded bytes) for each node in file order."""
+        """Yields (element count, padded bytes) for each tree node in file order. ``lay_out`` must have
+        finished.
+        """
         last = self.size // PAGE_BYTES
         meta = Meta(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 0)
         yield 0, encode_meta(0, meta)

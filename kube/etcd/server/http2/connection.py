@@ -22,7 +22,9 @@ _MAX_ENDED_STREAMS: Final = 512
 _MAX_FRAME: Final = 65_536
 """The largest frame to send, if the peer accepts that size."""
 _RESETS: Final = 1_000
-"""The number of stream resets and other overhead frames that a peer may send, plus one per completed response."""
+"""The number of stream resets and other overhead frames that a peer may send. Each completed response allows
+one more.
+"""
 _PING_STRIKES: Final = 2
 _QUEUED: Final = 8_388_608
 """The connection is congested when more than this many bytes are queued across all streams and ``output``."""
@@ -78,7 +80,9 @@ class Connection:
         """The stream ID, flags and data of a header block that is waiting for CONTINUATION frames."""
         self._ended_early: dict[int, None] = {}
         self._blocked: dict[Stream, None] = {}
-        """Streams that have data and stream window, but are blocked by the connection window or the transport."""
+        """Streams whose own flow control window allows sending, but which are blocked by the connection's
+        window or by the transport.
+        """
         self._queued = 0
         """The total bytes queued on all streams."""
         self._unwritten = 0
@@ -237,11 +241,11 @@ class Connection:
         return self._queued + (self._unwritten if self.output else 0) > _QUEUED
 
     def wait_for_capacity(self, turn: Callable[[], bool]) -> None:
-        """Queues ``turn`` to be called when the connection is not congested. ``turn`` returns False if its
-        caller has stopped waiting.
+        """Queues the callback ``turn`` to run when the connection is no longer congested. The callback
+        returns False if it is no longer needed.
 
-        The caller must call ``wake_next_waiter`` when it is done, as must the transport after writing
-        ``output``.
+        Only one callback runs at a time. To run the next, the caller calls ``wake_next_waiter`` when it is
+        done, and so does the transport after writing ``output``.
         """
         self._waiting.append(turn)
 
@@ -414,7 +418,9 @@ class Connection:
             stream.receiver.on_data(data, ended=ended)
 
     def _on_late_frame(self, id_: int) -> None:
-        """Handles a frame for a closed stream, which is allowed if the peer may not have seen the close yet."""
+        """Handles a frame for a closed stream. Such a frame is valid if the peer could have sent it before
+        learning that the stream was closed.
+        """
         if id_ > self._last_stream or not id_ & 1:
             raise ConnectionFault(
                 ErrorCode.PROTOCOL_ERROR, "a frame belongs to a stream that was never opened"
@@ -592,7 +598,9 @@ class Connection:
         self._send_queued_data()
 
     def _count_overhead_frame(self, what: str) -> None:
-        """Limits frames that are cheap to send but costly to handle. Each completed response allows one more."""
+        """Counts a frame that is cheap to send but costly to handle, and fails the connection if the peer
+        sends too many. Each completed response allows one more.
+        """
         self._resets += 1
         if self._resets > _RESETS + self._answered:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")

@@ -10,8 +10,8 @@ class StreamReceiver(Protocol):
     """The receiver of a stream's frames. The connection calls it directly, so it must not block."""
 
     def on_data(self, payload: bytes, *, ended: bool) -> None:
-        """Receives part of the body. It counts against the stream's window until
-        ``Connection.acknowledge_data`` is called for it.
+        """Receives part of the request body. The bytes count against the stream's flow control window until
+        they are passed to ``Connection.acknowledge_data``.
         """
         ...
 
