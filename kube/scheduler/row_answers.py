@@ -1,4 +1,6 @@
-"""Evaluates a single row after its pods change, caching the result for rows with equal resource amounts."""
+"""Re-evaluates a single node after its pods change. Nodes with equal resource amounts share a cached
+result.
+"""
 
 from collections.abc import Sequence
 from operator import itemgetter
@@ -16,8 +18,8 @@ _CACHE_SIZE: Final = 1024
 
 
 class RowScoreCache:
-    """The per-row results for one kind of pod. Caching pays off because most clusters have many identical
-    nodes that fill up in the same way.
+    """Caches the per-node scores for a set of equivalent pods. Caching pays off because most clusters have
+    many identical nodes that fill up in the same way.
     """
 
     def __init__(

@@ -28,7 +28,7 @@ EXPLAIN: Final = "scheduler.kube-actors.dev/explain"
 """A pod with this annotation gets an explanation of the choice of its node in the annotation ``DECISION``."""
 DECISION: Final = "scheduler.kube-actors.dev/decision"
 _CACHE_SIZE: Final = 64
-"""The number of kinds of pods whose evaluations are cached for each profile."""
+"""The maximum number of pod signatures for which each profile caches an evaluation."""
 
 
 class PlacementResult(Struct, frozen=True):
@@ -40,7 +40,9 @@ class PlacementResult(Struct, frozen=True):
 
 
 class RejectionResult(Struct, frozen=True):
-    """No node was chosen. The queueing hints of ``plugins`` may requeue the pod; the set is empty after an error."""
+    """The result of a cycle that chose no node. ``plugins`` names the plugins whose queueing hints may
+    requeue the pod, and is empty after an error.
+    """
 
     status: Status
     message: str
@@ -61,7 +63,9 @@ def rejection_from_error(error: Exception, framework: Framework) -> RejectionRes
 
 
 def rejection_after_selection(status: Status) -> RejectionResult:
-    """Returns the result for a plugin that rejects the node after it was chosen. The message counts only that node."""
+    """Builds the result for a plugin that rejects the node after it was chosen. As only that node was tried,
+    the message says "0/1 nodes are available".
+    """
     if not status.is_rejected:
         return RejectionResult(status, status.message, frozenset(), nominated="")
     plugins = frozenset({status.plugin})
@@ -111,7 +115,9 @@ class SchedulingCycle:
         return self.assume_and_reserve(info, evaluation.state, self.cache.columns.names[row])
 
     def evaluate(self, info: PodInfo) -> Evaluation | RejectionResult:
-        """The plugins' results for all nodes, from the cache if possible, or the rejection of a PreFilter plugin."""
+        """Returns the plugins' results for all nodes, from the cache if possible. Returns a RejectionResult
+        if a PreFilter plugin rejects the pod.
+        """
         signature = self.framework.pod_signature(info)
         if signature is None:
             return self.evaluate_uncached(info)

@@ -190,7 +190,8 @@ class Scheduler:
     def _handle_plugin_error(
         self, queued: QueuedPod, cycle: SchedulingCycle, error: Exception, now: float
     ) -> FailureInstruction:
-        self.cache.columns.structure += 1  # cached results may be incomplete
+        # Invalidates the cached evaluations, which the error may have left incomplete.
+        self.cache.columns.structure += 1
         return self._handle_failure(queued, rejection_from_error(error, cycle.framework), now, error)
 
     def _run_with_nominated_pods(self, cycle: SchedulingCycle, pod: Pod) -> PlacementResult | RejectionResult:
@@ -206,7 +207,8 @@ class Scheduler:
     def on_bind_failed(
         self, bind: BindInstruction, status: Status, now: float, error: Exception | None = None
     ) -> FailureInstruction | None:
-        """Undoes the assumption and requeues the pod. Returns None if the pod was deleted or has a node.
+        """Removes the assumed pod from the cache and requeues it. Returns None if the pod was deleted or is
+        already bound.
 
         If it is unknown whether the pod was bound, its resources stay reserved and the next attempt repeats
         the binding.
@@ -230,8 +232,9 @@ class Scheduler:
         return failed
 
     def prepare_explain(self, pod: Pod) -> Pod:
-        """Lets the plugins request the listers that ``explain`` needs. Returns the pod with API defaults
-        applied, because it may not exist yet. Raises LookupError for a pod of another scheduler.
+        """Prepares for ``explain`` by letting the plugins request the listers that they need. Returns the pod
+        with API defaults applied, because the pod may not have passed through the API server. Raises
+        LookupError for a pod of another scheduler.
         """
         pod = apply_defaults(pod)
         if not pod.metadata.namespace:
@@ -246,7 +249,7 @@ class Scheduler:
         cycle = self.cycles[pod.spec.scheduler_name]
         self.nominations.apply_for_pod(pod)
         try:
-            self._pre_enqueue(pod)  # a rejection keeps the pod waiting, but says nothing about nodes
+            self._pre_enqueue(pod)  # ignore a rejection, which does not affect which nodes fit
             return cycle.explain(pod)
         except Exception as error:  # noqa: BLE001  # a plugin error becomes the explanation
             weights = cycle.framework.weights
@@ -293,14 +296,14 @@ class Scheduler:
         return ""
 
     def on_victims_deleted(self, failed: FailureInstruction, now: float) -> None:
-        """Ungates the preemptor once the deletion of all its victims has begun."""
+        """Lets the preempting pod be scheduled again, now that all its victims are being deleted."""
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)
             self.queue.recheck_gate(uid, now)
 
     def on_preemption_failed(self, failed: FailureInstruction, now: float) -> None:
-        """Handles a failure to delete a victim. The pod is retried after its back-off, and its nomination is
-        dropped so that other pods can use the space.
+        """Handles a failure to delete a victim. The preempting pod is retried after its back-off, and loses
+        its nomination so that other pods can use the node.
         """
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)

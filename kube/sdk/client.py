@@ -80,9 +80,9 @@ class Client(ObjectClient):
         clock: Clock | None = None,
         documents: Mapping[str, bytes] | None = None,
     ) -> None:
-        """The last three parameters are for in-process transports: ``streams`` returns the pod streaming
-        backend, ``clock`` is the cluster's clock, and ``documents`` maps paths such as /configz to response
-        bodies.
+        """``streams``, ``clock`` and ``documents`` are for in-process transports. ``streams`` returns the pod
+        streaming backend, ``clock`` is the cluster's clock, and ``documents`` maps paths such as /configz to
+        response bodies.
         """
         if not hasattr(transport, "call"):
             raise TypeError("a Client needs a transport: use Cluster.client or Client.from_kubeconfig()")
@@ -312,8 +312,8 @@ class Client(ObjectClient):
             f"involvedObject.kind={resource.kind},{fields.equality_selector('involvedObject.name', name)}"
         )
         found = await self.list(Event, namespace=namespace, field_selector=selector)
-        # Filter by UID, because an earlier object may have had the same name. Kubelets use the node name as
-        # the UID.
+        # Filter by UID, because an earlier object may have had the same name. In Events about a Node, the
+        # kubelet puts the node's name in the UID field.
         uid = _get_uid(kind)
         own = (each for each in found if not uid or each.involved_object.uid in ("", uid, name))
         return tuple(sorted(own, key=evidence.last_seen))
@@ -336,7 +336,8 @@ class Client(ObjectClient):
         or anything that selects pods, such as ``"deployment/web"``. As in kubectl, the default is the first
         container.
         """
-        if follow:  # this method is not async, so ``async for`` over it also raises this error
+        # logs() is not async, so that ``async for line in logs(follow=True)`` also gets this error.
+        if follow:
             raise TypeError(
                 f"logs returns a single string: to follow it, loop over the lines of follow_logs({pod!r})"
             )

@@ -51,8 +51,8 @@ class KindResolver:
             for crd in tuple(self._pending_crds.values())
             if (problem := await self._wait_until_served(crd))
         ]
-        # Discover built-in groups last, because they only have unknown kinds if the server is newer than the
-        # client.
+        # Discover the built-in API groups last. They contain unknown kinds only if the server is newer than
+        # this client.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)

@@ -9,8 +9,8 @@ from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
-"""Decodes a manifest item. Returns the typed object and, if it has unknown fields, the error to raise if the
-server also rejects them.
+"""Decodes a manifest item into (typed object, error). The error is None unless the item has unknown fields,
+and should be raised only if the server rejects those fields too.
 """
 Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""
@@ -47,8 +47,8 @@ async def apply(
 async def write_all(
     items: Sequence[ManifestItem], decode: Decode, write: Write, *, dry_run: bool
 ) -> list[Any]:
-    """Validates and then writes the items. A custom resource whose CRD is also among the items is validated
-    after the CRD is written.
+    """Validates all items and then writes them. If the items include both a CRD and its custom resources,
+    those resources are validated after the CRD is written.
     """
     defined: set[tuple[str, str]] = set()
     checked = []
@@ -56,8 +56,8 @@ async def write_all(
         obj, unknown = (None, None) if item.type in defined else await decode(item)
         checked.append(obj)
         if unknown is not None:
-            # Ignore other errors in this dry run: the object's namespace may be created earlier in the same
-            # manifest.
+            # Report only unknown fields. The dry run may also fail because the object's namespace is in the
+            # same manifest and does not exist yet.
             with translate_unknown_field_error(unknown, suppress_others=True):
                 await write(item, obj, True)
         if isinstance(obj, CustomResourceDefinition) and not dry_run:

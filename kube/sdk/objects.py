@@ -412,8 +412,8 @@ class ObjectClient(TypedClient):
     async def _decode(
         self, item: "sources.ManifestItem", *, lenient: bool = False
     ) -> tuple[Any, ApiError | None]:
-        """Returns the typed object and any unknown-field error. Over HTTP, the server decides about unknown
-        fields, since it may be newer than the client.
+        """Returns the typed object, and an error if the item has unknown fields. Over HTTP, the server
+        decides whether to reject such fields, because it may be newer than the client.
         """
         try:
             await self._kinds.resolve_gvk(*item.type)

@@ -14,16 +14,17 @@ from kube.sdk.client import Client
 Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
 WatchPredicate = Callable[[Any, Any], object]
-"""Takes an object of the controller's kind and a changed object of a watched kind. Returns whether to
-reconcile the first object.
+"""Takes an object of the controller's own kind and a changed object of a watched kind. Returns whether the
+change should trigger a reconcile of the controller's object.
 """
 
 _LOG: Final = get_logger(USER)
 
 
 class FunctionReconciler:
-    """Runs user reconcile functions. Informer caches only trigger reconciles; each object is fetched from the
-    server, so the functions never see stale state after a restart and may mutate their copy.
+    """Runs the user's reconcile functions. Each call gets an object freshly read from the server, not from
+    the informer cache. The functions therefore never see stale state after a restart, and may mutate the
+    object.
     """
 
     def __init__(
@@ -96,7 +97,9 @@ class FunctionReconciler:
         return await self._call_user_function(self._reconcile, obj)
 
     async def _finalize(self, obj: Any) -> Result:
-        """Runs one finalizer. Removing it updates the object, which requeues it for the next finalizer."""
+        """Runs one finalizer function and removes that finalizer from the object. The update requeues the
+        object, so the next reconcile runs the next finalizer.
+        """
         for name, clean_up in self._finalizers.items():
             if name in obj.metadata.finalizers:
                 result = await self._call_user_function(clean_up, obj)
@@ -118,8 +121,8 @@ class FunctionReconciler:
         )
 
     async def _set_finalizers(self, obj: Any, finalizers: list[str]) -> Any:
-        """The patch replaces the whole list. Including resourceVersion prevents it from dropping another
-        controller's finalizer.
+        """Replaces the object's finalizers. The patch includes resourceVersion, so that it fails instead of
+        dropping a finalizer that another controller has just added.
         """
         metadata = {"finalizers": finalizers, "resourceVersion": obj.metadata.resource_version}
         return await self._client.patch(obj, {"metadata": metadata}, type="merge")

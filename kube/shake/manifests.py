@@ -97,8 +97,8 @@ async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> Ope
         # Without an operator pod, no webhook is served, so a missing CA doesn't matter.
         if problems and deployed:
             raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
-        # Apply webhook configurations last: the operator is not running yet, so they would reject the other
-        # objects and the operator's own pod.
+        # Apply webhook configurations last. The operator does not serve its webhooks yet, so the API server
+        # would reject the other objects and the operator's own pod.
         late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
         for stage in ([*secrets, *(each for each in items if each not in late)], late):
             if stage:

@@ -1,7 +1,7 @@
 """Runs the operator as the process of its Deployment's pod.
 
-To the kubelet, the container is a coroutine that lives as long as the pod. The pod therefore keeps its files,
-environment variables and ports while the trial starts and kills the actual process.
+The kubelet runs a placeholder coroutine as the container. The pod therefore keeps its files, environment
+variables and ports while the trial starts and kills the real operator process.
 """
 
 import asyncio
@@ -44,7 +44,7 @@ class OperatorPod:
         is_own = (pod.namespace, pod.container) == (deployed.namespace, deployed.container["name"])
         if is_own and not self._pod.done():
             self._pod.set_result(pod)
-        else:  # operators also use their own image for init containers of other pods
+        else:  # not the operator: operators also use their own image for init containers of other pods
             spec = (await self._cluster().reader.get(Pod, pod.name, namespace=pod.namespace)).spec
             if any(each.name == pod.container and not each.restart_policy for each in spec.init_containers):
                 return
@@ -88,8 +88,8 @@ class _PodProcess(CommandProgram):
         probe = container.readiness_probe
         self._probe = probe and resolve_probe(probe, container)
         self._seconds = seconds
-        # By default, controller-runtime looks for its serving certificate under the temporary directory, so
-        # link those mounts there.
+        # By default, controller-runtime looks for its serving certificate under the temporary directory. So
+        # link the volumes mounted under /tmp into this process's own temporary directory.
         for mount in container.volume_mounts:
             if (path := PurePosixPath(mount.mount_path)).parts[1:2] == ("tmp",) and len(path.parts) > 2:
                 link = folder / path.relative_to("/")

@@ -29,7 +29,9 @@ from kube.shake.settings import Command, ShakeSetupError
 RESTARTED: Final = "-- started again --"
 _TAIL_BYTES: Final = 16 * 1024
 _TRACE_BYTES: Final = 512 * 1024
-"""How much of the log to read. It is large because a crashing Go program prints the stacks of all its goroutines."""
+"""How many bytes of the log to read. The limit is large because a crashing Go program prints the stacks of
+all its goroutines.
+"""
 _CANCEL_SECONDS: Final = 5.0
 _WRITE_SECONDS: Final = 0.005
 """Simulated network latency for writes by async functions. Without it, an endless write loop would stop
@@ -207,7 +209,7 @@ class FunctionProgram:
             await self._function(Client(IsolatedTransport(connection), resources=self._loopback.resources))
         except (asyncio.CancelledError, KeyboardInterrupt):
             raise
-        # Raised by a generated test, whose traceback would not help the user.
+        # Only the tests generated from samples raise this error, and their traceback would not help the user.
         except ShakeSetupError as error:
             return str(error)
         except BaseException as error:  # noqa: BLE001  # pytest.fail and sys.exit raise BaseException subclasses

@@ -61,8 +61,8 @@ class SampleTests:
         self._timeout = timeout
 
     async def run_lifecycle_test(self, client: Client) -> None:
-        """The generated test for fault trials. It creates the samples, applies and reverts the first accepted
-        change to each, deletes them and creates them again.
+        """The generated test for fault trials. It creates the samples, and applies and reverts one valid
+        change to each sample. It then deletes the samples and creates them again.
         """
         await self.create_samples(client)
         await _wait_for_checkpoint(client)

@@ -104,8 +104,8 @@ class Settings(Struct, frozen=True, kw_only=True):
 
     @property
     def baseline_quiet_seconds(self) -> float:
-        """The quiet period that ends a baseline run when there is no expected state yet or the state differs
-        from it.
+        """The seconds without writes after which a baseline run ends, if there is no earlier run to compare
+        with or the state differs from earlier runs.
         """
         return 4 * self.quiet
 
@@ -129,7 +129,7 @@ def build_settings(**given: Any) -> Settings:
         if isinstance(given[name], str):
             given[name] = [given[name]]
     if given["jobs"] is None:
-        # A trial is idle about two thirds of the time. The cap is needed because all clusters share one
-        # thread.
+        # Run three trials per CPU, because a trial is idle about two thirds of the time. More than 8 would
+        # not help, because all clusters share one thread.
         given["jobs"] = min(3 * (os.cpu_count() or 1), 8)
     return Settings(**given)

@@ -129,8 +129,9 @@ class ShakeRunner:
             self.result.seconds = round(now() - begin, 1)
 
     def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
-        """Reports RBAC denials as findings even though they prevented the trials from starting. Also adds a
-        "not reached" outcome, so that accepting these findings does not produce exit status 0.
+        """Reports the RBAC denials that prevented the trials from starting as findings. Also adds a "not
+        reached" outcome, so that the exit status stays nonzero even if the user marks these findings as
+        known.
         """
         for fault in (Fault("rbac", each) for each in sorted(run.refusals)):
             add_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
@@ -138,9 +139,9 @@ class ShakeRunner:
         self.result.planned = self.result.trials
 
     async def _run_trials_optimistically(self, deadline: float) -> bool:
-        """Starts the trials optimistically, while the extended baseline run (which mostly waits for late
-        operator activity) is still running. Their verdicts are held until that run matches the other baseline
-        runs. If it does not match, discards the trials and returns False.
+        """Starts the trials while the extended baseline run is still waiting for late operator activity. The
+        trials are evaluated only once the extended run has matched the other baseline runs. If it does not
+        match, discards the trials and returns False.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
             patient = tasks.start(self._run_with_lease_retries(None, is_patient=True), name="patient run")
@@ -164,8 +165,8 @@ class ShakeRunner:
         return True
 
     def _reset_baseline(self, patient: RecordedRun) -> None:
-        """Discards the baseline runs except the extended run. If that run failed, it is discarded too and
-        later repeated on its own.
+        """Discards all baseline runs except the extended run. If the extended run failed, it is discarded
+        too, and is later repeated while no other run is active.
         """
         self._baseline_runs[:] = [] if patient.failure else [patient]
 
@@ -175,8 +176,8 @@ class ShakeRunner:
         deadline: float,
         patient: Awaitable[tuple[ShakeSetupError, RecordedRun]] | None = None,
     ) -> None:
-        """Runs and evaluates the trials. Raises _LearnedTooEarlyError, before any verdict, if the extended
-        run contradicts the baseline.
+        """Runs and evaluates the trials. If the extended baseline run contradicts the other baseline runs,
+        raises ``_IncompleteBaselineError`` before recording any verdict.
         """
         now = asyncio.get_running_loop().time
         waiting, unjudged = deque(faults), deque[tuple[Fault, RecordedRun | Experiment, float]]()
@@ -198,7 +199,8 @@ class ShakeRunner:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._evaluate_trial(fault, first)
-                if verdict == "not run":  # a rejected change is only detected by trying it
+                # The server or the operator rejected the change, which is known only after trying it.
+                if verdict == "not run":
                     skipped.add(str(fault))
                     self.result.planned -= 1
                     self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
@@ -393,9 +395,8 @@ class ShakeRunner:
     async def _run_with_lease_retries(
         self, fault: Fault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
-        """Returns the error to raise if a failure is unacceptable, and the run. Retries a run in which the
-        operator lost its Lease, which can happen when the host stalls because Leases are renewed in real
-        time.
+        """Executes a run, and returns (the error to raise if the run had to succeed, the recorded run).
+        Retries if the operator lost its Lease. Leases expire in real time, so a stalled host can cause that.
         """
         for _ in range(_ATTEMPTS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
@@ -413,8 +414,9 @@ class ShakeRunner:
         )
 
     async def _evaluate_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
-        """Evaluates a sample change. Differences are confirmed by a second experiment, which waits for late
-        operator activity and also reveals what varies between two fresh objects.
+        """Evaluates a change to a sample. If there are differences, a second experiment must confirm them.
+        The second experiment waits for late operator activity, and also shows which fields vary between two
+        newly created objects.
         """
         oracles = Oracles(self._baseline_runs, self._masks_of_changes)
         if found := oracles.find_differences([first]):

@@ -1,5 +1,5 @@
-"""Intercepts the requests between all clients and the API server, at the same hook as the test bench's rules.
-It records one run and injects its fault.
+"""Intercepts the requests from all clients to the API server, to record one run and inject its fault. It uses
+the same hook as the request rules of ``kube.testing``.
 """
 
 import asyncio
@@ -38,14 +38,16 @@ T = TypeVar("T")
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
 CHECKPOINT: Final = "kube-shake-checkpoint"
-"""A test request for an object with this name blocks until a checkpoint is taken, as the test's deletions do."""
+"""A special object name. When the test requests an object with this name, the request blocks until the
+cluster state has been recorded at a checkpoint.
+"""
 _RESOURCE_VERSION_PATTERN: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
 
 
 class RequestInterceptor:
-    """Records requests and injects faults; implements ``Disturber``. ``kill`` kills the operator immediately,
-    and ``user`` is the operator's username.
+    """Records requests and injects faults; implements ``FaultInjector``. ``kill`` kills the operator
+    immediately, and ``user`` is the operator's username.
     """
 
     def __init__(
@@ -75,7 +77,7 @@ class RequestInterceptor:
         self.locks: set[tuple[str, str, str]] = set()
         """The (resource, namespace, name) of each leader election lock that the operator has written."""
         self.gate: asyncio.Event | None = None
-        """While this is not None, the test's deletions block on it."""
+        """While this is not None, the test's delete requests wait for this event."""
         self._needs_checkpoint = False
         self._test_writes = 0
         """The number of the test's in-flight writes."""
@@ -178,8 +180,8 @@ class RequestInterceptor:
         ref = self.build_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # Count an in-flight write too: the operator may see its watch event before the test receives the
-        # response.
+        # Count the test's in-flight write as a step too, because the operator may react to that write before
+        # the test receives the response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -223,8 +225,8 @@ class RequestInterceptor:
             await self._inject_before_write(first_action, call, by)
             answer = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
-            # Admission also responds with 403. The only RBAC denial that gets this far is for privilege
-            # escalation.
+            # A 403 here comes from admission, so RBAC allowed the request. The exception is RBAC's privilege
+            # escalation check, whose message says "not currently held".
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))

@@ -67,8 +67,8 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_PartialObject)
 def new_cluster(settings: Settings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # A listening cluster has 50 more objects. The snapshot must include them, or every trial would create and
-    # compare them.
+    # A cluster that listens on a port creates 50 more objects. The snapshot must include them, or every trial
+    # would create and compare them.
     if settings.has_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -191,7 +191,8 @@ class Trial:
         patience = settings.baseline_quiet_seconds if fault is None else settings.patience
         limits = Limits(
             quiet=settings.quiet,
-            # Adding the quiet time catches an operator whose polling period is exactly --patience.
+            # Add the quiet time, so that the wait does not end just before an operator whose polling period
+            # equals --patience wakes up.
             patience=max(settings.patience + settings.quiet, patience, 3 * pace.period)
             if is_patient
             else patience,
@@ -209,8 +210,9 @@ class Trial:
         self._checkpoints: list[RecordedRun] = []
 
     async def run(self, number: int = 0) -> RecordedRun:
-        """Runs the trial. ``number`` offsets the resourceVersions, so that values derived from them vary
-        between baseline runs and are ignored. Raises ShakeSetupError if a program can't be started.
+        """Runs the trial. ``number`` is used as an offset for resourceVersions, so that fields derived from a
+        resourceVersion differ between baseline runs and are therefore ignored. Raises ShakeSetupError if a
+        program can't be started.
         """
         for _ in range(number):
             await bump_resource_version(
@@ -230,8 +232,8 @@ class Trial:
             self._injection.end_fault()
             self._tap.flush_held_events()
             self.cluster.loopback.interceptor.faults = None
-            # A deletion blocked at a checkpoint stays blocked, so a replay shows the state at that
-            # checkpoint.
+            # Don't release a deletion that is blocked at a checkpoint, so that a replay shows the cluster
+            # state at that checkpoint.
             await self.test.stop()
 
     def _observe(self) -> Observation:

@@ -18,8 +18,8 @@ class AlarmType(IntEnum):
 
 
 class Alarm(msgspec.Struct, frozen=True, gc=False, order=True):
-    """An alarm raised for ``member``. Alarms are replicated through the log, so every member keeps one until
-    a user disarms it.
+    """An alarm raised for ``member``. Alarms are replicated through the Raft log, so an alarm stays active on
+    every member until a user disarms it.
     """
 
     member: int

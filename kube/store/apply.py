@@ -85,7 +85,9 @@ _ABSENT = KeyValue(b"", b"", 0, 0, 0, 0)
 
 
 class _TxnPlan(msgspec.Struct, frozen=True):
-    """The branch that a txn's compares selected. Nested txns in ``ops`` are replaced by their own plans."""
+    """The txn branch (success or failure) that the txn's comparisons selected. Nested txns in ``ops`` are
+    replaced by their own plans.
+    """
 
     succeeded: bool
     ops: tuple["Put | DeleteRange | Range | _TxnPlan", ...]
@@ -214,7 +216,7 @@ class StateMachine:
         if (op.ignore_value or op.ignore_lease) and op.key not in self.kv.live:
             raise KeyNotFoundError(op.key)
 
-    # ---- txns: pick the branch, validate, then write, so that a failing txn changes nothing
+    # ---- txns, which are fully validated before the first write so that a failing txn changes nothing
 
     def _apply_txn(self, txn: Txn) -> TxnResult:
         plan = self._plan_txn(txn)
@@ -245,8 +247,8 @@ class StateMachine:
         self._check_ranges(plan)
 
     def _check_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
-        """``deleted`` holds the keys deleted earlier in the txn. A put can't reuse the value or lease of such
-        a key. (etcd detects this too late and crashes.)
+        """Validates the puts of a txn. ``deleted`` holds the keys that the txn deletes earlier; a put can't
+        keep the value or lease of such a key. (etcd detects this too late and crashes.)
         """
         for op in plan.ops:
             if isinstance(op, Put):

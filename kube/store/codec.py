@@ -67,8 +67,8 @@ _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 def encode_data(data: object) -> bytes:
     """Encodes a log entry's payload. Raises CodecError if it can't be encoded.
 
-    The payload must be None, a request without notes, or a ConfChange whose context is None or a tuple of
-    MemberInfo.
+    The payload must be None, a request whose puts have no ``note``, or a ConfChange whose context is None or
+    a tuple of MemberInfo.
     """
     try:
         return _encode(data)
@@ -115,8 +115,8 @@ def _decode_or_raise(decode: Any, data: bytes | memoryview) -> Any:
 
 
 class SnapshotHead(msgspec.Struct, frozen=True):
-    """The first chunk of a snapshot: the state without its key-value pairs, and the number of changes and
-    base versions that follow.
+    """The first chunk of a snapshot. It holds the state other than the key-value pairs, and the number of
+    pairs in the following chunks.
     """
 
     index: int
@@ -167,8 +167,8 @@ def _encode_chunks(key_values: Iterable[KeyValue], piece_bytes: int) -> Iterator
 class SnapshotDecoder:
     """Reassembles a snapshot. Pass its chunks to ``feed`` in order, then call ``finish``.
 
-    ``known`` interns KeyValue objects by (key, mod revision), so that replicas loaded from disk share them in
-    the same way as running replicas do.
+    ``known`` caches KeyValue objects by (key, mod revision), so that replicas loaded from disk share equal
+    objects instead of keeping copies.
     """
 
     def __init__(self, known: dict[tuple[bytes, int], KeyValue] | None = None) -> None:

@@ -15,8 +15,8 @@ UNKNOWN_MEMBER = 0
 async def find_corrupt_members(
     replicas: Mapping[int, KVStore], pause: Callable[[], Awaitable[None]]
 ) -> tuple[int, ...]:
-    """Returns the sorted IDs of the members whose hash differs from the majority's, or ``(SEVERAL,)`` if
-    there is no majority.
+    """Returns the sorted IDs of the members whose hash differs from the majority's, or ``(UNKNOWN_MEMBER,)``
+    if there is no majority.
 
     The hashes are computed at the newest revision that all members have. ``pause`` is awaited between steps
     of about two milliseconds. A member with a different compact revision is skipped, because its hash covers
@@ -36,9 +36,11 @@ async def find_corrupt_members(
 
 
 def find_divergent_members(hashes: Mapping[int, HashKV]) -> tuple[int, ...]:
-    """Returns the members whose hash differs from the majority's, or ``(SEVERAL,)`` if there is no majority.
+    """Returns the members whose hash differs from the majority's, or ``(UNKNOWN_MEMBER,)`` if there is no
+    majority.
 
-    Only hashes with the most common compact revision are compared. Ties go to the newest revision.
+    Hashes are comparable only if they have the same compact revision. The most common compact revision is
+    used, or the newest if several are equally common.
     """
     compactions = Counter(made.compact_revision for made in hashes.values())
     if not compactions:

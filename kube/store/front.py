@@ -1,8 +1,8 @@
 """The store's front end, which sits between clients and Raft members.
 
-It tracks requests until they are applied, and attaches watches to a member. ``Replicas`` implements it for
-members that all run in this process, and ``kube.etcd.member.standalone`` for a member whose peers run in
-other processes.
+The front end tracks requests until they are applied, and attaches watches to a member. ``InProcessFrontend``
+is the implementation for members that all run in this process. ``kube.etcd.member.standalone`` has the
+implementation for a member whose peers run in other processes.
 """
 
 import asyncio
@@ -45,9 +45,13 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 SWEEP_INTERVAL_SECONDS = 0.5
-"""Seconds between sweeps for timed-out requests. No sweeps run while the store is idle."""
+"""Seconds between sweeps, the periodic checks for timed-out requests. No sweeps run while the store is
+idle.
+"""
 WATCHES_PER_ITERATION = 256
-"""The number of watches in a large watch group (see ``mvcc.watchable``) that are served per loop iteration."""
+"""When many watches share a key range, at most this many of them receive their events per loop iteration (see
+``mvcc.watchable``).
+"""
 MAX_BYTES_IN_FLIGHT = 128 << 20
 """New requests block while the uncommitted requests total this many bytes. This also bounds the leader's mailbox."""
 HASH_PAUSE = 0.02
@@ -70,7 +74,7 @@ class Replica:
 
     @property
     def term(self) -> int:
-        """The newest term in which this member may have voted or acknowledged anything."""
+        """The newest Raft term in which this member may have cast a vote or acknowledged a log entry."""
         return self.member.raft.term if self.member is not None else self.storage.hard_state.term
 
 
@@ -117,7 +121,9 @@ class StoreFrontend(MemberObserver, ABC):
         self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
-        """Callers that are waiting for a leader change or the next sweep."""
+        """The futures of callers that wait for a leader change or for the next check for timed-out
+        requests.
+        """
         self._sweeps = 0
         self._timeout_sweeps = int(config.request_timeout / SWEEP_INTERVAL_SECONDS) + 1
         self._closed = False
@@ -194,7 +200,7 @@ class StoreFrontend(MemberObserver, ABC):
             self.subscriptions.move_to_member(None)
         self._update_leader()
         for proposal in [each for each in self._in_flight if each.owner is member and not each.term]:
-            # resubmit, because the proposal may have been lost with the member's mailbox.
+            # Resubmit the proposal, because it may have been lost with the stopped member's mailbox.
             self._submit(proposal)
 
     def all_replicas(self) -> tuple[Replica, ...]:
@@ -222,7 +228,7 @@ class StoreFrontend(MemberObserver, ABC):
         """Publishes the name and client URLs of this process's members in the member list."""
 
     async def wait_until_ticks_needed(self) -> None:
-        """Waits until the members need Raft ticks, which they do whenever a request is pending."""
+        """Waits until the members need Raft ticks. They always need ticks while a request is pending."""
 
     def should_count_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by the override in Replicas
         """Returns whether a tick should advance this member's election timer."""
@@ -231,7 +237,7 @@ class StoreFrontend(MemberObserver, ABC):
     def _notify_activity(self) -> None:
         """A hook that is called when new activity may require Raft ticks."""
 
-    # ---- callbacks from members (member.Observer)
+    # ---- callbacks from members (MemberObserver)
 
     def leadership_changed(self, member: Member) -> None:
         if member.serving_term:
@@ -242,8 +248,8 @@ class StoreFrontend(MemberObserver, ABC):
         leader = self._leader.member if self._leader is not None else None
         for proposal in proposals:
             if leader is not None and proposal.owner is leader and leader.raft.role is Role.LEADER:
-                # The leader is stepping down or has too many uncommitted bytes. Retry after a leader change
-                # or the next sweep.
+                # The leader is stepping down or has too many uncommitted bytes. The proposal is retried after
+                # a leader change, or at the next check for timed-out requests.
                 proposal.owner = None
                 self._unsent.append(proposal)
             else:
@@ -254,7 +260,9 @@ class StoreFrontend(MemberObserver, ABC):
             self._pumping = self._loop.call_soon(self._serve_watch_batch, member)
 
     def _serve_watch_batch(self, member: Member) -> None:
-        """Serves one batch of a large watch group, and schedules the next batch for the next loop iteration."""
+        """Delivers events to the next batch of deferred watches. If more watches are waiting, runs again in
+        the next loop iteration.
+        """
         self._pumping = None
         if member.machine.watches.serve_deferred_watches(WATCHES_PER_ITERATION):
             self.watch_fanout_pending(member)
@@ -318,7 +326,9 @@ class StoreFrontend(MemberObserver, ABC):
                 self._submit(proposal)
 
     def _check_disks(self, directory: "StoreDirectory", size: int) -> None:
-        """Raises DiskFullError if full local disks prevent a majority of members from writing."""
+        """Raises DiskFullError if a majority of the members can't write ``size`` more bytes, because their
+        disks are full.
+        """
         voters = self.voters
         full = 0
         for id_, storage in directory.storages.items():
@@ -440,7 +450,7 @@ class StoreFrontend(MemberObserver, ABC):
         """Returns a member for a linearizable read if one is available without waiting, otherwise None."""
 
     async def _wait_for_leader_change(self) -> None:
-        """Waits for a possible leader change or for the next sweep."""
+        """Waits until the leader may have changed, or until the next check for timed-out requests."""
         changed: asyncio.Future[None] = self._loop.create_future()
         self._changed.append(changed)
         self._notify_activity()
@@ -464,7 +474,7 @@ class StoreFrontend(MemberObserver, ABC):
             self._wake_all()
 
     def _after_sweep(self) -> None:
-        """A hook that is called after each sweep."""
+        """A hook that is called after each periodic check for timed-out requests."""
 
     def _wake_all(self) -> None:
         waiting = [*self._changed, *self._capacity_waiters]

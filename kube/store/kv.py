@@ -38,7 +38,7 @@ def prefix_end(prefix: bytes) -> bytes:
 
 
 class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """One version of a key. ``version`` counts the puts since the key was created, starting at 1.
+    """One version of a key. The ``version`` field counts the puts since the key was created, starting at 1.
 
     In a DELETE event, only ``key`` and ``mod_revision`` (the revision of the deletion) are set.
     """
@@ -385,9 +385,9 @@ class Watcher(Protocol):
         future, the watch waits for it. With a ``sink``, batches are pushed to the sink; an in-process store
         pushes the history before this call returns.
 
-        ``patient`` lets the store defer delivery by a few loop iterations when many watches share the range,
-        so that writers don't wait for all of them. With ``progress_notify``, an empty batch is sent after 10
-        s without other deliveries.
+        If ``patient`` is true and many watches share the range, the store may deliver events a few loop
+        iterations later, so that writers don't wait for all those watches. With ``progress_notify``, an empty
+        batch is sent after 10 s without other deliveries.
         """
         ...
 

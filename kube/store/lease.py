@@ -55,8 +55,9 @@ class Lessor:
         self._due: list[tuple[float, int]] = []
         """A heap of (``due``, lease ID) pairs.
 
-        Renewals don't update the heap, so the leader may check a lease too early and then reschedule it. A
-        revoked lease's entry is ignored, even if its ID is granted again.
+        Renewing a lease does not update the heap. When the outdated entry comes due, the leader pushes a new
+        entry with the current deadline. The entry of a revoked lease is ignored, even if its ID is granted
+        again.
         """
 
     def __len__(self) -> int:

@@ -86,7 +86,7 @@ class LocalStore(RangeReader):
         """Requires a running event loop.
 
         ``clock`` should be a StallGuard, so that leases don't expire when the host stalls. ``front`` defaults
-        to a ``InProcessFrontend`` built from the other arguments.
+        to an ``InProcessFrontend`` built from the other arguments.
         """
         self.front = front or InProcessFrontend(config, clock, rng, transport, directory)
         self._config = config

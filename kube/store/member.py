@@ -1,9 +1,9 @@
 """One member of the store. It ties together Raft, its storage, the transport and the state machine.
 
-``handle`` takes inputs and processes each resulting Ready: persist, send, apply. It never blocks. If it needs
-a disk sync or must restore a large snapshot, it stops in the middle of a Ready and returns True. The caller
-(``kube.actors.store_member``) then awaits ``settle`` and passes in all inputs that arrived meanwhile, so that
-they share a single sync.
+``handle`` takes inputs and processes each resulting Raft Ready: persist, send, apply. It never blocks. If it
+needs a disk sync or must restore a large snapshot, it stops in the middle of a Ready and returns True. The
+caller (``kube.actors.store_member``) then awaits ``sync_and_resume``. Inputs that arrive meanwhile are passed
+in together afterwards, so that they share the next disk sync.
 """
 
 import asyncio
@@ -56,7 +56,7 @@ ENTRY_BYTES = 64
 
 class Tick(msgspec.Struct, frozen=True):
     """A Raft clock tick. ``counts`` says whether it advances the election timer; see
-    ``Front.should_count_tick``.
+    ``StoreFrontend.should_count_tick``.
     """
 
     counts: bool = True
@@ -108,7 +108,9 @@ class MemberObserver(Protocol):
     """
 
     def leadership_changed(self, member: "Member") -> None:
-        """Called when the member's ``leads``, its ``serving_term`` or its known leader changes."""
+        """Called when the member gains or loses leadership, starts serving as leader, or learns of a
+        different leader.
+        """
         ...
 
     def proposals_dropped(self, proposals: Sequence[Proposal]) -> None:
@@ -116,7 +118,9 @@ class MemberObserver(Protocol):
         ...
 
     def watch_fanout_pending(self, member: "Member") -> None:
-        """Called when a large watch group is waiting to be served by the member's ``watches.pump``."""
+        """Called when the member has deferred watch events, which the observer must deliver with
+        ``serve_deferred_watches``.
+        """
         ...
 
     def watch_failed(self, error: Exception) -> None:
@@ -222,7 +226,9 @@ class Member:
         self.machine = run_to_completion(self._restore_incrementally(snapshot))
         self._restoration: Generator[None, None, StateMachine] | None = None
         self._restored: StateMachine | None = None
-        """A state machine restored from a snapshot, which is about to replace the current one."""
+        """The state machine that was restored from the leader's snapshot and is about to replace
+        ``machine``.
+        """
         self.node = RawNode(config.raft, storage, rng, applied=snapshot.index)
         self.raft: Raft = self.node.raft
         self.applied_index = snapshot.index
@@ -255,7 +261,7 @@ class Member:
         self._ready: Ready | None = None
         """The Ready that is waiting for a storage sync."""
         self.unsettled = False
-        """Whether ``settle`` must be awaited before the member can handle more inputs."""
+        """Whether ``sync_and_resume`` must be awaited before the member can handle more inputs."""
         self._confirmed_reads: list[ReadState] = []
         """ReadIndex requests that the leader has confirmed but whose index this member has not applied yet."""
 
@@ -283,9 +289,10 @@ class Member:
     # ---- input
 
     def handle(self, inputs: Iterable[Input]) -> bool:
-        """Handles the inputs in order, and proposes all proposals among them as one batch of entries.
+        """Handles the inputs in order. All proposals among the inputs are appended to the Raft log as one
+        batch.
 
-        If this returns True, ``settle`` must be awaited before the next call.
+        If this returns True, ``sync_and_resume`` must be awaited before the next call.
         """
         if self.unsettled:
             raise AssertionError(f"member {self.id} is still working")
@@ -335,7 +342,8 @@ class Member:
             self._observer.state_replaced(self)
         if self.machine.members is not self._members:
             before, self._members = self._members, self.machine.members
-            if before != self._members:  # a snapshot may contain an equal table
+            # Restoring a snapshot replaces the member table even if it is unchanged.
+            if before != self._members:
                 self._observer.members_changed(self)
         watches = self.machine.watches
         if watches.failures:
@@ -389,7 +397,8 @@ class Member:
         )
         self.pruning = kv.prune(portion)
         if kv.base_revision != base and self.applied_index > self.storage.snapshot().index:
-            # Take a new snapshot, because the old one keeps pruned versions alive.
+            # Take a new snapshot, because the old snapshot still references the pruned key versions and keeps
+            # them in memory.
             self._snapshot_due = self.applied_index
 
     # ---- Ready
@@ -469,8 +478,8 @@ class Member:
     def _execute_entries(self, entries: list[Entry]) -> list[tuple[Proposal, object]]:
         """Applies entries to the state machine. Returns the matching pending proposals with their results.
 
-        The first member in this process to apply an entry claims its proposal, so other members don't respond
-        to it again.
+        Members in one process share the pending proposals. The first member to apply an entry removes the
+        entry's proposal, so that the client gets only one response.
         """
         machine, proposals = self.machine, self._proposals
         watches, kv, apply, pending = machine.watches, machine.kv, machine.apply, proposals.pending
@@ -490,8 +499,8 @@ class Member:
                 if proposal is not None:
                     results.append((proposal, result))
         except Exception:
-            # No proposal has been completed yet, so put them back for the next member that applies these
-            # entries.
+            # These proposals have not received their results yet. Put them back, so that the next member to
+            # apply these entries completes them.
             proposals.restore(proposal for proposal, _ in results)
             raise
         return results

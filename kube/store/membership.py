@@ -32,8 +32,8 @@ class MemberTable(msgspec.Struct, frozen=True):
     """``members`` is sorted by ID. ``removed`` holds the sorted IDs of removed members, which can't be
     reused.
 
-    The ``context`` of a ConfChange is a tuple with the MemberInfo of each member that it adds or updates.
-    ADD_NODE for a member without such a MemberInfo promotes a learner.
+    The ``context`` of a ConfChange is a tuple with the MemberInfo of each member that the change adds or
+    updates. An ADD_NODE change with no MemberInfo for its member promotes that member from learner to voter.
     """
 
     members: tuple[MemberInfo, ...] = ()
@@ -128,8 +128,8 @@ class MemberTable(msgspec.Struct, frozen=True):
     # ---- quorum checks for changes; a member that has never started still counts toward the quorum size
 
     def can_add_voter(self) -> bool:
-        """Returns whether enough voters have started to keep quorum after adding one. As in etcd, a second
-        member may always join a single started member, so that a restored store can grow.
+        """Returns whether the started voters would still form a quorum after a new voter is added. As in
+        etcd, a second member may always join a single started member, so that a restored store can grow.
         """
         started = sum(bool(each.name) for each in self.voters)
         members = len(self.voters) + 1

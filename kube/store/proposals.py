@@ -3,9 +3,9 @@
 Once a leader accepts a proposal, it is identified by its entry's term and index. Raft never assigns that pair
 to another entry, so the first member in this process to apply the entry can safely return the result.
 
-Once an entry of a newer term is applied, all pending proposals from older terms are lost for good: terms
-never decrease along the log, so their entries would have been applied earlier. Such a proposal can be retried
-without being applied twice. (A proposal that merely timed out could be applied twice, so it is not retried.)
+Terms never decrease along the log. So once an entry of a newer term is applied, a proposal from an older term
+that is still pending can never be applied, and it is safe to retry. A proposal that merely timed out may
+still be applied, so it is not retried.
 """
 
 import asyncio
@@ -20,7 +20,8 @@ from kube.store.requests import Request
 
 
 class Proposal(msgspec.Struct, eq=False):
-    """A request waiting to be applied. ``deadline`` is measured in the store's timeout sweeps.
+    """A request waiting to be applied. ``deadline`` is not a time but a count of the store's periodic checks
+    for timed-out requests.
 
     ``owner`` is the only member that may accept the proposal. ``term`` is 0 until the proposal is accepted.
     """

@@ -40,8 +40,8 @@ class Quiescence:
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
-        """Signals a new request that may need ticks. The check is delayed by one tick, because most requests
-        finish before then.
+        """Reports a new request. Whether Raft ticks are needed is checked only one tick interval later,
+        because most requests finish before then.
         """
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True

@@ -26,15 +26,16 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""The number of entries by which one of three members may lag in replication, and by which followers may lag
-in applying.
+"""The value of Raft's ``Config.thrifty``: the number of entries by which a follower that is not needed for a
+quorum may lag. Followers may also lag by this many entries in applying.
 
-This lag is safe because the members share a process and therefore fail together. The messages that it avoids
-would take 28% of the time in ``kube bench store/puts --clients 1``.
+The lag is safe because the members share a process and therefore fail together. Without it, the extra
+messages would take 28% of the time in ``kube bench store/puts --clients 1``.
 """
 CATCH_UP_SECONDS = 8.0
-"""Lagging followers are caught up once the leader has been idle for this long. With a data directory, this
-happens even if the leader is busy. A shorter delay would wake the followers between node heartbeats.
+"""The seconds for which the leader must be idle before it sends lagging followers their missing entries. With
+a data directory, the entries are sent after this long even if the leader is busy. With a shorter delay, each
+node heartbeat would wake the followers.
 """
 
 
@@ -147,9 +148,9 @@ class InProcessFrontend(StoreFrontend):
         await self.quiescence.wait_until_ticks_needed()
 
     def should_count_tick(self, id_: int) -> bool:
-        """Ticks don't count while the leader is waiting for its disk, or while too many members are waiting
-        for theirs to leave a majority. A waiting member is silent but alive, and a new leader would wait for
-        the same disks.
+        """Returns False while the leader is waiting for its disk, or while so many members are waiting for
+        their disks that the rest form no majority. An election would not help then, because a new leader
+        would wait for the same disks.
         """
         if self.directory is None:
             return True
@@ -243,9 +244,10 @@ class InProcessFrontend(StoreFrontend):
         return member
 
     def get_read_member_nowait(self) -> Member | None:
-        """Returns the serving leader if a majority is still in its term or an older one, otherwise None.
+        """Returns the serving leader if a majority of the members have not moved to a newer term, otherwise
+        None.
 
-        In that case, no other member can have become leader and acknowledged a write.
+        As long as that holds, no other member can have become leader and acknowledged a write.
         """
         member = self.serving
         if member is None:

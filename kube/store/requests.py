@@ -1,7 +1,8 @@
 """The log request types other than the operations in ``kv.py``, and the validation done before proposing a
 request.
 
-Operations in the log never carry a note. Notes are process-local objects and stay with the proposal.
+Operations in the log never carry their ``note`` (see ``Put``). A note is a process-local object, so it stays
+with the proposal.
 """
 
 from enum import IntEnum
@@ -165,7 +166,9 @@ def has_writes(txn: Txn) -> bool:
 
 
 def without_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
-    """Returns the txn with its notes removed, and adds them to ``notes`` by key."""
+    """Returns a copy of the txn whose puts have no ``note``. The removed notes are stored in ``notes`` by
+    key.
+    """
     if not _has_notes(txn):
         return txn
     return Txn(txn.compares, _strip_notes(txn.success, notes), _strip_notes(txn.failure, notes))

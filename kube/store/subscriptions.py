@@ -51,7 +51,7 @@ class Subscription:
         self.filters = filters
         self.progress_notify = progress_notify
         self.quiet_sweeps = 0
-        """The number of sweeps since the last batch was delivered."""
+        """The number of periodic idle checks (``sweep_idle_watches``) since the last batch was delivered."""
         self.over = False
         self.sink: WatchSink = sink or _discard_batch
         self._patient = patient
@@ -81,8 +81,8 @@ class Subscription:
 
     def detach(self) -> None:
         if self._store is not None and self._watch is not None:
-            # Resume from the latest possible revision rather than the last event, so that a compaction during
-            # the move doesn't break an idle watch.
+            # Resume from the latest possible revision rather than after the last event. Otherwise, an idle
+            # watch could fail on its next member, because its last event may have been compacted.
             self.next_revision = max(self.next_revision, self._store.resume_revision(self._watch))
             self._store.cancel(self._watch)
         self._store = self._watch = None
@@ -172,8 +172,8 @@ class BufferedStream(SinkStream):
         else:
             self._batches.append(batch)
             self._buffered += len(batch.events)
-            # Don't count historical events: they have their own limit and arrive before the first ``next``
-            # call.
+            # Historical events don't count toward the byte limit. They are read in bounded batches, and
+            # arrive before the reader can call ``next``.
             if not self._subscription.is_catching_up:
                 self._bytes += sum([len(event.kv.content) for event in batch.events])
         if self._sleeper is not None and not self._sleeper.done():
@@ -243,8 +243,8 @@ class Subscriptions:
         subscription.close(None)
 
     def move_to_member(self, home: WatchableStore | None) -> None:
-        """Moves all watches to ``home`` without gaps or duplicates. None pauses them until another member is
-        available.
+        """Moves all watches to another member's store (``home``) without losing or repeating events. If
+        ``home`` is None, the watches pause until a member is available.
         """
         if home is self.home:
             return
@@ -268,7 +268,9 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def sweep_idle_watches(self, quiet_limit: int) -> None:
-        """Sends a bookmark to each watch that has been idle for ``quiet_limit`` sweeps, and removes closed watches."""
+        """Sends a bookmark to each watch that has been idle for ``quiet_limit`` calls of this method, and
+        removes closed watches.
+        """
         for subscription in tuple(self._all):
             if subscription.over:
                 self._all.pop(subscription, None)

@@ -150,8 +150,8 @@ def _wrap_as_blocking(method: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-# These three functions differ only in their types. With overloads of a single function, mypy would treat
-# ``watch`` as untyped.
+# ``blocking_method``, ``blocking_stream`` and ``blocking_context`` differ only in their types. They are not
+# overloads of one function, because mypy would then treat ``watch`` as untyped.
 
 
 def blocking_method(method: Callable[Concatenate[Any, P], Awaitable[T]]) -> Callable[Concatenate[Any, P], T]:

@@ -35,7 +35,9 @@ _EAGER_KUBECONFIG_MODULES: Final = (
     "kubernetes_asyncio.config",
     "kubernetes_asyncio.config.kube_config",
 )
-"""These modules read $KUBECONFIG only when they are imported."""
+"""Client library modules that read $KUBECONFIG only once, at import time, and so don't notice when a fixture
+changes it.
+"""
 _BLOCKED: Final = (
     "A blocking call waited for the API server of kube_cluster, which runs on the event loop that the call blocked. "
     "Its connection was closed. Use the fixture kube_server, which has a thread of its own, or make the call with "
@@ -153,7 +155,7 @@ def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathF
     own = tmp_path_factory.getbasetemp()
     return Prepare(
         own.parent if hasattr(pytestconfig, "workerinput") else own
-    )  # each xdist worker has its own subdirectory
+    )  # use the parent directory, which all xdist workers share
 
 
 def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:

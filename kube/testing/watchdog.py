@@ -13,7 +13,7 @@ from typing import Final, Self
 PERIOD: Final = 0.1
 """Seconds between checks."""
 MAX_BLOCKED_CHECKS: Final = 100
-"""The number of checks for which the loop may stay blocked with a request pending before the watchdog intervenes."""
+"""The watchdog closes the pending connections once the event loop has been blocked for this many checks."""
 _DEBUGGERS: Final = ("bdb.py", "pydevd.py")
 """Debugger source files. One of them is on the stack if the loop is stopped at a breakpoint."""
 _FRAMES: Final = 12
@@ -21,8 +21,8 @@ _FRAMES: Final = 12
 
 
 class Watchdog:
-    """A context manager, entered on the server's loop, whose thread closes connections that the blocked loop
-    can't serve.
+    """A context manager that must be entered on the server's event loop. If that loop is blocked while a
+    request is pending, a background thread closes the request's connection.
 
     The blocking call then fails and the loop resumes. ``stack`` shows where the loop was blocked.
     """

@@ -1,6 +1,6 @@
 """OpenTelemetry tracing. Only ``options`` is imported unless tracing is enabled for a cluster.
 
-Traces follow causes (``kube.base.cause``): a write is stored with its cause, which is passed on to its watch
-event and to the work of every controller and kubelet that receives the event. ``tracer`` stores the span
-context in the cause, so it never appears in user-visible objects.
+Traces are propagated through ``Cause`` objects (``kube.base.cause``). Each write has a cause, which is passed
+on to the write's watch event, and from there to every controller and kubelet that reacts to the event.
+``tracer`` stores the span context in the cause, so the context never appears in API objects.
 """

@@ -23,7 +23,9 @@ MAX_SPANS: Final = 10_000
 two seconds.
 """
 MAX_BYTES: Final = 16 << 20
-"""The limit on the total size of the buffered spans' strings, which include client-controlled paths and user agents."""
+"""The limit on the total bytes of the strings in buffered spans. It is needed because clients control some of
+the strings, such as paths and user agents.
+"""
 BATCH: Final = 512
 DELAY: Final = 1.0
 """Seconds to wait after the first span before sending, so that a batch can fill."""

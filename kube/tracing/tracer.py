@@ -1,4 +1,4 @@
-"""Creates spans and propagates their context from each cause to the causes that follow from it.
+"""Creates spans, and propagates the span context from each ``Cause`` to its child causes.
 
 The semantics follow the OpenTelemetry specification, and k8s.io/component-base/tracing for sampling.
 """
@@ -35,7 +35,7 @@ class Span(Struct):
 
 
 class TracedCause(Cause, frozen=True, kw_only=True):
-    """A cause whose consequences all belong to the trace of ``span``."""
+    """A ``Cause`` that carries a span, so that all work that it triggers belongs to the same trace."""
 
     span: SpanContext
 

@@ -80,8 +80,9 @@ async def why(
 ) -> Answer:
     """Explains a pod, or a workload named as in kubectl (``deployment/web``). Raises ApiError.
 
-    ``decide`` replays the scheduling decision, which requires reading all nodes and pods. ``now`` is a Unix
-    timestamp and defaults to the system time. For ``configuration``, see ``decision``.
+    If ``decide`` is true, the scheduling decision is replayed, which requires reading all nodes and pods.
+    ``now`` is a Unix timestamp and defaults to the system time. ``configuration`` is the cluster's scheduler
+    configuration, or None for the default.
     """
     now = SystemClock().now() if now is None else now
     namespace = namespace or client.namespace

@@ -129,7 +129,9 @@ def _pre_enqueue_message(scheduler: Scheduler, pod: Pod) -> str:
 async def _replay_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[SchedulerReplay, Explanation]:
-    """Replays the scheduling of the pod at a resourceVersion. For ``chosen``, see ``SchedulerReplay``."""
+    """Replays the scheduling of the pod at a resourceVersion. If the scheduler already selected the node
+    ``chosen`` for the pod's PVCs, the replay ignores that selection.
+    """
     replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
     await replay.load()
 
@@ -149,7 +151,8 @@ async def _replay_before_nomination(
     ``earlier`` is the state before the nomination. Returns that state's resourceVersion, the replay and the
     explanation.
 
-    Returns None if the pod did not fit in that state, which means that it was nominated through preemption.
+    Returns None if the pod did not fit on ``node`` before the nomination. In that case, the nomination came
+    from preemption.
     """
     if earlier is None or earlier.pod is None:
         return None
@@ -191,7 +194,7 @@ def _get_scheduler_plugins(
 
 
 def _find_shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) -> tuple[ResourceShortage, ...]:
-    """Returns a Shortage for each resource reported as insufficient, if the pod fits on no node."""
+    """Returns a ResourceShortage for each resource reported as insufficient, if the pod fits on no node."""
     if explanation.best:
         return ()
     columns, requests = scheduler.cache.columns, scheduler.cache.facts.get_facts(pod).requests

@@ -74,8 +74,8 @@ def describe_termination(
 
 
 def _previously_failed_probe(evidence: PodEvidence, container: str) -> str:
-    """Returns the probe that caused an earlier run to be killed, or "". Kubelets rate-limit events, so the
-    latest run may have no such event.
+    """Returns the type of the probe whose failure killed an earlier run of the container, or "". Earlier runs
+    matter because kubelets rate-limit Events, so the latest run may have no Event.
     """
     for probe in _PROBES:
         if evidence.find_last_event("Killing", container=container, text=f"failed {probe} probe") is not None:

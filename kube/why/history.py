@@ -3,9 +3,9 @@
 API servers keep a few minutes of history (upstream's --etcd-compaction-interval), and a list can request an
 exact revision. A pod is bound only once, so a binary search finds the revision of its binding.
 
-A pod that waits for volumes or devices gets a ``nominatedNodeName`` before it is bound. The state before the
-nomination is used to explain the decision, because afterwards a newly provisioned volume may make that node
-the only one that fits.
+A pod that waits for volumes or devices gets a ``nominatedNodeName`` before it is bound. For such a pod, the
+state before the nomination is used. In later states, a newly provisioned volume may make the nominated node
+the only node that fits.
 """
 
 from collections.abc import Awaitable, Callable
@@ -52,7 +52,9 @@ async def find_state_before_nomination(
 async def _find_state_before(
     client: TypedClient, pod: Pod, version: str, has_changed: Callable[[Pod], bool]
 ) -> UnboundPodState | None:
-    """Returns the pod's last state before ``has_changed`` became true. It must be true at ``version``."""
+    """Returns the pod's last state before ``has_changed`` became true. ``has_changed`` must be true at the
+    resourceVersion ``version``.
+    """
     meta = pod.metadata
     if not version.isdecimal():  # the server is not backed by etcd
         return None

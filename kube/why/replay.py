@@ -37,8 +37,8 @@ class SchedulerReplay:
         *,
         chosen: str = "",
     ) -> None:
-        """An empty ``resource_version`` means the current state. For ``chosen``, see
-        ``_without_selected_node``.
+        """An empty ``resource_version`` means the current state. If the scheduler already selected the node
+        ``chosen`` for the pod's PVCs, the replay ignores that selection.
         """
         self._client = client
         self._pod = pod
@@ -117,7 +117,7 @@ class SchedulerReplay:
         return replace(claim, metadata=replace(meta, annotations=kept))
 
     def _occupies_node(self, pod: Pod | None) -> bool:
-        """Returns whether this is a different pod that is bound or nominated to a node."""
+        """Returns whether ``pod`` is bound or nominated to a node and is not the pod being explained."""
         if pod is None or pod.metadata.uid == self._pod.metadata.uid:
             return False
         return bool(pod.spec.node_name or pod.status.nominated_node_name)

@@ -25,8 +25,8 @@ def printed_secret_forms(secrets: Iterable[Secret]) -> set[str]:
                 text = line.decode(errors="replace")
                 found |= {text, repr(line)[2:-1]}
                 found |= {json.dumps(text, ensure_ascii=each)[1:-1] for each in (True, False)}
-    # Redacting "1" or "true" would garble the counts and states in a report, and would thereby reveal the
-    # value.
+    # Skip values such as "1" or "true". Redacting them would garble the counts and states in a report, and
+    # readers could guess the value from that.
     return {each for each in found if len(each) > 2 and each.lower() not in ("true", "false")}
 
 

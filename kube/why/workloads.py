@@ -114,7 +114,8 @@ async def _list_workload_pods(client: TypedClient, kind: str, obj: Any) -> list[
     if not selector.selectable or (kind == "Service" and selector.empty):
         return []
     listed = await client.list(Pod, namespace=namespace, label_selector=str(selector))
-    # Skip finished pods that have an owner, except for a Job, where they are the result.
+    # Skip finished pods that have an owner. A Job's finished pods are kept, because they show how the Job
+    # went.
     return [
         pod
         for pod in listed.items

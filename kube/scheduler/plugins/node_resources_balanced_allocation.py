@@ -1,5 +1,5 @@
-"""NodeResourcesBalancedAllocation: prefers nodes whose resources are used more evenly with the pod than
-without.
+"""NodeResourcesBalancedAllocation: prefers the nodes on which adding the pod evens out the usage of the
+different resources.
 
 The balance is 100 minus the standard deviation of the usage percentages. The change in balance is scaled to
 the range 50 to 100. Semantics: pkg/scheduler/framework/plugins/noderesources/balanced_allocation.go.
@@ -51,7 +51,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         self._before: Ints = np.zeros(0, np.int64)
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
-        """A pod without requests does not change the balance."""
+        """Skips scoring for a pod without requests, because such a pod does not change any node's balance."""
         facts = pod.facts
         return SUCCESS if any(name in facts.requests for name in self._names) else SKIP
 
@@ -65,7 +65,9 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_general(state, pod, view)
 
     def _refresh_baseline(self, rows: list[int] | None) -> None:
-        """Computes each row's balance without the pod, subtracted from a constant part of the score."""
+        """Precomputes the part of each node's score that does not depend on the pod: a constant minus the
+        node's current balance.
+        """
         usage = self._usage
         if rows is None:
             fractions = [
@@ -80,7 +82,9 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             )
 
     def _score_fast_path(self, facts: PodFacts, view: RowView) -> Ints:
-        """The fast scoring path, used when every node has all of the resources and they count for every pod."""
+        """Scores the nodes from the cached usage. Requires that every node has all scored resources, and that
+        they are scored even for pods that don't request them.
+        """
         rows = view.rows
         after = []
         for i, name in enumerate(self._names):
@@ -143,7 +147,7 @@ def _balance_score(fractions: Sequence[float]) -> int:
 
 
 def _balance_scores(fractions: Sequence[Floats]) -> Ints:
-    """Computes the same as ``_balance_score`` for all rows, with the same rounding."""
+    """Computes ``_balance_score`` for all nodes at once, with identical rounding."""
     if len(fractions) < 2:
         return np.full(len(fractions[0]) if fractions else 1, MAX_NODE_SCORE, np.int64)
     if len(fractions) == 2:

@@ -37,13 +37,17 @@ _PODS_BIT: Final = 1
 _UNRESOLVABLE_BIT: Final = 2
 _FIRST_REQUEST_BIT: Final = 4
 _BITS: Final = 61
-"""The number of requests whose bits fit in a 64-bit code. Pods with more requests use Python integers as codes."""
+"""A rejection code has one bit per requested resource, and this many fit in a 64-bit integer. For a pod that
+requests more resources, the codes are Python integers.
+"""
 _FIRST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_ALLOCATABLE)
 _POD_GONE: Final = ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
 _DEVICE_CLASS: Final = ClusterEvent(Resource.DEVICE_CLASS, Action.ADD | Action.UPDATE_OTHER)
 _REQUESTS: Final = "NodeResourcesFit requests"
-"""The cycle state key for the columns and amounts that ``filter_row`` compares."""
+"""The CycleState key under which ``filter_row`` caches the pod's requested amounts and the columns to compare
+them with.
+"""
 _POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_SCALE_DOWN)
 
 Strategy = Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"]
@@ -57,7 +61,9 @@ class UtilizationShapePoint(Struct, frozen=True):
 
 
 class NodeResourcesFitArgs(Struct, frozen=True):
-    """``shape`` is the sorted scoring curve for RequestedToCapacityRatio. Only extended resources can be ignored."""
+    """The plugin's arguments. ``shape`` is the scoring curve of the RequestedToCapacityRatio strategy, sorted
+    by utilization. The ignore lists apply only to extended resources.
+    """
 
     strategy: Strategy = "LeastAllocated"
     resources: tuple[ResourceSpec, ...] = DEFAULT_RESOURCES
@@ -79,8 +85,8 @@ class NodeResourcesFit(VectorPlugin):
     reads_only_amounts = True
 
     def __init__(self, args: NodeResourcesFitArgs | None = None, devices: Container[str] = ()) -> None:
-        """``devices`` are the DRA-backed extended resources, which DynamicResources handles on nodes that
-        have no allocatable amount of them.
+        """``devices`` names the extended resources that DRA devices can provide. If a node has no allocatable
+        amount of such a resource, the DynamicResources plugin checks it instead.
         """
         self._devices = devices
         self._args = args or NodeResourcesFitArgs()
@@ -116,8 +122,8 @@ class NodeResourcesFit(VectorPlugin):
         return rejected
 
     def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # required by the interface
-        """Returns a bitmask per row: one bit for too many pods, one if even the empty node is too small, and
-        one for each insufficient resource.
+        """Returns a rejection bitmask per node: one bit if the node has too many pods, one if the pod would
+        not fit even on the empty node, and one for each insufficient resource.
         """
         columns, rows = view.columns, view.rows
         requests = self._checked_requests(pod.facts)
@@ -229,7 +235,9 @@ class NodeResourcesFit(VectorPlugin):
         return result
 
     def _interpolate_shape(self, utilization: int) -> int:
-        """Interpolates the shape linearly and returns a score from 0 to 100."""
+        """Returns the score (0 to 100) at this utilization, by linear interpolation between the points of the
+        scoring curve.
+        """
         shape, scale = self._args.shape, MAX_NODE_SCORE // MAX_SHAPE_SCORE
         for i, point in enumerate(shape):
             if utilization <= point.utilization:
@@ -281,8 +289,8 @@ class NodeResourcesFit(VectorPlugin):
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod, new: Pod | None) -> bool:
-        """Returns whether resources were freed. A deletion always counts; a scale-down counts if it freed a
-        resource that the pod requests.
+        """Returns whether a change to an assigned pod may make room for the pending ``pod``. A deletion
+        always may. A scale-down may if it frees a resource that ``pod`` requests.
         """
         if new is None:
             return True
@@ -296,7 +304,9 @@ class NodeResourcesFit(VectorPlugin):
         return any(name in self._devices for name in PodFacts(pod).requests)
 
     def _node_change_may_help(self, pod: Pod, old: Node | None, node: Node) -> bool:
-        """Whether the pod would fit if the node were empty, and the node is new or has more of what the pod needs."""
+        """Returns whether the node is large enough for the pod, and either is new or has gained allocatable
+        resources that the pod needs.
+        """
         requests = self._checked_requests(PodFacts(pod))
         if _allocatable_amount(node, PODS) <= 0 or any(
             amount > _allocatable_amount(node, name) for name, amount in requests

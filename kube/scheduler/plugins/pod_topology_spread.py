@@ -42,7 +42,7 @@ class SpreadCounts:
     """The number of pods in each domain for one constraint. Domain 0 holds the nodes without the topology key."""
 
     def __init__(self, constraint: Constraint, namespace: str, columns: NodeColumns, counted: Bools) -> None:
-        """``counted`` is a mask of the rows whose pods count toward their domain."""
+        """``counted`` is a mask of the nodes whose pods count toward their domain."""
         self.constraint = constraint
         self._namespace = namespace
         self._counted = counted
@@ -64,14 +64,14 @@ class SpreadCounts:
         excluded from the minimum.
         """
         self._least: int | None = None
-        """The minimum pod count over all domains. None if there are fewer than minDomains, in which case the
-        minimum counts as 0.
+        """The minimum pod count over all domains. It is None if there are fewer domains than minDomains, in
+        which case the minimum counts as 0.
         """
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
             self.verdicts = self._compute_verdicts()
-            """The index in _STATUSES for the nodes of each domain."""
+            """The filter result for the nodes of each domain, as an index into ``_STATUSES``."""
 
     def matches_pod(self, pod: Pod) -> bool:
         """Returns whether the pod counts for the constraint. Terminating pods do not count, and an empty
@@ -84,7 +84,7 @@ class SpreadCounts:
 
     @property
     def _max_allowed_count(self) -> int:
-        """The highest pod count at which a domain can still accept this pod."""
+        """The most matching pods that a domain may already have and still accept the pod being scheduled."""
         return self.constraint.max_skew + (self._least or 0) - self.constraint.matches_itself
 
     def _compute_verdicts(self) -> Ints:
@@ -93,7 +93,9 @@ class SpreadCounts:
         return verdicts
 
     def update_for_pod(self, pod: Pod, row: int, number: int) -> bool:
-        """Add ``number`` to the pods on the row. Returns whether other rows must be filtered again."""
+        """Adds ``number`` to the node's pod count if the pod matches the constraint. Returns whether other
+        nodes must be filtered again.
+        """
         if pod.metadata.namespace != self._namespace or not self.matches_pod(pod):
             return False
         self.on_row[row] += number
@@ -105,7 +107,9 @@ class SpreadCounts:
         return self.constraint.is_hard and self._update_verdicts(domain, before, after)
 
     def _update_verdicts(self, domain: int, before: int, after: int) -> bool:
-        """Updates the verdicts after a domain's count changed by one. Returns whether they changed for other rows."""
+        """Updates the filter results after a domain's pod count changed by one. Returns whether any node
+        other than the changed node is affected.
+        """
         sizes, most = self._sizes, self._max_allowed_count
         sizes[after] += 1
         sizes[before] -= 1
@@ -114,8 +118,8 @@ class SpreadCounts:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._max_allowed_count
-        # The limit moves by at most one, so only domains whose count equals the larger limit can get a new
-        # verdict.
+        # The maximum allowed count moves by at most one. So another domain's result can change only if its
+        # pod count equals the larger of the old and new maximum.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._compute_verdicts()
             changed = np.flatnonzero(old != self.verdicts).tolist()
@@ -180,7 +184,7 @@ class PodTopologySpread(VectorPlugin):
     # Filter
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
-        """Returns a rejection code for each row. If a node violates several constraints, the first violation
+        """Returns a rejection code for each node. If a node violates several constraints, the first violation
         gives the reason.
         """
         codes: Ints | None = None
@@ -189,7 +193,7 @@ class PodTopologySpread(VectorPlugin):
             codes = found if codes is None else np.where(codes, codes, found)
         return codes
 
-    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected rows
+    codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
         for spread in state.read(self.name)[0]:
@@ -207,7 +211,7 @@ class PodTopologySpread(VectorPlugin):
         return SUCCESS if self.name in state.data and state.read(self.name)[1] else SKIP
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
-        """Returns the weighted number of matching pods in each feasible row's domains."""
+        """Returns, for each feasible node, the weighted number of matching pods in the node's domains."""
         _, soft, needs_all_keys = state.read(self.name)
         domains = [spread.domains[view.rows] for spread in soft]
         scored: Bools | None = None
@@ -230,7 +234,7 @@ class PodTopologySpread(VectorPlugin):
         return scores if scored is None else np.where(scored, scores, _IGNORED)
 
     def normalize_score(self, scores: Ints) -> Ints:
-        """Fewer pods give a higher score."""
+        """Normalizes the scores so that nodes with fewer matching pods score higher."""
         highest = array_max(scores) if len(scores) else 0
         if highest <= 0:
             return np.where(scores == _IGNORED, 0, MAX_NODE_SCORE)

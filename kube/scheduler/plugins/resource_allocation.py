@@ -49,16 +49,18 @@ def scored_columns(
 def scored_cells(
     facts: PodFacts, columns: NodeColumns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
 ) -> list[tuple[int, memoryview, memoryview, int]]:
-    """Returns the same values as ``scored_columns``, as views that are fast for reading single rows."""
+    """Returns the same values as ``scored_columns``, as memoryviews, which are faster for reading a single
+    node.
+    """
     found = scored_columns(facts, columns, resources, use_requested=use_requested)
     return [(weight, to_cell_view(whole), to_cell_view(used), added) for weight, whole, used, added in found]
 
 
 def percent(part: Ints, whole: Ints, *, exact: bool) -> Ints:
-    """The part in percent of the whole, rounded down.
+    """Returns ``part`` as a percentage of ``whole``, rounded down.
 
-    ``exact`` means that all amounts are below EXACT_LIMIT, where float division is correct and four times as
-    fast.
+    ``exact`` means that all amounts are below EXACT_LIMIT. Float division then gives the same result as
+    integer division, and is four times as fast.
     """
     if exact:
         return (part * 100 / whole).astype(np.int64)

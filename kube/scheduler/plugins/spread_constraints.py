@@ -84,7 +84,7 @@ class ConstraintReader:
             }
         self._versions: list[str] = []
         self._known: LruCache[Any, Constraints | None] = LruCache(_CACHE_SIZE)
-        """Cached results, valid for the listers' current resource versions."""
+        """Cached constraints. They are valid until a Service or workload changes."""
 
     def get_constraints(self, pod: Pod) -> Constraints | None:
         """Returns the pod's constraints, or None if it has no constraints. Raises SelectorError."""
@@ -118,7 +118,9 @@ class ConstraintReader:
         return Constraints(namespace, tuple(items), needs_all_keys=not self._is_system)
 
     def _default_selector(self, pod: Pod) -> Selector:
-        """Combines the selectors of the pod's Services and its controller. The result is empty if it has neither."""
+        """Combines the selectors of the Services that select the pod and of the pod's controller. Returns an
+        empty selector if the pod has no Service and no controller.
+        """
         metadata = pod.metadata
         labels = metadata.labels.items()
         wanted: dict[str, str] = {}
@@ -136,8 +138,8 @@ class ConstraintReader:
 
 
 def _parse_constraint(constraint: TopologySpreadConstraint, selector: Selector, pod: Pod) -> Constraint:
-    """Parses a constraint. The API server merges matchLabelKeys into the selector, but pods that predate this
-    behaviour still need it done here.
+    """Parses a constraint and merges its matchLabelKeys into the selector. The API server normally does this
+    merge, but older pods may have been stored without it.
     """
     labels = pod.metadata.labels
     keys: Iterable[str] = constraint.match_label_keys

@@ -63,8 +63,8 @@ def split_by_pdb_violation(
 
 
 def _pdb_covers_pod(budget: PodDisruptionBudget, pod: Pod) -> bool:
-    """Returns whether the PodDisruptionBudget covers the pod. It does not if the pod's disruption is already
-    counted, or the selector is empty or invalid.
+    """Returns whether evicting the pod counts against the PodDisruptionBudget. Returns False if the budget
+    already lists the pod as disrupted, or has an empty or invalid selector.
     """
     metadata = pod.metadata
     if budget.metadata.namespace != metadata.namespace or metadata.name in budget.status.disrupted_pods:

@@ -45,8 +45,8 @@ class GangTrial(Struct, frozen=True):
     nominated: Mapping[str, str]
     """The nodes that an earlier preemption nominated, by pod UID."""
     attempt: Callable[[], tuple[list[tuple[Pod, PlacementResult]], str]]
-    """Tries to place the group. Returns the pods that were assumed on nodes, and the reason that they are not
-    enough, or an empty string.
+    """Tries to place the group. Returns the pods that were assumed on nodes, and a message if too few pods
+    fit (otherwise an empty string).
     """
 
 
@@ -67,7 +67,7 @@ class GangPreemption:
         self._units = units
         self._budgets = budgets
         self._removed_units: dict[PreemptionUnit, None] = {}
-        """The units that are currently removed from the cache."""
+        """The potential victims that are temporarily removed from the scheduler cache."""
         self._members: list[_PlacedMember] = []
 
     def run(self) -> tuple[GangPreemptionResult | None, Status]:
@@ -118,7 +118,7 @@ class GangPreemption:
             for unit in tuple(self._removed_units):
                 self._restore_unit(unit)
 
-    # Removing pods from the columns, and adding them again
+    # Removing pods from the scheduler cache and restoring them
 
     def _remove_unit(self, unit: PreemptionUnit) -> None:
         self._removed_units[unit] = None
@@ -146,7 +146,7 @@ class GangPreemption:
         self._members.append(_PlacedMember(info, row, trial, reaches_far))
 
     def _members_still_fit(self, unit: PreemptionUnit) -> bool:
-        """Whether the pods of the group still fit on their nodes, after the unit was reprieved."""
+        """Returns whether the group's pods still fit on their nodes after ``unit`` was added back."""
         rows = {row for row, _ in self._assigned_rows(unit)}
         return all(
             self._member_fits(member) for member in self._members if member.row in rows or member.reaches_far

@@ -31,8 +31,8 @@ class PreemptionUnit(Struct, frozen=True, eq=False):
 
     @property
     def rank(self) -> tuple[int, bool, int, str]:
-        """A sort key that is lower for more important units: by priority, then grouped units, then larger
-        units, then older units.
+        """A sort key that puts more important units first: higher priority first, then PodGroup members
+        before other pods, then larger units, then older units.
         """
         return -self.priority, not self.is_grouped, -len(self.pods), min(map(start_time_sort_key, self.pods))
 
@@ -81,8 +81,9 @@ def reprieve_units(
     remove: Callable[[PreemptionUnit], None],
     fits: Callable[[PreemptionUnit], bool],
 ) -> tuple[list[PreemptionUnit], int]:
-    """Reprieves as many removed units as possible, starting with those protected by a PodDisruptionBudget,
-    most important first. Returns the remaining victims and the number of violations.
+    """Adds back as many of the removed units as possible. Units protected by a PodDisruptionBudget are tried
+    first, and more important units before less important ones. Returns the remaining victims and the number
+    of PodDisruptionBudget violations.
 
     ``fits`` returns whether the preemptor still fits after a unit is reprieved.
     """
@@ -107,8 +108,8 @@ def reprieve_units(
 def select_victims_on_node(
     trial: Trial, row: int, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
 ) -> Candidate | Status:
-    """Selects victims on one node as DefaultPreemption does, but in units, because the node may run pods of
-    PodGroups.
+    """Selects victims on one node as DefaultPreemption does, but keeps the pods of each ``PreemptionUnit``
+    together, because some PodGroups must be evicted as a whole.
     """
     priority, row_of = trial.info.pod.spec.priority or 0, trial.cache.columns.row_of
     lower = [unit for unit in units.units_for_pods(trial.pods_on_node(row)) if unit.priority < priority]

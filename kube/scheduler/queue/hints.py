@@ -10,7 +10,9 @@ from kube.scheduler.framework.events import ClusterEvent, ClusterEventWithHint
 _LOG: Final = get_logger(__name__)
 
 Hints = Mapping[str, tuple[ClusterEventWithHint, ...]]
-"""The events that each plugin registered. A pod rejected by a plugin that is not listed is requeued on every event."""
+"""Maps each plugin name to the events that it registered. If the plugin that rejected a pod is not listed,
+every event requeues that pod.
+"""
 
 Listeners = tuple[tuple[str, ClusterEventWithHint], ...]
 """The (plugin name, event with hint) pairs that are registered for an event."""
@@ -43,8 +45,8 @@ class QueueingHints:
         )
 
     def hints_for_event(self, scheduler: str, rejectors: frozenset[str], event: ClusterEvent) -> Listeners:
-        """Returns the rejecting plugins' hints for an event. The result is empty if the event can't help pods
-        that they rejected.
+        """Returns the hints that the ``rejectors`` plugins registered for the event. An empty result means
+        that the event can't help the pods that those plugins rejected.
         """
         key = scheduler, rejectors, event
         found = self._listeners.get(key)

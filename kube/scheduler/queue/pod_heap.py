@@ -8,8 +8,9 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 
 
 class PodHeap:
-    """A heap with lazy deletion. A pod that moves gets a new ticket, and its stale entries are dropped when
-    they reach the top.
+    """A heap of pods with lazy deletion. Each entry carries the pod's ticket number. A pod gets a new ticket
+    when it moves within the scheduling queue, and entries with an old ticket are dropped when they reach the
+    top.
     """
 
     def __init__(self, pods: Mapping[str, QueuedPod]) -> None:

@@ -32,15 +32,23 @@ class QueuedPod(Struct, eq=False):
     rejections: int = 0
     """The number of attempts in which the pod fit on no node."""
     errors: int = 0
-    """The number of errors since the last rejection. After an error, nothing shortens the back-off."""
+    """The number of attempts that failed with an error since the pod was last rejected. A back-off caused by
+    an error is never shortened.
+    """
     binding: Any = None
-    """A binding with an unknown result. The next attempt repeats it instead of choosing a node."""
+    """A binding request whose outcome is unknown. The next attempt sends that request again instead of
+    choosing a node.
+    """
     error: Exception | None = None
-    """An error that a plugin raised while the pod was being activated. The next attempt fails with it."""
+    """An error that a plugin raised while the pod was entering the active queue. The pod's next attempt fails
+    with this error.
+    """
     events: int = 0
     """The number of events that the queue had seen when the attempt began."""
     rejectors: frozenset[str] = frozenset()
-    """The plugins that rejected the pod in the last attempt, and the one that gates it."""
+    """The plugins that rejected the pod in the last attempt, plus the PreEnqueue plugin that gates the pod,
+    if any.
+    """
     pending: frozenset[str] = frozenset()
     """The rejecting plugins that returned Pending. Their events requeue the pod without a back-off."""
     gate: str = ""

@@ -33,16 +33,17 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_IN_UNSCHEDULABLE: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
-"""After this many rejections since the last event, even an idle scheduler stops popping pods early. Retrying
-all waiting pods after each event would take quadratic time.
+"""An idle scheduler pops pods before their back-off expires, but only until this many pods have been rejected
+since the last cluster event. Without this limit, each event would retry all waiting pods, which takes
+quadratic time.
 """
 _MAX_EVENTS: Final = 256
-"""The number of recent events that are kept. A pod that misses more during an attempt is retried after its
-back-off, without consulting hints.
+"""The number of recent cluster events that are kept. If more events arrive during a pod's attempt, the pod is
+retried after its back-off without consulting the hints.
 """
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""An event whose old object is larger than this is not kept, to save memory. Pods in flight are then retried
-after their back-off.
+"""To save memory, an event is not kept if its old object exceeds this many bytes. Pods that are being
+scheduled at that time are retried after their back-off without consulting the hints.
 """
 
 _PARKED: Final = (UNSCHEDULABLE, GATED)
@@ -71,7 +72,9 @@ class SchedulingQueue:
         self._pods: dict[str, QueuedPod] = {}
         self._active = PodHeap(self._pods)
         self._failed = PodHeap(self._pods)
-        """Active pods with an ``error``, which may have no sort key."""
+        """Active pods for which a plugin raised an error. They have their own heap, because they may have no
+        sort key.
+        """
         self._backoff = BackoffPods(self._pods, initial_backoff, max_backoff)
         self._unschedulable = UnschedulablePods(self.hints)
         self._tickets = count(1)
@@ -127,8 +130,8 @@ class SchedulingQueue:
             self._requeue(queued, "UnschedulablePodUpdate", now)
 
     def update_in_flight(self, pod: Pod, *, may_help: bool) -> None:
-        """Records an update to an in-flight pod. A retry uses the new state, and does not wait for an event
-        if ``may_help`` is true.
+        """Records an update to a pod that is being scheduled. If the attempt fails, the retry uses the
+        updated pod. With ``may_help``, the retry does not wait for a cluster event.
         """
         queued = self._pods.get(pod.metadata.uid)
         if queued is not None:
@@ -151,7 +154,7 @@ class SchedulingQueue:
     # Scheduling
 
     def pop(self, now: float) -> QueuedPod | None:
-        """The next pod to schedule. It is in flight until it is deleted or added again."""
+        """Returns the next pod to schedule. The pod stays in flight until it is deleted or requeued."""
         if self.counts[BACKOFF]:
             self.flush_backoff(now)
         queued = self._failed.pop() or self._active.pop()
@@ -180,11 +183,11 @@ class SchedulingQueue:
         *,
         pending: frozenset[str] = frozenset(),
     ) -> None:
-        """Requeues a pod after a failed attempt. ``rejectors`` are the plugins that rejected it, and is empty
-        after an error.
+        """Requeues a pod after a failed attempt. ``rejectors`` names the plugins that rejected the pod, and
+        is empty if the attempt failed with an error.
 
-        The pod goes to the back-off queue after an error, or if an event during the attempt may help it;
-        otherwise it waits as unschedulable. A deleted pod is ignored.
+        The pod backs off if the attempt failed with an error, or if an event that may help the pod arrived
+        during the attempt. Otherwise, the pod waits as unschedulable. A deleted pod is ignored.
         """
         if self._pods.get(queued.pod.metadata.uid) is not queued:
             return
@@ -211,7 +214,8 @@ class SchedulingQueue:
         return any(helps(pod, rejectors, *each) for each in islice(reversed(self._recent), missed))
 
     def back_off(self, queued: QueuedPod, now: float) -> None:
-        """Make the pod back off as after an error, because work that its last attempt started has failed.
+        """Makes the pod back off as it would after an error. Called when asynchronous work from its last
+        attempt, such as preemption, has failed.
 
         Nothing happens if the next attempt has already begun.
         """
@@ -264,7 +268,7 @@ class SchedulingQueue:
         return moved
 
     def flush_unschedulable(self, now: float) -> int:
-        """Queue the pods that have been unschedulable for too long."""
+        """Requeues the pods that have been unschedulable for too long."""
         found = self._unschedulable.older_than(now - MAX_IN_UNSCHEDULABLE)
         for queued in found:
             queued.was_flushed = True

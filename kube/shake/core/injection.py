@@ -1,5 +1,5 @@
-"""Tracks the fault injected in a trial. The tap reports the requests it intercepts, and ``TrialStateMachine``
-decides when the fault ends.
+"""Tracks the fault injected in a trial. ``RequestInterceptor`` reports the requests, and
+``TrialStateMachine`` decides when the fault ends.
 """
 
 from enum import Enum, auto
@@ -38,7 +38,9 @@ class FaultInjection:
         """The old store revision that the ``stale`` fault serves to the operator."""
         self.serves_old_lists = False
         self.hidden: ObjectRef | None = None
-        """The object whose current state the ``hide`` fault conceals, until a later write replaces that state."""
+        """The object whose current state the ``hide`` fault conceals from the operator. The state stays
+        hidden until a later write replaces it.
+        """
         self.lagging: set[str] = set()
         """The kinds whose events are held back."""
         self.was_killed = False
@@ -97,10 +99,10 @@ class FaultInjection:
         self.serves_old_lists = self.was_killed = True
 
     def catch_up_on_conflict(self, write: RecordedWrite) -> bool:
-        """Stops serving stale data for a kind once the operator's update of it conflicts, because the
+        """Stops serving stale data for a kind after the operator gets a conflict on that kind, because the
         operator would otherwise be stuck. Real caches also catch up one kind at a time. Kinds that the test
-        writes stay stale, because an outdated spec is what triggers bugs. Returns whether the kind catches
-        up.
+        writes stay stale, because an outdated spec is what triggers bugs. Returns whether the kind is no
+        longer stale.
         """
         kind = write.ref.kind
         is_conflict = write.by == "operator" and write.status == 409 and write.is_conditional

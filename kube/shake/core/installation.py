@@ -98,8 +98,8 @@ def prepare_operator_deployment(
     # would wait for the probe delays.
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         container.pop(probe, None)
-    # Declare the ports found in the arguments: only declared ports are remapped to free ones, and scaffolded
-    # manifests omit the metrics port.
+    # Declare the ports that appear in the container's arguments. Only declared ports are remapped to free
+    # host ports, and generated manifests often don't declare the metrics port.
     words = [*(container.get("command") or ()), *(container.get("args") or ())]
     named = {int(address[1]) for word in words if (address := _LISTEN_ADDRESS.search(str(word)))}
     ports = list(container.get("ports") or ())

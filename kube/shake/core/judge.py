@@ -15,7 +15,9 @@ _DIFFERS: Final = " differs in "
 _DELETING: Final = (".metadata", ".deletionTimestamp")
 _FINALIZERS: Final = (".metadata", ".finalizers", "[]")
 _SECRET_FIELDS: Final = ("data.", "metadata.annotations.")
-"""kubectl, kopf and other tools keep a copy of a Secret's values in its annotations."""
+"""The Secret fields whose values are redacted. Annotations are included because kubectl, kopf and other tools
+store a copy of the Secret's data there.
+"""
 
 State = dict[ObjectRef, list[Fields]]
 
@@ -122,8 +124,8 @@ def state_differences(
 
 
 def _condition_history_paths(fields: Fields) -> Iterator[Path]:
-    """Yields the paths of condition lists that repeat a type. Such lists record history, which a fault
-    legitimately changes.
+    """Yields the paths of condition lists that contain the same condition type twice. Such a list is a
+    history, so a fault may change it without there being a bug.
     """
     for path, values in fields.items():
         if len(values) > 1 and path[-3:-2] == (".conditions",) and path[-1] == ".type":
@@ -148,8 +150,8 @@ def _field_differences(
     def nearest_common_ancestor(path: Path) -> Path:
         return next((path[:end] for end in range(len(path), 0, -1) if path[:end] in common), ())
 
-    # A map or list is assumed to have random keys if every baseline run has a key in it that is not common to
-    # all runs.
+    # Treat the keys of a map or list as random if each baseline run has a key there that some other baseline
+    # run lacks.
     random = set.intersection(
         *({nearest_common_ancestor(path) for path in each - common} for each in branches)
     )
@@ -171,16 +173,17 @@ def _format_values(values: Sequence[str], secrets: Collection[str]) -> str:
 
 
 def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun) -> Iterator[Difference]:
-    """Yields objects that were needlessly deleted or recreated. Only objects with fixed names that also occur
-    in the baseline runs count, because an operator with a stale cache may legitimately create an extra object
-    and then delete it.
+    """Yields a difference for each object that was needlessly deleted or recreated. Objects with generated
+    names, and objects that the baseline runs lack, are skipped: an operator with a stale cache may
+    legitimately create an extra object and then delete it.
     """
     learned = _truncate_baseline_runs(trial, learned)
     names = NameNormalizer(learned)
 
     def count_creations(run: RecordedRun) -> Counter[ObjectRef]:
-        """Counts each object's creations since the last checkpoint at which it was absent. Earlier ones are
-        skipped because a stale cache may have recreated the child of a deleted owner.
+        """Counts how often each object was created since the last checkpoint at which it did not exist.
+        Earlier creations are skipped, because an operator with a stale cache may briefly recreate the child
+        of a deleted owner.
         """
         states = [(len(each.writes), {ref for ref, _ in each.objects}) for each in run.checkpoints]
         return Counter(

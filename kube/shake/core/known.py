@@ -21,8 +21,8 @@ def parse(content: bytes) -> KnownFindings:
 
 
 def encode_known_findings(known: KnownFindings, result: ShakeResult) -> bytes:
-    """Returns the file content updated to accept the result's findings. Entries for trials without a verdict,
-    such as those of other shards, are kept.
+    """Returns new content for the known-findings file that accepts all findings in ``result``. Existing
+    entries are kept for trials that did not run, such as those of other shards.
     """
     clean = {each.trial for each in result.outcomes if each.verdict == "clean"}
     accepted = {trial: whats for trial, whats in known.items() if trial not in clean}
@@ -32,7 +32,9 @@ def encode_known_findings(known: KnownFindings, result: ShakeResult) -> bytes:
 
 
 def mark_known_findings(known: KnownFindings, result: ShakeResult) -> None:
-    """Marks a finding as known if its differences are accepted for all of its trials."""
+    """Marks each finding as known if the file accepts its differences for every trial that produced the
+    finding.
+    """
     for finding in result.findings:
         whats = {each.what for each in finding.differences}
         finding.is_known = all(whats <= {*known.get(trial, ())} for trial in finding.trials)

@@ -4,9 +4,9 @@
 
 A write moves DOUBTING back to SETTLING. At a checkpoint, SETTLED moves back to TESTING.
 
-A slow host alone never fails a trial: the state machine's clock counts ticks, and nearly stops while the
-server handles a request or a process is running or waiting for a CPU. A short quiet period ends a trial only
-if the cluster state matches the baseline.
+A slow host must not fail a trial. The state machine therefore measures time in ticks, and its clock nearly
+stops while the server or a process is busy. A trial ends after a short period without writes only if the
+cluster state matches the baseline.
 """
 
 from enum import Enum, auto
@@ -20,8 +20,8 @@ from kube.shake.core.records import OperatorTiming
 _TICKS_PER_QUIET_PERIOD: Final = 10
 """The number of ticks per ``quiet`` interval."""
 _BUSY_TICK_FRACTION: Final = 0.1
-"""The fraction of a tick by which the clock advances while busy, so that a run finishes even if the operator
-is never idle.
+"""While the server or a process is busy, the clock advances by only this fraction of a tick. It is not zero,
+so that a run finishes even if the operator is never idle.
 """
 _MAX_PAUSE_SECONDS: Final = 3.0
 """Seconds after which a killed operator is restarted and held events are delivered, even if the cluster is
@@ -32,8 +32,8 @@ _MAX_TOTAL_LAG_SECONDS: Final = 10.0
 its own timeouts.
 """
 _MAX_HIDDEN_LIFETIMES: Final = 10.0
-"""The longest time an object state is hidden, as a multiple of its usual lifetime. It is limited because a
-test may continue after a wait times out.
+"""The longest time that the ``hide`` fault conceals an object state, as a multiple of the state's usual
+lifetime. Without a limit, a test that waits for the operator could time out and move on.
 """
 _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
 """The longest time an object state is hidden while the test is not running, as a multiple of the state's
@@ -42,8 +42,8 @@ usual lifetime.
 _MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
 """The maximum extra seconds that a baseline run waits to confirm a newly measured polling period."""
 _TEST_TIMEOUTS: Final = 10
-"""The limit on a test's total duration, as a multiple of the timeout. A test is also stopped if nothing
-changes for one timeout.
+"""The limit on the test's total duration, as a multiple of the configured timeout. The test is stopped sooner
+if no object changes during one such timeout.
 """
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
@@ -52,7 +52,9 @@ _ENDLESS: Final = "the test does not end"
 UNSETTLED: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 GAVE_UP: Final = "the test gives up while a state is hidden"
-"""This failure is not reported as a finding. The trial is repeated with ``Fault.is_brief`` set."""
+"""The failure message for a test that failed after a long ``hide`` fault, possibly because it timed out. It
+is not reported as a finding; the trial is repeated with ``Fault.is_brief`` set.
+"""
 
 
 class Phase(Enum):
@@ -145,13 +147,13 @@ class TrialStateMachine:
         """The deadline of the current step: operator startup, the test, or settling."""
         self._test_seconds_left = _TEST_TIMEOUTS * self._timeout
         self._ready_at = self._silent_since = limits.pace.start
-        """Quiet time is counted only after the operator's startup delay."""
+        """Time without writes is counted only after the operator's startup delay has passed."""
         self._timers = self._longest_timers = 0.0
         self._paused_since: float | None = None
         self._lag_seconds_left = _MAX_TOTAL_LAG_SECONDS
         self._changes = self._restarts = self._test_steps = 0
         self._has_hidden_long = False
-        """Whether the ``hide`` fault has lasted longer than a test's timeouts can be expected to tolerate."""
+        """Whether the ``hide`` fault has lasted so long that the test's own timeouts may have expired."""
         self._is_rewound = False
         """Whether the ``stale`` fault has been injected during the current settling phase."""
 
@@ -175,8 +177,8 @@ class TrialStateMachine:
         """
         self.phase = Phase.SETTLED if is_usual else Phase.DOUBTING
         self._period = max(self._period, period)
-        # Periods are measured from the last change, so a newly measured period may be only the tail of a
-        # longer pause.
+        # A period is measured from the last change, which may have come in the middle of the operator's
+        # pause. A newly measured period may therefore be too short.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(
             timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4

@@ -69,7 +69,7 @@ class FieldMasks:
     def __init__(self, ignored: Sequence[str] = (), ranges: Collection[str] = ()) -> None:
         self._pattern = re.compile("|".join(map(_pattern_to_regex, (*_ALWAYS_IGNORED, *ignored))))
         self._ranges = [ip_network(each, strict=False) for each in ranges]
-        # Cache the flattened objects, because every comparison needs the baseline objects again.
+        # Cache the flattened objects, because the same baseline objects are flattened for every comparison.
         self._fields_cache = LruCache[tuple[str, bytes, frozenset[str]], Fields](1024, 4 << 20)
 
     def normalize(self, text: str, suffixes: Collection[str]) -> str:

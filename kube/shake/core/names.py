@@ -21,8 +21,8 @@ class NameNormalizer:
         self._has_random_namespaces = all(each - self._stable_namespaces for each in spaces)
         placed = [set(map(self._normalize_namespace, refs)) for refs in seen]
         self._stable = set.intersection(*placed)
-        # Names are considered random only if every run has an object, of that kind and namespace, that is not
-        # common to all runs.
+        # Treat the names of a kind in a namespace as random only if each run has an object there that some
+        # other run lacks.
         self._random = set.intersection(
             *({(ref.kind, ref.namespace) for ref in refs - self._stable} for refs in placed)
         )
@@ -51,9 +51,9 @@ class NameNormalizer:
 
 
 class InjectionPointNamer:
-    """Assigns a stable name (an injection point) to each write in a run. For example, ``create Pod
-    default/web-*#2`` is the operator's second such write that changed something. Writes by other clients are
-    prefixed with ``test`` or ``cluster``.
+    """Gives each write in a run a name that is stable across runs, called an injection point. For example,
+    ``create Pod default/web-*#2`` is the second such Pod that the operator creates. Only writes that change
+    an object are counted. Writes by other clients are prefixed with ``test`` or ``cluster``.
     """
 
     def __init__(self, names: NameNormalizer) -> None:

@@ -38,8 +38,8 @@ class NoiseDetector:
 
 
 def _are_unrelated(one: Fault, other: Fault) -> bool:
-    """Returns whether two faults are unlikely to expose the same bug. One bug often shows up in all faults at
-    one write, or in all faults that restart the operator.
+    """Returns whether two faults are unlikely to expose the same bug. Faults are considered related if they
+    target the same write or if both restart the operator.
     """
     actions = {one.action, other.action}
     return one.target != other.target and len(actions) > 1 and actions != {"kill", "stale"}

@@ -1,5 +1,5 @@
-"""Acto's two fault-free oracles. Both check that the cluster state depends only on an object's current spec,
-not on its history.
+"""Two checks from Acto that need no injected fault. They verify that the cluster state depends only on a
+custom resource's current spec, not on earlier specs.
 """
 
 import re
@@ -131,7 +131,7 @@ def _count_unready_pods(run: RecordedRun) -> int:
 
 
 def _count_rejection_keywords(sample: ObjectRef, run: RecordedRun) -> int:
-    """Counts the rejection keywords in the sample's status and in its Warning events."""
+    """Counts the words that signal a rejected change in the sample's status and in its Warning events."""
     texts = [
         each.get("status")
         for each in _decode_objects(run, sample.kind)
@@ -158,8 +158,8 @@ def is_change_rejected(experiment: Experiment) -> bool:
 
 
 def is_change_reverted(experiment: Experiment) -> bool:
-    """Returns whether the change was reverted. False if the server or the operator allows it in only one
-    direction, such as scaling up.
+    """Returns whether the change could be reverted. Some changes, such as scaling up, are allowed by the
+    server or the operator in only one direction.
     """
     sample, changed = experiment.sample, experiment.changed
     return experiment.is_taken_back and (

@@ -26,19 +26,19 @@ def slowest_pace(runs: Sequence[RecordedRun]) -> OperatorTiming:
 
 
 def is_slower(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
-    """Returns whether ``pace`` has a longer period than ``other``, beyond measurement noise. Pauses shorter
-    than ``margin`` are observed by every run.
+    """Returns whether ``pace`` has a longer polling period than ``other``, beyond measurement noise. Periods
+    shorter than ``margin`` are ignored, because every run waits at least that long.
     """
     return pace.period > 1.5 * other.period + margin
 
 
 def drop_premature_runs(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
-    """Filters runs that started without a known pace, keeping those that waited long enough. A run that
-    finished too early may have missed some of the operator's work, which would then be mistaken for normal
-    variation. The slowest run is always kept so that its pace is used later.
+    """Drops the baseline runs that did not wait long enough, because they started before the operator's
+    timing was known. Such a run may have missed some of the operator's work, and the gap would be mistaken
+    for normal variation. The run with the slowest timing is always kept, so that later runs use that timing.
     """
     pace = slowest_pace(runs)
-    if pace.start > margin:  # these runs started the test before the operator was active, unlike the trials
+    if pace.start > margin:  # unlike the trials, these runs started the test before the operator was active
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
     return [run for run in runs if not is_slower(pace, run.pace, margin)]
 
@@ -46,12 +46,12 @@ def drop_premature_runs(runs: Sequence[RecordedRun], margin: float) -> list[Reco
 class PaceMeter:
     """Measures how long the operator stays idle before sending a request that no change has triggered.
 
-    ``known`` is the pace measured in earlier runs, or None in the first run.
+    ``known`` is the operator timing measured in earlier runs, or None in the first run.
 
-    A pause counts as a polling period if the operator does work after it, or if it recurs. This excludes the
-    back-off of an operator whose database never responds, which would keep growing for as long as the run
-    waits. A pause that starts with another client's write covers only the remainder of a timer, so it may
-    match an earlier pause by coincidence and does not count as recurring.
+    A pause counts as a polling period if the operator does work after it, or if a pause of the same length
+    recurs. An ever-growing back-off, such as for an unreachable database, therefore does not count. A pause
+    that starts at another client's write is never counted as recurring, because it covers only part of the
+    operator's timer.
     """
 
     def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
@@ -69,8 +69,8 @@ class PaceMeter:
         self._known = known
         self._active_at = 0.0
         self._idle_ticks = 0.0
-        """The nominal duration of the idle ticks since the last activity. A stall of this process is one long
-        tick, so it is not mistaken for a pause.
+        """The idle time since the last activity, as the sum of the nominal tick lengths. If this process
+        stalls, the stall counts as a single tick and is not mistaken for a pause of the operator.
         """
         self._has_called = self._has_begun = False
 
@@ -92,8 +92,8 @@ class PaceMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # Later runs wait for the known startup delay before starting the test, so a pause that ends after
-            # that is not part of startup.
+            # Runs with a known startup delay start the test after that delay. A pause that ends later is
+            # therefore not part of the operator's startup.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
@@ -118,8 +118,8 @@ class PaceMeter:
 def pending_timer_seconds(objects: Iterable[tuple[ObjectRef, bytes]]) -> float:
     """Returns the seconds for which the cluster's own timers may still change these objects, or 0.
 
-    The cluster's timer heap can't be used for this, because heartbeats, probes and periodic syncs are always
-    pending.
+    The result is estimated from the objects. The cluster's actual timers would not help, because heartbeats,
+    probes and periodic syncs are always pending.
     """
     delays = (
         _DELAYS[ref.kind](obj.get("metadata", {}), obj.get("spec", {}), obj.get("status", {}))

@@ -46,9 +46,12 @@ _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
 
 
 class Fault(Struct, frozen=True):
-    """A fault to inject. ``target`` is a kind for ``hold``, a read (see ``NameNormalizer.describe_read``) for
-    ``READ_ACTIONS``, a permission for ``rbac``, a ``Change`` for ``change``, and otherwise an injection point
-    (see ``InjectionPointNamer``).
+    """A fault to inject. The meaning of ``target`` depends on the action:
+    - ``hold``: a kind
+    - ``READ_ACTIONS``: a read (see ``NameNormalizer.describe_read``)
+    - ``rbac``: a permission
+    - ``change``: a ``Change``
+    - any other action: a write (see ``InjectionPointNamer``)
     """
 
     action: Action
@@ -89,7 +92,8 @@ def plan_faults(runs: Sequence[RecordedRun], names: NameNormalizer, masks: Field
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
-    # Within a rank, the first occurrence of a write comes before its repetitions.
+    # Among faults of equal rank, try those at the first occurrence of a write before those at its
+    # repetitions.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return Plan(tuple(faults), dict(+left_out))
 
@@ -168,9 +172,9 @@ def _iter_candidate_faults(
 
 
 def _read_faults(run: RecordedRun, names: NameNormalizer) -> Iterator[tuple[Fault, int]]:
-    """Returns the read faults with their ranks. Reads that find an object rank higher, because mistaking an
-    error for "not found" is harmful there. Such reads are failed again after each test step, because
-    different operator code reads the object for an update or a deletion.
+    """Yields the faults that fail a read, with their ranks. Reads that find an object are tried first,
+    because an operator that mistakes the error for "not found" does harm there. Those reads get one fault per
+    test step, because updates and deletions run different operator code.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
@@ -212,8 +216,8 @@ def _operator_write_faults(
 
 
 def _rank_hide_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
-    """Returns the rank of a ``hide`` fault at this write, or the reason to skip it. The operator can only
-    miss a state that ends without its involvement.
+    """Returns the rank of a ``hide`` fault at this write, or the reason to skip the fault. An object state
+    can be hidden only if a client other than the operator replaces it.
     """
     ends = [at for at, each in enumerate(after) if each.ref == write.ref and each.by != "operator"]
     if not ends and not write.is_deletion:

@@ -8,7 +8,9 @@ Writer = Literal["operator", "test", "cluster"]
 
 
 class ObjectRef(Struct, frozen=True, order=True):
-    """An object reference. In a generated name, ``*`` replaces the random part, so several objects can share a Ref."""
+    """An object reference. In a generated name, ``*`` replaces the random part, so several objects can have
+    the same reference.
+    """
 
     kind: str
     namespace: str
@@ -80,8 +82,8 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     objects: frozenset[tuple[ObjectRef, bytes]] = frozenset()
     """The final cluster state, with each object as JSON."""
     checkpoints: tuple["RecordedRun", ...] = ()
-    """Snapshots of the run, taken each time the test starts deleting. Without them, a test's cleanup would
-    remove the evidence.
+    """Snapshots of the run, taken each time the test starts deleting objects. The final state alone is not
+    enough, because the test's cleanup deletes the objects that would show a bug.
     """
     is_complete: bool = True
     """False if the run stopped before the test finished, because of a failure or of differences at a checkpoint."""

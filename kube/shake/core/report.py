@@ -32,7 +32,7 @@ class Outcome(Struct, frozen=True):
 
 
 class Finding(Struct, kw_only=True, rename="camel"):
-    """A fault that caused the same differences twice. ``writes`` lists the writes around the fault, and
+    """A fault that caused the same differences in two runs. ``writes`` lists the writes around the fault, and
     ``log`` is the tail of the operator's output. ``also`` names other trials with the same differences.
     ``is_known`` is true if the ``--known`` file accepts the finding.
     """

@@ -22,7 +22,9 @@ _MAX_EXTRA_REPLICAS: Final = 50_000
 """The maximum number of additional replicas to try."""
 _DURATION_SECONDS: Final = 900
 _LIMIT_REASONS: Final = ("Unschedulable", "FailedCreate")
-"""Reasons for a missing pod that would also apply on the real cluster."""
+"""The reasons for a missing replica that indicate a real limit of the cluster, rather than a limitation of
+the simulation.
+"""
 
 
 def compute_headroom(

@@ -19,7 +19,9 @@ _REQUIRED_RESOURCES: Final = (
     "daemonsets",
     "poddisruptionbudgets",
 )
-"""Resources that must be listable. Without any one of them, the results would be too optimistic or wrong."""
+"""The resources that the user must be allowed to list. If any of them were missing, the simulation's results
+would be too optimistic or wrong.
+"""
 _OPTIONAL_RESOURCES: Final = (
     *("namespaces", "replicationcontrollers", "controllerrevisions", "jobs", "cronjobs", "services"),
     *("horizontalpodautoscalers", "priorityclasses", "runtimeclasses", "resourcequotas", "limitranges"),

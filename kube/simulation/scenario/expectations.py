@@ -28,8 +28,8 @@ def overall_outcome(outcomes: Iterable[Outcome]) -> Outcome:
 def check_expectations(
     expectations: Sequence[Expectation], names: Sequence[str], result: Result
 ) -> Iterator[ExpectationResult]:
-    """Yields the checks for each expectation. ``names`` gives each expectation's workload under the name used
-    in the result.
+    """Yields the result of each check of each expectation. ``names`` holds the workload that each expectation
+    applies to, named as in ``result``.
     """
     for expectation, name in zip(expectations, names, strict=True):
         concerned = [
@@ -83,7 +83,7 @@ def _check_replica_expectations(
         yield check_limit(
             f"maxDowntime {format_duration(downtime)}",
             # Dropping to zero ready replicas counts as downtime even if a replacement is ready instantly,
-            # which can't happen on a real cluster.
+            # because a real replacement would need time to start.
             lambda each: (
                 each.downtime <= downtime and (downtime > 0 or each.lowest > 0) and not _is_down(each)
             ),

@@ -24,8 +24,8 @@ def find_by_reference(
     """Returns the object that the reference ``text`` names. The kind may be any alias that kubectl accepts,
     and the namespace may be omitted if that is unambiguous.
 
-    Raises LookupError if there is no unique match. The message describes the objects as ``what`` and suggests
-    the closest name among them and ``others``.
+    Raises LookupError unless exactly one object matches. The error message uses ``what`` as the noun for the
+    objects, and suggests the most similar name from ``objects`` and ``others``.
     """
     known = {object_reference(obj): obj for obj in objects}
     parts = text.split("/")

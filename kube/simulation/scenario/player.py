@@ -36,8 +36,8 @@ _INVALID: Final = (400, 422)
 
 
 class _ReportingNodeFailures(NodeFailures):
-    """Injects node failures and reports a power loss immediately, because clients of the node's pods would
-    notice it immediately.
+    """Injects node failures, and reports a power loss to the measurements without waiting for the API to show
+    it. Clients of the node's pods would notice the loss immediately.
     """
 
     def __init__(self, cluster: Cluster, report: Callable[[str, Finding | None], None]) -> None:
@@ -145,9 +145,7 @@ class ScenarioPlayer:
             self._cluster.node_parts(default_node_config(0)).declared.of = self._get_container_usage
 
     def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
-        """Applies the remaining failures to a node that the autoscaler has added, including failures already
-        in progress.
-        """
+        """Applies the scenario's current and future node failures to a node that the autoscaler has added."""
         if old is None and new is not None and self._start_time is not None:
             node = self._cluster.nodes.get(new.metadata.name)
             plans = [
@@ -240,7 +238,9 @@ class ScenarioPlayer:
 
 
 def _is_crd(obj: Any) -> bool:
-    """CRDs are created once, before the scenario starts, so that every workload can use them."""
+    """Returns whether the object is a CRD. CRDs are created once, before the scenario starts, so that every
+    workload can use them.
+    """
     return isinstance(obj, CustomResourceDefinition)
 
 

@@ -26,7 +26,7 @@ from kube.simulation.scenario.measuring.periods import DurationHistogram, Period
 MAX_ROWS: Final = 90
 """If there are more nodes than this, adjacent nodes share a row in the heat map."""
 WINDOW: Final = 4
-"""The radius, in periods, of the sliding window used for scheduling wait times."""
+"""Scheduling wait times are smoothed over this many periods before and after each period."""
 OTHER: Final = "(other)"
 """The workload name used for pods that belong to no scenario workload."""
 

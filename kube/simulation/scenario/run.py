@@ -257,7 +257,9 @@ _EFFECTS: Final[dict[FailureKind, str]] = {
 
 
 def _scheduled_outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
-    """Returns the failures to mark in charts: those that happen once and hit all their nodes at the same time."""
+    """Returns the node failures to mark in the charts. Only failures that happen once, on all their nodes at
+    the same time, are marked.
+    """
     return tuple(
         [
             Outage(

@@ -174,8 +174,8 @@ class StepRunner:
         return True
 
     async def _describe_pdbs(self, pod: Pod) -> str:
-        """Returns a sentence naming the pod's PodDisruptionBudgets, because the API server's error omits them
-        if there are several.
+        """Returns a sentence that names the pod's PodDisruptionBudgets. The API server's eviction error does
+        not name them if the pod has more than one.
         """
         budgets = await self._client.list(PodDisruptionBudget, namespace=pod.metadata.namespace)
         labels = pod.metadata.labels
@@ -223,7 +223,8 @@ class StepRunner:
         if removes and is_drained and is_recovered:
             await self._remove_node(name)
         else:
-            # Missing replicas also explain why a PodDisruptionBudget blocked further evictions.
+            # Report the missing replicas as the obstacle. If a PodDisruptionBudget blocked further evictions,
+            # they are the underlying cause.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))
@@ -233,7 +234,9 @@ class StepRunner:
         return is_drained and (is_recovered or not removes)
 
     async def _wait_for_recovery(self, losses: Losses, waiting: int, deadline: float) -> bool:
-        """Waits until the lost replicas are ready again and no more pods are pending than before."""
+        """Waits until the lost replicas are ready again and at most ``waiting`` pods are unscheduled. Returns
+        False if the deadline passes first.
+        """
         while True:
             # Don't wait for pods without a controller, because they are never recreated.
             is_short = any(not _has_recovered(each, losses) for each in losses if each.kind != "Pod")
@@ -265,7 +268,7 @@ def _is_evicted_by_drain(pod: Pod) -> bool:
 
 
 def _is_irreplaceable(pod: Pod) -> bool:
-    """Returns whether the pod would be lost for good if its node were removed. This includes static control
+    """Returns whether nothing would recreate the pod if its node were removed. This includes static control
     plane pods.
     """
     owner = controller_of(pod.metadata)

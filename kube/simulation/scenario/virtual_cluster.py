@@ -22,19 +22,23 @@ _WORKLOAD_GROUPS: Final = frozenset(
         *("resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"),
     )
 )
-"""API groups whose objects can't observe or reject node heartbeats, unlike admission policies."""
+"""API groups whose objects can't observe or reject node heartbeats. Objects in other groups, such as
+admission policies, may do so.
+"""
 
 _FOREVER: Final = 10**9
 
 DISABLED_CONTROLLERS: Final = ("-endpoint", "-endpointslice", "-endpointslicemirroring")
-"""Controllers disabled in virtual time. Nothing connects to Services, and these controllers would scan all of
-a Service's pods whenever one starts or stops.
+"""The controllers that are disabled in virtual time. They are not needed, because nothing connects to
+Services in a simulation. They are also slow, because they scan all of a Service's pods whenever a pod starts
+or stops.
 """
 
 
 class VirtualCluster(Cluster):
-    """A cluster that stores only warning Events, which help explain gaps. The scheduler's Events are dropped
-    too, because pod conditions repeat them. Component watches never time out, so they need no bookmarks.
+    """A cluster that skips work to simulate faster. It stores only Warning Events, which help explain
+    availability gaps, and no scheduler Events, because pod conditions carry the same information. Its
+    components' watches never time out, so they need no bookmarks.
     """
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:
@@ -65,11 +69,11 @@ class _EventFilteringTransport:
 
 
 def virtual_kubelet_configs(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
-    """Yields the scenario's kubelet configurations. Nodes that never fail skip heartbeats, unless some object
-    could observe that.
+    """Yields the scenario's kubelet configurations. To save time, nodes that never fail send no heartbeats,
+    unless the scenario creates an object (such as an admission policy) that could notice.
 
-    Objects from a cluster dump are not checked, because they already allowed heartbeats in the original
-    cluster.
+    Objects from a cluster dump are assumed not to interfere, because heartbeats worked with them in the
+    original cluster.
     """
     is_observed = any(map(_may_notice_heartbeats, loaded.created_objects()))
     for node in loaded.initial_kubelet_configs():

@@ -52,7 +52,8 @@ class CompressedValue(Struct, frozen=True, gc=False, eq=False):
 class _PrefixCompressor:
     """Compresses the values under one key prefix with a shared dictionary.
 
-    A value that compresses poorly is appended to the next dictionary, displacing the oldest content.
+    A value that compresses poorly becomes part of the dictionary for later values, and pushes the oldest
+    content out of that dictionary.
     """
 
     def __init__(self, value: bytes) -> None:

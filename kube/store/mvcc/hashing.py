@@ -1,8 +1,8 @@
 """Hashes a keyspace at a revision, so that replicas can compare their data (etcd's HashKV).
 
-The hash is computed on demand from the stored versions, because a hash maintained on each write would not
-detect memory corruption. It is a sum over all versions, so it does not depend on dict order or on earlier
-pruning and restores.
+The hash is computed on demand from the stored key versions, because a hash updated on each write would not
+detect memory corruption. It is the sum of the versions' hashes, so it does not depend on the order in which
+the versions are stored.
 """
 
 from struct import Struct
@@ -14,17 +14,19 @@ from kube.store.kv import KeyValue
 from kube.store.mvcc.kvstore import KVStore
 
 STEP = 1 << 20
-"""The work budget of one step, chosen to block the event loop for at most about two milliseconds."""
+"""The number of bytes hashed per step, chosen to block the event loop for at most about two milliseconds."""
 _VERSION_WORK = 1024
-"""The fixed work charged per version, in addition to the size of its value."""
+"""The fixed cost of hashing one key version, as an equivalent number of bytes. It is added to the size of the
+value.
+"""
 _MASK = (1 << 64) - 1
 
 _header = Struct("<qqqqQ").pack
 
 
 def _hash_version(kv: KeyValue) -> int:
-    """Returns a 64-bit hash of one version. The CRC is mixed nonlinearly, because in a sum of plain CRCs,
-    swapped or similarly changed versions could cancel out.
+    """Returns a 64-bit hash of one key version. The CRC is scrambled with a nonlinear function, because the
+    hashes are summed, and two errors could cancel out in a sum of plain CRCs.
     """
     head = crc32(_header(kv.create_revision, kv.mod_revision, kv.version, kv.lease, len(kv.key)))
     body = crc32(kv.value, crc32(kv.key, head))

@@ -111,7 +111,9 @@ class KeyIndex:
         self._size = len(self._present)
 
     def _rebuild_all(self) -> None:
-        """Rebuilds all chunks. The existing keys are already in order, so the sort treats them as a single run."""
+        """Rebuilds the whole index. This is fast, because the keys that were already indexed are still in
+        sorted order.
+        """
         present = self._present
         if self.stale:
             keys = list(present)

@@ -103,10 +103,12 @@ class KVStore:
         self.changes = ChangeLog()
         """All changes from the base revision on, in order."""
         self.base_revision = NEVER_COMPACTED
-        """The compact revision up to which pruning is complete."""
+        """The revision up to which ``prune`` has finished freeing compacted history. It is at most the
+        compact revision.
+        """
         self.bases: Sequence[KeyValue] = ()
-        """The versions that were written before the base revision and still current at it. The sequence is
-        never mutated.
+        """The version that each key had just before ``base_revision``. Snapshots share this sequence, so it
+        is never mutated.
         """
         self.journal: list[Change] | None = None
         """The changes that watches have not seen yet, or None while there are no watches."""
@@ -115,9 +117,9 @@ class KVStore:
         self.size_in_use = 0
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
-        """The live versions of another replica in this process, which usually applies each write first. Equal
-        versions are shared with that replica. This saves 88 bytes per key and replica, or two thirds of an
-        extra replica's memory in ``kube bench store/memory``.
+        """The current key versions of another replica in this process, which usually applies each write
+        first. This replica reuses those objects instead of creating equal copies. That saves 88 bytes per key
+        and replica, or two thirds of an extra replica's memory in ``kube bench store/memory``.
         """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)
@@ -216,8 +218,8 @@ class KVStore:
         return self._index.count_in_range(key, range_end)
 
     def _count_at(self, key: bytes, range_end: bytes, revision: int) -> int:
-        """Counts the keys at a past revision by undoing later changes from the current count, unless reading
-        the range is cheaper.
+        """Counts the keys at a past revision. It starts from the current count and undoes the later changes,
+        or reads the whole range if that is cheaper.
         """
         changes = self.changes
         first = changes.position_of_revision(revision + 1)
@@ -276,7 +278,7 @@ class KVStore:
             if not full:
                 yield from merged
                 return
-            last = min(full)  # keys beyond this one may be missing from the truncated list
+            last = min(full)  # a list that hit the size limit may lack keys after its last key
             yield from merged[: bisect_right(merged, last)]
             key = last + b"\0"
 
@@ -304,8 +306,8 @@ class KVStore:
         )
 
     def _version_before(self, key: bytes, revision: int) -> KeyValue | None:
-        """Returns the key's last version before ``revision``. A transaction may write a key twice, so this is
-        not always the previous write.
+        """Returns the key's last version from a revision before ``revision``. Earlier writes within
+        ``revision`` itself, by the same transaction, are skipped.
         """
         older = self.older.get(key)
         if older is None:
@@ -364,11 +366,11 @@ class KVStore:
         return self.base_revision != self.compact_revision
 
     def _prune_to(self, floor: int) -> Iterator[int]:
-        """Removes unreadable versions, collects the base versions for new snapshots, and drops the old
-        changes.
+        """Frees the key versions that can't be read at ``floor`` or later, recomputes ``bases``, and drops
+        the older entries of the change log.
 
-        In a large keyspace, the base versions are compressed, since they may not be read or written again for
-        a long time.
+        In a large keyspace, the values in ``bases`` are compressed, because they may not be read or written
+        again for a long time.
 
         If the store is compacted again meanwhile, the newer revision is pruned in a later pass.
         """

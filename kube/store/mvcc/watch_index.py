@@ -30,8 +30,8 @@ class WatchIndex(Generic[T]):
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[T, None]] = {}
         self._prefixes: list[bytes] = []
-        """The sorted prefixes. The last entry at or before a key is either the key's longest indexed prefix
-        or a descendant of that prefix.
+        """The sorted prefixes. For any key, the last entry that sorts at or before the key either is the
+        key's longest indexed prefix or starts with that prefix.
         """
         self._nodes: list[_PrefixNode[T]] = []
         """The nodes in the order of ``_prefixes``."""

@@ -1,9 +1,9 @@
 """Watches on a keyspace. A watch receives history first and then each new change, in batches (etcd's
 ``watchableStore``).
 
-Watches on the same range share a group, so each change is matched and converted to an event only once. A
-large group of ``patient`` watches (called a crowd) is served in batches after the writers have received their
-responses, so that it does not delay them.
+Watches on the same range form a group, so each change is matched and converted to an event only once. If a
+group is large and its watches allow deferred delivery (``patient``), it is served in batches after the
+writers have received their responses.
 """
 
 from bisect import bisect_left
@@ -19,9 +19,13 @@ from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watch_index import WatchIndex
 
 MAX_IMMEDIATE_WATCHES = 64
-"""A group of ``patient`` watches is served immediately if it has at most this many watches."""
+"""The largest group of watches that is served immediately. Delivery to a larger group is deferred if its
+watches allow that (``patient``).
+"""
 MAX_UNINDEXED_CHANGES = 64
-"""Up to this many changes, each watch scans all of them, which is cheaper than building an index."""
+"""If there are at most this many changes, each watch scans all of them, which is cheaper than building an
+index.
+"""
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 _PUT, _DELETE = EventType.PUT, EventType.DELETE
@@ -102,7 +106,7 @@ class WatchableStore:
     ) -> RangeWatcher:
         """Creates a watch. To start delivery, call ``catch_up`` repeatedly until it returns False.
 
-        A ``patient`` watch may receive a change slightly later if many watches share its range.
+        With ``patient``, the watch may receive a change slightly later if many watches share its range.
         """
         unwanted = tuple(each.excluded_event_type for each in sorted(set(filters)))
         return RangeWatcher(
@@ -158,10 +162,13 @@ class WatchableStore:
                 self._deliver_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _is_behind(self, watch: RangeWatcher) -> bool:
-        """Returns whether the watch needs history. An active watch that is up to date joins its group instead."""
+        """Returns whether the watch must first catch up on history. A watch that is up to date is added to
+        its group, and a watch whose start revision is compacted is failed.
+        """
         if not watch.active or watch.group is not None:
             return False
-        self.flush()  # flush first, because this watch will read the pending events from history
+        # Flush first, or this watch would get the pending events twice: from history and from its group.
+        self.flush()
         kv = self.kv
         if watch.next_revision < kv.compact_revision:
             error = CompactedError(watch.next_revision, kv.compact_revision)
@@ -296,7 +303,8 @@ class WatchableStore:
     def flush(self) -> None:
         """Delivers the collected events as one batch per watch. Call this after applying a batch of requests.
 
-        Large groups of ``patient`` watches are deferred to ``serve_deferred_watches``.
+        Delivery to large groups is left to ``serve_deferred_watches`` if their watches allow that
+        (``patient``).
         """
         while self.touched:
             touched, self.touched = self.touched, {}
@@ -348,8 +356,8 @@ class WatchableStore:
         return served
 
     def _deliver_unseen_events(self, watch: RangeWatcher, batch: WatchBatch) -> None:
-        """Delivers the batch's events that the watch has not seen. It may have seen some already if it joined
-        late or requested progress.
+        """Delivers the events in the batch that the watch has not received yet. The watch may already have
+        some of them if it joined its group late or requested a progress notification.
         """
         first = watch.next_revision
         if batch.events[0].kv.mod_revision < first:

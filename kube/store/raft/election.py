@@ -37,12 +37,13 @@ def become_candidate(raft: RaftState, *, transfer: bool = False) -> None:
 def become_leader(raft: RaftState) -> None:
     raft.become_role(Role.LEADER, raft.term, raft.id)
     last = raft.log.last_index
-    # The unapplied entries may contain a configuration change. Instead of searching them, the leader proposes
-    # no new change until all of them are applied.
+    # The unapplied entries may contain a configuration change. Rather than search for it, the leader accepts
+    # no new configuration change until all those entries are applied.
     raft.pending_conf_index = last
     raft.update_progress_map(last + 1)
     raft.progress[raft.id].recent_active = True
-    # The leader's own log counts toward the quorum only in persisted(), once this entry has been written.
+    # Append the empty entry that starts the term. The leader counts toward its quorum only once the entry is
+    # persisted (see ``on_leader_log_persisted``).
     append_and_broadcast(raft, None)
 
 

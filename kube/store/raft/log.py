@@ -196,7 +196,9 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            self.ready_end = index + 1  # the entries were overwritten and then restored to the persisted ones
+            # The entries were overwritten, and then overwritten again with the same entries that were
+            # persisted.
+            self.ready_end = index + 1
 
     def stable_snapshot_to(self, index: int) -> None:
         if self.unstable_snapshot is not None and self.unstable_snapshot.index == index:

@@ -30,9 +30,9 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 class HardState(msgspec.Struct, frozen=True):
     """The state that must be in stable storage before a message that depends on it is sent (Raft figure 2).
 
-    ``commit`` is only a lower bound, but it must be as durable as the entries stored with it. A member that
-    forgot that a configuration change was committed would campaign in the old configuration, whose majorities
-    may not overlap with those of the newest configuration.
+    ``commit`` may lag behind the real commit index, but must be as durable as the entries stored with it.
+    Otherwise, a member could forget that a configuration change was committed. It would then campaign in the
+    old configuration, whose majorities may not overlap with those of the newest configuration.
     """
 
     term: int = 0
@@ -119,8 +119,8 @@ class RequestVote(_Message, frozen=True, tag=True):
 class VoteResponse(_Message, frozen=True, tag=True):
     """The response to a RequestVote. As in raft-rs, a rejection includes the voter's last committed entry.
 
-    The candidate may have that entry without knowing that it is committed. If the entry removed this voter
-    from the configuration, the candidate can win without this vote.
+    This helps a candidate that has the entry but does not know that it is committed. If the entry removed
+    this voter from the configuration, the candidate can then win without this vote.
     """
 
     rejected: bool

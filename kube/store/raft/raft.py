@@ -89,7 +89,8 @@ class Raft(RaftState):
             self.urged = False
             election.campaign(self, transfer=True)
         elif self.election_elapsed >= self.election_timeout:
-            # If this member can't campaign, its timer stays expired, which allows it to vote for others.
+            # If this member can't campaign, its election timer stays expired. An expired timer is what allows
+            # the member to vote for other candidates.
             election.campaign(self)
 
     def campaign(self) -> None:
@@ -205,8 +206,8 @@ class Raft(RaftState):
 
     def _step_older_term(self, message: Message) -> None:
         if isinstance(message, (AppendEntries, Heartbeat, InstallSnapshot)):
-            # Pre-vote or the leader lease may have kept a stale leader from learning the current term. This
-            # response makes it step down.
+            # The sender is a stale leader, which may not have learned the current term because of pre-vote or
+            # the leader lease. This response carries the current term and makes the sender step down.
             self.messages.append(AppendResponse(message.from_, self.id, self.term, 0))
         elif isinstance(message, RequestVote) and message.pre:
             election.reject_vote(self, message)

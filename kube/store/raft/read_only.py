@@ -22,7 +22,9 @@ class PendingRead(Struct):
 
 
 class ReadIndexQueue:
-    """The pending reads in order of arrival. Confirming one round also confirms all earlier ones."""
+    """The pending reads in order of arrival. Each read waits for a numbered round of heartbeats, and
+    confirming a round also confirms all earlier rounds.
+    """
 
     def __init__(self) -> None:
         self._pending: deque[PendingRead] = deque()
@@ -33,7 +35,9 @@ class ReadIndexQueue:
 
     @property
     def last_round(self) -> int:
-        """The newest pending round, or 0. Regular heartbeats carry this number too."""
+        """The number of the newest unconfirmed heartbeat round, or 0. Periodic heartbeats carry this number
+        too.
+        """
         return self._pending[-1].round if self._pending else 0
 
     def add(self, asker: int, context: int, index: int, leader: int) -> int:

@@ -154,8 +154,8 @@ def on_leader_log_persisted(raft: RaftState, index: int, term: int) -> None:
     matched, own = raft.matched, raft.id
     if term == raft.term and index > matched.get(own, index):
         matched[own] = index
-        # With several voters, a commit also needs a follower's acknowledgement, which usually has not arrived
-        # yet.
+        # With several voters, skip the commit check until a follower has also acknowledged an uncommitted
+        # entry.
         committed = raft.log.committed
         if index > committed and (len(matched) == 1 or raft.acknowledged > committed):
             maybe_commit(raft)

@@ -138,8 +138,8 @@ class RaftState:
         self.acknowledged = 0
         """The highest index that any peer has acknowledged to this leader."""
         self.told_commit = 0
-        """The commit index that the leader advertises in ``thrifty`` mode. It lags the real one by at most
-        ``config.thrifty``.
+        """The commit index that the leader sends to followers if ``config.thrifty`` is set. It lags behind
+        the real commit index by at most ``config.thrifty`` entries.
         """
         self.reads = ReadIndexQueue()
         self.early_reads: list[tuple[int, int]] = []

@@ -82,14 +82,15 @@ class StoreDirectory:
 
     def would_starve_followers(self, pending: int) -> bool:
         """Returns whether writing ``pending`` bytes on the leader could use up the disk space that the
-        followers need. Neither those writes nor any later deletions could then be committed.
+        followers need. If it did, the followers could not store any more entries, so even deletions could not
+        be committed.
         """
         if not self._shared:
             return False
         if any(storage.full for storage in self.storages.values()):
             return True
         allocation = next(iter(self.storages.values())).options.wal.allocation
-        if pending < allocation // 4:  # each member has already preallocated more than this
+        if pending < allocation // 4:  # each member has already preallocated enough space for this
             return False
         try:
             return shutil.disk_usage(self.path).free < (pending + allocation) * len(self.storages)

@@ -40,9 +40,9 @@ _log = get_logger(__name__)
 
 
 class WalOptions(Struct, frozen=True, kw_only=True):
-    """All sizes are in bytes. ``allocation`` is the preallocation step for a segment; when the disk is full,
-    half of it remains available for deletions. ``reserve`` is kept for Raft's own records, so even deletions
-    are rejected when only that much is left.
+    """The sizes of the write-ahead log, in bytes. A segment's disk space is preallocated in steps of
+    ``allocation``. When the disk is full, half a step remains available for delete requests. The last
+    ``reserve`` bytes are kept for Raft's own records, and even delete requests can't use them.
     """
 
     segment_bytes: int = 64 << 20
@@ -132,11 +132,12 @@ class Wal:
         return len(framed)
 
     def has_room(self, size: int) -> bool:
-        """Returns whether ``size`` more bytes fit without using the reserve.
+        """Returns whether ``size`` more bytes fit, apart from the space that ``WalOptions.reserve`` keeps for
+        Raft's own records.
 
-        Preallocates the space plus half an ``allocation`` of headroom. If only the headroom is unavailable,
-        the log is marked ``full`` although all accepted writes still fit, which gives callers early warning.
-        Raises LogFailedError, or OSError for errors other than lack of space.
+        Preallocates the space, plus headroom of half an ``allocation``. If the data fits but the headroom
+        does not, returns True but sets ``full``, to warn callers early. Raises LogFailedError, or OSError for
+        errors other than lack of space.
         """
         options = self._site.options
         needed = self._end + size + FRAME_BYTES + options.reserve
@@ -152,8 +153,8 @@ class Wal:
                 self.full = False
                 _log.info("the disk has space again, and writes continue", directory=self._disk.path)
             return True
-        # Preallocated space is released on restart and on segment rotation, so deletions may need to allocate
-        # it again.
+        # There is no headroom, but a delete request may still fit. Try to allocate just the needed space,
+        # because a restart or a segment rotation releases preallocated space.
         return needed <= self._allocated or self._allocate(needed)
 
     def _allocate(self, size: int) -> bool:

@@ -1,8 +1,8 @@
 """The framing of write-ahead log records, and the check for how much of a segment is intact.
 
-A frame contains a magic number, the payload length, the number of the segment's bytes that were synced when
-it was written, and a CRC-32. The CRC covers these fields, the payload, the record's offset and the segment's
-salt. A client's value or a record from elsewhere therefore can't be mistaken for a valid record.
+A frame contains a magic number, the payload length, a CRC-32, and how many bytes of the segment had been
+synced when the frame was written. The CRC also covers the payload, the record's offset and the segment's
+salt. A client's value or a record copied from elsewhere therefore can't be mistaken for a valid record.
 
 The synced byte count distinguishes a torn tail from corruption. After a power failure, data written since the
 last sync may be partly or completely missing. But if an intact record says that the bytes before some offset

@@ -52,7 +52,7 @@ class RecoveredLog(Struct):
 
 
 class _LoadedSegment(Struct, frozen=True):
-    """The last segment as read from disk. Its intact bytes stop at ``end``."""
+    """The last segment as read from disk. ``end`` is the offset after its last intact record."""
 
     header: Header
     data: memoryview

@@ -129,8 +129,8 @@ def to_snapshot_mark(snapshot: Snapshot) -> SnapshotMark:
 class SyncedMark(msgspec.Struct, frozen=True, array_like=True):
     """Records that the first ``offset`` bytes of segment ``sequence`` have been synced.
 
-    The mark is written after every sync of the log, but is itself synced only on close. After a crash it may
-    be torn or stale, but it never overstates what was synced.
+    The mark is written after every sync of the log, but is itself synced only on close. After a crash, the
+    mark may be damaged or outdated, but it never claims more bytes than were synced.
     """
 
     sequence: int

@@ -20,7 +20,9 @@ from kube.store.wal.segment import Identity
 SNAPSHOTS_TO_KEEP = 2
 """The number of snapshots kept on disk: the newest and one fallback."""
 SYNC_BYTES = 16 << 20
-"""A snapshot file is synced after every this many bytes, which bounds how long it can delay the log's syncs."""
+"""A snapshot file is synced each time this many bytes have been written. One large sync at the end would
+delay the syncs of the log.
+"""
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap")
 _encode = msgspec.msgpack.Encoder().encode
 _decode_identity = msgspec.msgpack.Decoder(Identity).decode

@@ -1,9 +1,9 @@
 """Stores a member's log, hard state and snapshots both in memory, where Raft reads them, and on disk.
 
 ``save`` and ``apply_snapshot`` update memory and queue the same change for the disk. ``sync_to_disk`` writes
-and syncs it; the member must not send anything that depends on the change before then. The member's own
-snapshots are written in chunks whenever the log has grown by the size of the state. Each byte is therefore
-written about twice, and startup reads about twice the size of the state.
+and syncs the change; until then, the member must not send messages that depend on it. A new snapshot is
+written whenever the log has grown by the size of the state. Each byte is therefore written about twice, and
+startup reads about twice the size of the state.
 """
 
 import asyncio
@@ -96,7 +96,9 @@ class WalStorage(MemoryStorage):
         self._logged = tail.size
         """The approximate size in bytes of the log since the snapshot on disk."""
         self._abandoned: list[tuple[list[SnapshotWriter], Syncer]] = []
-        """The writers of interrupted snapshots, each with the syncer that may still be running their work."""
+        """The writers of interrupted snapshots, each with the syncer whose thread may still be using that
+        writer.
+        """
         self._disk_index = snapshot.index
         self._state_bytes = tail.snapshot_size
         """The size in bytes of the snapshot on disk."""
@@ -264,16 +266,16 @@ class WalStorage(MemoryStorage):
         """Frees space on a full disk by requesting a new snapshot, if that would be smaller than the snapshot
         on disk.
 
-        ``state_bytes`` is the new snapshot's approximate size. Room is made by deleting the older of the two
-        snapshots on disk and the log that follows it, which together are at least as large as the newer
-        snapshot.
+        ``state_bytes`` is the new snapshot's approximate size. Two snapshots are kept on disk. To make room,
+        the older snapshot and the log between the two are deleted first, which frees at least the size of the
+        newer snapshot.
         """
         if state_bytes < self._state_bytes:
             self._request_snapshot(make_room=True)
 
     def _request_snapshot(self, *, make_room: bool = False) -> None:
-        """Requests a snapshot write, unless a snapshot from the leader is pending, which ``sync_to_disk``
-        writes instead.
+        """Requests that a snapshot be written. Does nothing if a snapshot from the leader is pending, because
+        ``sync_to_disk`` will write that snapshot.
         """
         if self._snapshot_wanted is not None and self._incoming is None:
             self._make_room |= make_room
@@ -294,7 +296,7 @@ class WalStorage(MemoryStorage):
                 if self._make_room:
                     await syncer.run(partial(self._remove_obsolete_files, 1))
                 await self._write_snapshot_file(snapshot, syncer)
-                # A snapshot from the leader may have reset the counter.
+                # Don't go below zero: a snapshot from the leader may have reset ``_logged`` during the write.
                 self._logged = max(0, self._logged - logged)
                 await syncer.run(self._remove_obsolete_files)
         except OSError as error:

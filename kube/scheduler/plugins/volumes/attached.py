@@ -25,8 +25,8 @@ Volumes = Mapping[str, str]
 
 
 class AttachedVolumes:
-    """Counts the attached CSI volumes per node. The counts of changed rows are recomputed lazily, when they
-    are read.
+    """Counts the attached CSI volumes per node. After a node changes, its counts are recomputed the next time
+    they are read.
     """
 
     def __init__(self, handle: Handle) -> None:
@@ -39,16 +39,16 @@ class AttachedVolumes:
         self._pods = handle.columns.volumes
         self._stale = self._pods.track_changed_rows()
         self._names: list[str] = []
-        """The node name that each row had when it was last counted."""
+        """Maps each node index to the name of the node that had this index when it was last counted."""
         self._by_pods: dict[int, Volumes] = {}
-        """The volumes that pods of a row use."""
+        """Maps each node index to the volumes that the node's pods use."""
         self._counted: dict[int, dict[str, int]] = {}
         self._totals: dict[str, Ints] = {}
         for attachment in handle.lister(VolumeAttachment):
             self.on_object_changed(None, attachment)
 
     def on_object_changed(self, old: Any, new: Any) -> None:
-        """Marks the rows that a change to a PVC, PersistentVolume or VolumeAttachment affects as stale."""
+        """Marks the nodes affected by a changed PVC, PersistentVolume or VolumeAttachment for recounting."""
         obj = old if new is None else new
         if isinstance(obj, VolumeAttachment):
             attachments = self._attachments.setdefault(obj.spec.node_name, {})
@@ -63,13 +63,13 @@ class AttachedVolumes:
             self._stale.update(self._pods.rows_using_pvc(object_key(reference.namespace, reference.name)))
 
     def counts_for_driver(self, driver: str) -> Ints | None:
-        """Returns the number of the driver's volumes on each row, or None if no node has any."""
+        """Returns the number of the driver's volumes on each node, or None if no node has such a volume."""
         self._refresh()
         return self._get_count_array(driver) if driver in self._totals else None
 
     def _get_count_array(self, driver: str) -> Ints:
-        """Returns the driver's count array, extended to the columns' capacity because new nodes may have no
-        volumes to count.
+        """Returns the driver's per-node volume counts. The array is grown here to cover all nodes, because
+        adding a node without volumes does not grow it.
         """
         total = self._totals.get(driver)
         if total is None or len(total) < self._columns.capacity:

@@ -42,7 +42,9 @@ class VolumeBinding(VectorPlugin):
     # Filtering
 
     def sign_pod(self, pod: PodInfo) -> tuple[str, ...] | None:
-        """Pods are equivalent if all their PVCs get newly provisioned volumes of the same StorageClasses."""
+        """Lets pods share cached results if all their PVCs get newly provisioned volumes of the same
+        StorageClasses.
+        """
         if not pod.facts.uses_storage:
             return ()
         classes: list[str] = []
@@ -86,7 +88,8 @@ class VolumeBinding(VectorPlugin):
         return SKIP if verdict is None or not verdict.options else SUCCESS
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
-        # A profile may have disabled the other extension points.
+        # The filter result may be missing, because a profile can enable Score without this plugin's other
+        # extension points.
         verdict: VolumeFilterResult | None = state.data.get(self.name)
         return None if verdict is None else self._known.scores(verdict, view.columns)[view.rows]
 
@@ -112,8 +115,9 @@ class VolumeBinding(VectorPlugin):
         return SUCCESS
 
     def _volume_options(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
-        """Returns the volume options for the pod's PVCs. If the verdict was cached for an equivalent pod, all
-        the PVCs get new volumes.
+        """Returns the existing volumes that each of the pod's PVCs can bind to. A ``verdict`` is shared
+        between pods only if all their PVCs get new volumes, so in that case there are no existing volumes to
+        return.
         """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options
@@ -231,5 +235,5 @@ def _allowed_topologies_changed(_: Pod, old: StorageClass | None, new: StorageCl
 
 
 def _stopped_reporting_capacity(_: Pod, old: CSIDriver, new: CSIDriver) -> bool:
-    """Whether the driver has stopped reporting its capacity."""
+    """Returns whether the CSI driver has stopped reporting its storage capacity."""
     return bool(old.spec.storage_capacity) and not new.spec.storage_capacity

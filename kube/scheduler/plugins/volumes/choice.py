@@ -41,7 +41,7 @@ REASONS: Final = (
     (4, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"),
     (8, "node(s) did not have enough free storage"),
 )
-"""The reasons why a node is rejected, each with its bit in the row's code."""
+"""The reasons for rejecting a node, each with its bit in the node's rejection code."""
 _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
@@ -60,14 +60,14 @@ class VolumeFilterResult(Struct, eq=False):
     pod: Pod
     codes: Ints
     options: Options = field(default_factory=list)
-    """For each unbound PVC, the existing volumes that it could bind to, each with the rows where that volume
-    is chosen. On other rows, a new volume is provisioned.
+    """For each unbound PVC, the existing volumes that it could bind to, each with a mask of the nodes on
+    which that volume is chosen. On all other nodes, a new volume is provisioned.
     """
 
 
 class VolumeMatcher:
-    """The caches of PVCs, PersistentVolumes and StorageClasses, plus the scheduler's decisions that the
-    caches do not show yet.
+    """Matches PVCs to volumes, using the cached PVCs, PersistentVolumes and StorageClasses and the
+    scheduler's own decisions that have not reached the caches yet.
     """
 
     def __init__(self, handle: Handle) -> None:
@@ -80,7 +80,7 @@ class VolumeMatcher:
         self.taken: dict[str, str] = {}
         """Maps each volume name to the UID of the PVC that it was chosen for, until the cache shows the binding."""
         self._buckets: dict[_Bucket, dict[str, PersistentVolume]] = {}
-        """The volumes that PVCs can bind to, by bucket and name."""
+        """The volumes that PVCs can bind to, keyed by ``_Bucket`` and then by volume name."""
         for volume in self.volumes:
             self.on_volume_changed(None, volume)
 
@@ -93,8 +93,9 @@ class VolumeMatcher:
             self._buckets.setdefault(_volume_bucket(new), {})[new.metadata.name] = new
 
     def will_provision_volume(self, claim: PersistentVolumeClaim) -> bool:
-        """Returns whether the PVC will get a new volume: it has no volume or selected node, no existing
-        volume is available, and its driver reports no capacity limits.
+        """Returns whether the PVC will get a newly provisioned volume. This requires that the PVC has no
+        volume or selected node, that no existing volume is available, and that the driver reports no capacity
+        limits.
         """
         metadata, storage_class = claim.metadata, self.classes.get("", pvc_storage_class(claim))
         return (
@@ -134,8 +135,8 @@ class VolumeMatcher:
         return verdict
 
     def scores(self, verdict: VolumeFilterResult, columns: NodeColumns) -> Ints:
-        """Returns each row's score. If any PVC binds to an existing volume on a row, only existing volumes
-        count for that row.
+        """Returns each node's score. If any PVC would bind to an existing volume on a node, that node's score
+        ignores the volumes to be provisioned.
         """
         existing, new = Utilization(columns.size), Utilization(columns.size)
         for claim, options in verdict.options:
@@ -174,8 +175,8 @@ class VolumeMatcher:
         columns: NodeColumns,
         taken: dict[str, Bools],
     ) -> None:
-        """Evaluates an unbound PVC. ``taken`` maps each volume name to the rows where another PVC of the pod
-        gets that volume.
+        """Evaluates an unbound PVC. ``taken`` maps each volume name to the nodes on which another PVC of the
+        same pod already gets that volume.
         """
         options: list[tuple[PersistentVolume, Bools]] = []
         left = verdict.codes & (_NOT_FOUND | _NO_ROOM) == 0
@@ -198,8 +199,9 @@ class VolumeMatcher:
     def _candidate_volumes(self, claim: PersistentVolumeClaim) -> Sequence[PersistentVolume]:
         """Returns the volume reserved for the PVC, or else the free volumes, smallest first.
 
-        A volume chosen for another pod with the same PVC counts as reserved even before the cache shows it.
-        Otherwise, pods that share a PVC could go to the nodes of different volumes.
+        If a volume was already chosen for this PVC while scheduling another pod, it counts as reserved even
+        before the cache shows the binding. Otherwise, two pods that share the PVC could each choose a
+        different volume.
         """
         uid = claim.metadata.uid
         found = [
@@ -243,7 +245,7 @@ def _pvc_buckets(claim: PersistentVolumeClaim) -> tuple[_Bucket, _Bucket]:
 
 
 def _accessible_rows(volume: PersistentVolume, columns: NodeColumns) -> Bools:
-    """The rows of the nodes that can use the volume."""
+    """Returns a mask of the nodes that can use the volume."""
     affinity = volume.spec.node_affinity
     if affinity is None or affinity.required is None:
         return np.ones(columns.size, np.bool_)

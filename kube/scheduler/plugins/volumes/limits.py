@@ -1,5 +1,5 @@
-"""NodeVolumeLimits: a node gets no more volumes of a CSI driver than its CSINode allows, and none if it lacks a driver
-with ``preventPodSchedulingIfMissing`` (KEP-5030).
+"""NodeVolumeLimits: rejects a node if the pod's volumes would exceed a driver's limit in the node's CSINode.
+Also rejects a node that lacks a needed driver with ``preventPodSchedulingIfMissing`` (KEP-5030).
 
 Semantics: pkg/scheduler/framework/plugins/nodevolumelimits.
 """
@@ -25,7 +25,9 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 _NO_LIMIT: Final = 1 << 31
 _FULL: Final = 1
 _MISSING: Final = 2
-"""The code for a row that lacks the pod's first required driver. Further drivers use the following codes."""
+"""The rejection code for a node that lacks the pod's first required driver. The second driver uses this code
+plus one, and so on.
+"""
 
 
 class NodeVolumeLimits(VectorPlugin):
@@ -38,7 +40,7 @@ class NodeVolumeLimits(VectorPlugin):
         self._limits: dict[str, dict[str, int]] = {}
         """The volume limits, by node name and driver."""
         self._columns: dict[str, Ints] = {}
-        """Caches each driver's per-row limits until a node or a limit changes."""
+        """Caches each driver's per-node limits until a node or a limit changes."""
         self._structure = -1
         self._drivers: Lister[CSIDriver] = handle.lister(CSIDriver)
         self._nodes: Lister[CSINode] = handle.lister(CSINode)

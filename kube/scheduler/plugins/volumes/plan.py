@@ -25,8 +25,9 @@ class BindingPlan(Struct, eq=False):
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
     held: list[tuple[dict[str, str], str]] = field(default_factory=list)
-    """The entries that this pod added to ``VolumeMatcher.selected`` and ``VolumeMatcher.taken``. Later pods
-    with the same PVC add nothing.
+    """The (mapping, key) entries that this pod added to ``VolumeMatcher.selected`` and
+    ``VolumeMatcher.taken``, which Unreserve removes again. If pods share a PVC, only the first pod adds an
+    entry.
     """
     versions: dict[str, str] = field(default_factory=dict)
     """The resource versions that PreBind wrote, by PVC key or volume name."""
@@ -57,7 +58,9 @@ def _check_volume_binding(plan: BindingPlan, known: VolumeMatcher, name: str) ->
 def _check_pvc_binding(
     plan: BindingPlan, known: VolumeMatcher, columns: NodeColumns, old: PersistentVolumeClaim
 ) -> Status:
-    """Checks that the PVC is bound to a volume that the node can use. A provisioner may have created it elsewhere."""
+    """Checks that the PVC is bound to a volume that the chosen node can use. A provisioner may have created
+    the volume where that node can't reach it.
+    """
     key = meta_namespace_key(old)
     if not known.claims.reached(plan.versions.get(key, "0")):
         return WAIT

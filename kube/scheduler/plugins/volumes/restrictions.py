@@ -33,7 +33,7 @@ _DISK, _CLAIM = _STATUSES
 
 
 class _ExclusivePvcState(Struct):
-    """The names of the pod's ReadWriteOncePod PVCs, and the number of uses by other pods."""
+    """The names of the pod's ReadWriteOncePod PVCs, and how many times other pods use those PVCs."""
 
     names: frozenset[str]
     users: int
@@ -121,8 +121,8 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
 
 
 def _disk_identities(volume: Volume) -> list[tuple[Any, bool]]:
-    """Returns the identities of the volume's disk, each with whether this mount is read-only and can be
-    shared on a node.
+    """Returns (key, is shareable) pairs that identify the disk behind the volume. A disk is shareable between
+    pods on a node if it is mounted read-only.
 
     Two RBD disks are the same if they share any monitor, so an RBD disk has one identity per monitor.
     """
@@ -149,7 +149,7 @@ def _have_disk_conflict(pod: Pod, other: Pod) -> bool:
 
 
 def _pod_deletion_frees_volume(pod: Pod, deleted: Pod, _: Any) -> bool:
-    """Returns whether the deleted pod used a PVC or a disk that this pod needs."""
+    """Returns whether the deleted pod used a PVC or a disk that the pending ``pod`` needs."""
     return pod.metadata.namespace == deleted.metadata.namespace and (
         _have_disk_conflict(pod, deleted) or not set(_pvc_names(pod)).isdisjoint(_pvc_names(deleted))
     )

@@ -10,11 +10,13 @@ from kube.scheduler.cache.columns import Bools, Ints
 from kube.scheduler.framework.status import MAX_NODE_SCORE
 
 Sizes = NDArray[np.float64]
-"""A size in bytes per row, as floats because a size times 100 may not fit in 64 bits."""
+"""A size in bytes per node. Sizes are floats, because scoring multiplies them by 100, which could overflow a
+64-bit integer.
+"""
 
 
 class Utilization:
-    """The storage that PVCs request and the capacity that they get on each row, by StorageClass."""
+    """The storage that a pod's PVCs request and the capacity that they get on each node, by StorageClass."""
 
     def __init__(self, rows: int) -> None:
         self._rows = rows
@@ -33,7 +35,9 @@ class Utilization:
         np.copyto(sizes, size if is_shared else sizes + size, where=rows)
 
     def scores(self) -> tuple[Ints, Bools]:
-        """Returns the free percentage averaged over the classes, and a mask of the rows that have any class."""
+        """Returns each node's percentage of free storage, averaged over the StorageClasses, and a mask of the
+        nodes for which any PVC was added.
+        """
         total, count = np.zeros(self._rows, np.int64), np.zeros(self._rows, np.int64)
         for used, requests, sizes in self._classes.values():
             fits = used & (sizes > 0) & (requests <= sizes)

@@ -27,7 +27,7 @@ class StorageCapacities:
     def rows_with_capacity(
         self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: NodeColumns
     ) -> Bools:
-        """Returns a mask of the rows with access to enough capacity for the PVC."""
+        """Returns a mask of the nodes with access to enough capacity for the PVC."""
         found = np.zeros(columns.size, np.bool_)
         for capacity in self._sufficient_capacities(claim, storage_class):
             found |= _match_topology(capacity.node_topology, columns)
@@ -36,7 +36,9 @@ class StorageCapacities:
     def largest_capacity_by_row(
         self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: NodeColumns
     ) -> Sizes:
-        """Returns, for each row, the size in bytes of the largest accessible storage that can hold the PVC."""
+        """Returns, for each node, the size in bytes of the largest accessible storage that can hold the
+        PVC.
+        """
         found = np.zeros(columns.size)
         for each in self._sufficient_capacities(claim, storage_class):
             if each.capacity is not None:
@@ -63,8 +65,8 @@ def max_volume_size(capacity: CSIStorageCapacity) -> int:
 
 
 def _match_topology(selector: LabelSelector | None, columns: NodeColumns) -> Bools:
-    """Returns a mask of the rows that match. A missing selector matches no node, and an empty selector
-    matches every node.
+    """Returns a mask of the nodes that match the selector. A missing selector matches no node, and an empty
+    selector matches every node.
     """
     if selector is None:
         return np.zeros(columns.size, np.bool_)

@@ -28,7 +28,9 @@ LABELS: Final = {
     ZONE_LABEL: ZONE_LABEL,
     REGION_LABEL: REGION_LABEL,
 }
-"""Maps each volume topology label to the node label that is used if the node lacks the same label."""
+"""Maps each topology label of a volume to its current name, which is checked on nodes that lack the
+deprecated beta label.
+"""
 
 Zones = tuple[str, frozenset[str]]
 """A topology label and the values that a node may have for it."""
@@ -44,7 +46,9 @@ class VolumeZone(VectorPlugin):
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        """Only PVCs that are bound to a volume restrict the pod."""
+        """Lets pods without bound PVCs share cached results, because only bound PVCs restrict a pod's
+        zone.
+        """
         return () if not pod.facts.uses_storage or self._pod_volume_zones(pod.pod) == [] else None
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:
@@ -117,7 +121,7 @@ def volume_zones(volume: PersistentVolume) -> Iterator[Zones]:
 
 
 def _match_zone_label(label: str, values: frozenset[str], columns: NodeColumns) -> Bools:
-    """Returns a mask of the rows whose nodes have one of the label values."""
+    """Returns a mask of the nodes that have one of the label values."""
 
     def match_label(label: str) -> tuple[Bools, Bools]:
         column = columns.labels.column(label)

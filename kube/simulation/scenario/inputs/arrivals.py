@@ -22,7 +22,7 @@ class Task(Struct, frozen=True, kw_only=True, gc=False):
 
 
 ONCE: Final = Task(at=0.0)
-"""The single arrival, at time 0, of a workload that specifies no ``generate_arrivals``."""
+"""The only arrival of a workload that has no ``arrivals`` field: one copy at time 0."""
 
 
 def generate_arrivals(

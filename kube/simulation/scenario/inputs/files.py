@@ -84,8 +84,9 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         )
 
     def resolve_node_failures(self, machine: KubeletConfig) -> list[NodeFailure]:
-        """Returns the scenario's failures with their selectors resolved against this node. For a dumped
-        cluster, the labels come from the Node object, since the kubelet configuration lacks them.
+        """Returns the scenario's node failures with their selectors resolved against this node. If the node
+        comes from a cluster dump, the selectors use the labels of its Node object, because its kubelet
+        configuration has no labels.
         """
         name = machine.node_name
         node = self.origin and self.origin.stored.get(
@@ -348,8 +349,8 @@ def _load_cpu_usage(loaded: LoadedScenario) -> LoadedScenario:
 
 
 def _remove_hpas_without_load(loaded: LoadedScenario) -> LoadedScenario:
-    """Removes the HPAs of workloads that have no configured load. Pods from a dump are idle, so these HPAs
-    would scale their workloads down to the minimum.
+    """Removes the HPAs of workloads that have no configured load. Pods from a cluster dump use no CPU in the
+    simulation, so these HPAs would scale their workloads down to the minimum.
     """
     if loaded.origin is None or not loaded.origin.is_dump:
         return loaded

@@ -20,7 +20,7 @@ from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL
 DEFAULT_TASK_POD: Final = Pod(
     spec=PodSpec(containers=(Container(name="task", image="task"),), restart_policy="Never")
 )
-"""The default pod for a trace workload that has no manifest."""
+"""The pod that is created for each row of a trace if the workload has no manifest."""
 _TEMPLATES: Final = {"template": "template", "job_template": "jobTemplate"}
 """Maps the Python names of template fields in a spec to their JSON names."""
 

@@ -21,7 +21,9 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
-"""Prefix of a dump's note that autoscalers are disabled. The note is dropped because scenarios enable them again."""
+"""The prefix of the note that says that loading a cluster dump disabled its autoscalers. Scenarios enable the
+autoscalers again, so they omit that note.
+"""
 
 
 class SourceCluster(Struct, frozen=True, kw_only=True):

@@ -9,7 +9,9 @@ from kube.apimachinery.json.text import parse
 from kube.client.kinds import resource_for_kind
 
 COPY_LABEL: Final = "simulate.kube-actors.dev/copy"
-"""A pod label that keeps one copy's selectors from matching another copy's pods."""
+"""A pod label that identifies one copy of a workload, so that the selectors of one copy don't match the pods
+of another.
+"""
 _KIND_BY_NAME_FIELD: Final = {
     "claimName": "PersistentVolumeClaim",
     "deviceClassName": "DeviceClass",
@@ -46,7 +48,9 @@ _FREE_FORM_MAPS: Final = (
     "selector",
     "stringData",
 )
-"""Maps with user-defined keys, in which a key such as ``namespace`` is not a reference."""
+"""The fields that are maps with user-defined keys. In these maps, a key such as ``namespace`` is not a
+reference to an object.
+"""
 _KINDS_WITH_SELECTOR: Final = ("DaemonSet", "Deployment", "PodDisruptionBudget", "ReplicaSet", "StatefulSet")
 
 

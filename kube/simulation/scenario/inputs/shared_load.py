@@ -8,8 +8,8 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
 
 TimeSeries = Sequence[tuple[float, float]]
-"""(seconds, CPUs) pairs sorted by time. Each value applies until the next entry; the first also applies
-before its time.
+"""(seconds, CPUs) pairs sorted by time. Each value applies until the next entry. Before the first entry, the
+first value applies.
 """
 
 

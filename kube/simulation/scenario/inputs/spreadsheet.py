@@ -109,8 +109,8 @@ class CsvTable:
             raise ConfigFileError(self.source, reader.line_num + self._above, "", str(error)) from None
 
     def normalize_number(self, text: str) -> str:
-        """Normalizes a number to use a decimal point. Raises ValueError if its mark could also be a thousands
-        separator.
+        """Rewrites a number to use a decimal point. Raises ValueError for a number such as 1,234, whose
+        separator could be either decimal or thousands.
         """
         if _AMBIGUOUS_NUMBER.fullmatch(text) and ("," in text or self.separator != ","):
             raise ValueError(

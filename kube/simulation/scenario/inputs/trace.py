@@ -104,9 +104,9 @@ def _parse_table(table: CsvTable, required: str = "time") -> Trace:
 
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, Cell]]]) -> str:
-    """Returns "d" if the times are spreadsheet serial dates: all fall in the range of current dates, and
-    their long fractions are whole seconds. Other numbers in that range are read as seconds. Either guess adds
-    a warning.
+    """Returns "d" (days) if the times look like spreadsheet serial dates: all are in ``_SERIAL_DAYS``, and
+    any long fractional part equals a whole number of seconds. Otherwise, the times are read as seconds. Adds
+    a warning if the times are in that range, because the guess may be wrong.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):

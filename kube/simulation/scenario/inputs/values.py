@@ -59,8 +59,8 @@ class ReadyThreshold(str):
         return cls(written[0])
 
     def is_met(self, fewest: int, lowest: float) -> bool:
-        """Checks the threshold against the minimum ready count (``fewest``) and the minimum ready fraction
-        (``lowest``). It is always met if all desired replicas were ready.
+        """Returns whether the lowest ready count (``fewest``) or the lowest ready fraction (``lowest``) meets
+        the threshold. The threshold is always met if all desired replicas were ready.
         """
         if self.endswith("%"):
             return 100 * lowest >= float(self[:-1]) - 1e-9

@@ -1,7 +1,8 @@
 """Tracks each workload's ready and desired replicas from watch events. Does no I/O.
 
 A replica counts as ready while it could serve requests: its pod is Ready, is not being deleted, and is on a
-node that exists and is powered on. The API reflects a lost node only about a minute later.
+node that exists and is powered on. The node is checked directly, because pod status reflects a lost node only
+about a minute later.
 """
 
 from collections import defaultdict
@@ -58,14 +59,16 @@ class GapRecord(Struct, kw_only=True):
         return self.ready / self.desired if self.desired else 1.0
 
     def add_causes(self, found: Iterable[Finding]) -> None:
-        """Adds causes to the gap. Over the limit, only the first cause and the most recent causes are kept."""
+        """Adds causes to the gap. If there are too many, only the first cause and the most recent causes are
+        kept.
+        """
         self.causes.update({each.reason: each.text for each in found})
         for reason in list(self.causes)[1 : 1 - _MAX_CAUSES]:
             del self.causes[reason]
 
 
 class ReplicaStats:
-    """Availability statistics for one workload. The totals include only the gaps that have been recorded."""
+    """Availability statistics for one workload. The totals don't include a gap that is still open."""
 
     def __init__(self, obj: Any, length: float) -> None:
         template = obj if isinstance(obj, Pod) else obj.spec.template
@@ -149,14 +152,16 @@ class AvailabilityTracker:
     """Tracks the availability of all workloads. ``now`` arguments are seconds since the start of the run."""
 
     def __init__(self, length: float, tasks: Collection[str] = ()) -> None:
-        """``length`` is the length of a period in seconds. ``tasks`` names the scenario workloads whose bare
-        pods are short-lived.
+        """``length`` is the seconds per point of the time series. ``tasks`` names the scenario workloads
+        whose bare pods are short-lived.
         """
         self.workloads: dict[str, ReplicaStats] = {}
         self.unexplained: dict[ReplicaStats, None] = {}
         """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
-        """The open observation windows. Replica losses are recorded in every entry until the caller removes it."""
+        """The open observation windows. Each lost replica is recorded in all of them. The caller adds and
+        removes the windows.
+        """
         self.epoch = 0.0
         """The cluster's wall-clock time at the start of the run."""
         self._length = length
@@ -212,7 +217,7 @@ class AvailabilityTracker:
         else:
             replicas.unready[uid] = pod
         desired = replicas.desired
-        if replicas.kind == "Pod":  # a bare pod stays desired unless the user deleted it
+        if replicas.kind == "Pod":  # a bare pod counts as a desired replica unless the user deleted it
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
         self._update_counts(now, replicas, replicas.ready + is_ready - was_ready, desired)
         if was_ready and not is_ready:
@@ -262,8 +267,8 @@ class AvailabilityTracker:
             self.unexplained[replicas] = None
 
     def _record_loss(self, now: float, replicas: ReplicaStats, pod: Pod) -> None:
-        """Records the loss of a ready replica. The first cause is taken from the pod's last state, because
-        the pod may be deleted before it can be diagnosed.
+        """Records the loss of a ready replica. The initial cause is derived from the pod's last known state,
+        because the pod may be deleted before ``kube why`` can diagnose it.
         """
         gap = replicas.gap
         if gap is None:

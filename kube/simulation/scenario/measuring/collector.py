@@ -69,7 +69,9 @@ class WorkloadRecord:
 
 
 class NodeRecord:
-    """A node's readiness and utilization over time. Utilization is the requested fraction of its scarcest resource."""
+    """A node's readiness and utilization over time. Utilization is the highest requested fraction among the
+    node's resources.
+    """
 
     def __init__(self, length: float) -> None:
         self.zone = ""

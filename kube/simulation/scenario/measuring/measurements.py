@@ -29,7 +29,9 @@ _TRANSIENT_REASONS: Final = (
 )
 """Warning reasons that are normal until a new workload and its pods exist."""
 _PERSISTENT_WARNING_COUNT: Final = 8
-"""A normally transient warning is reported once it has occurred this many times, which takes an HPA two minutes."""
+"""A warning that is usually transient is reported after it has occurred this many times. An HPA reaches this
+count in two minutes.
+"""
 
 
 class Measurements:
@@ -45,7 +47,9 @@ class Measurements:
         self.fleet = fleet
         self.log = log
         self.warnings: dict[tuple[str, str], str] = {}
-        """Maps (object, reason) to the latest warning Event's message, such as for a Job that can't create pods."""
+        """Maps (object, reason) to the message of the latest warning Event, for example about a Job that
+        can't create pods.
+        """
 
     def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
         self.collector.on_pod_change(now, old, new)

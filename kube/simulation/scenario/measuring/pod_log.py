@@ -35,7 +35,7 @@ class PodRow(Struct, kw_only=True, gc=False):
 class PodTimeline:
     def __init__(self) -> None:
         self.rows: dict[str, PodRow] = {}
-        """Keyed by pod UID."""
+        """The CSV rows, keyed by pod UID."""
 
     def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
         pod = new or old

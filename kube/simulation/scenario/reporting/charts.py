@@ -24,7 +24,7 @@ BOTTOM: Final = 22
 LEVELS: Final = 8
 """The number of color steps between an empty node and a full node."""
 _AREAS: Final = 6
-"""The number of colors in the ``l`` palette."""
+"""The number of line colors in the style sheet (CSS classes ``l0`` to ``l5``)."""
 
 Series = Mapping[str, Sequence[float]]
 """Maps each series name to its value in each period."""
@@ -73,7 +73,9 @@ def number_ticks(end: float, most: int) -> list[float]:
 
 
 def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") -> str:
-    """Draws a stacked area chart with the first series at the bottom. The ``l`` palette has no warning colors."""
+    """Draws a stacked area chart with the first series at the bottom. ``palette`` is the prefix of the CSS
+    color classes; the prefix ``l`` avoids the warning colors.
+    """
     base = [0.0] * max(map(len, series.values()), default=0)
     shapes = []
     for index, values in enumerate(series.values()):

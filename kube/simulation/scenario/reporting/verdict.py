@@ -112,8 +112,8 @@ def _is_batch_workload(workload: str, result: Result) -> bool:
 
 
 def sort_by_severity(result: Result) -> list[tuple[str, Availability]]:
-    """Returns (name, availability) pairs, worst first. An entry uses the scenario workload's name if it is
-    that workload's only entry.
+    """Returns (name, availability) pairs, worst first. If a scenario workload has only one tracked object,
+    the pair uses the workload's name instead of the object's.
     """
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(result.availability, key=lambda each: (-_severity(each), each.lowest, -each.recovery))
