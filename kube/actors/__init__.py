@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from kube.actors.informer import InformerFactory, Tell
     from kube.actors.runtime.actor import Actor
     from kube.actors.runtime.ask import Reply, Request
+    from kube.actors.runtime.behavior import Behavior
     from kube.actors.runtime.context import Context
     from kube.actors.runtime.errors import (
         ActorError,
@@ -42,6 +43,7 @@ else:
         "AskCycleError": "kube.actors.runtime.errors",
         "AskTimeoutError": "kube.actors.runtime.errors",
         "Backoff": "kube.base.backoff",
+        "Behavior": "kube.actors.runtime.behavior",
         "Context": "kube.actors.runtime.context",
         "ControllerManager": "kube.actors.controller_manager",
         "Environment": "kube.controllers.framework.interface",
@@ -75,6 +77,7 @@ __all__ = [
     "AskCycleError",
     "AskTimeoutError",
     "Backoff",
+    "Behavior",
     "Context",
     "ControllerManager",
     "Environment",

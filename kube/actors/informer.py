@@ -34,9 +34,7 @@ need a mailbox that blocks senders when it is full.
 """
 
 Handler = Callable[[T | None, T | None], Sequence[Tell]]
-"""Maps a change (old, new) to the messages to send. It has to be pure and fast; see
-``kube.client.cache.store.Change``.
-"""
+"""Maps a change (old, new) to the messages to send. It must be fast and have no side effects."""
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
 """A function that maps a change (old, new) to the keys to send to one actor. If there are no keys, it should

@@ -71,7 +71,7 @@ OBJECT_MODIFIED: Final = (
 
 
 class ApiError(PicklableError):
-    """A failed API request. `code` is the HTTP status, and `reason` is one of this module's constants or ''.
+    """A failed API request.
 
     As with OSError, the constructor returns a subclass for the reasons that have one.
     """

@@ -30,8 +30,11 @@ class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
     """
 
     type: str
+    """`ADDED`, `MODIFIED`, `DELETED`, `BOOKMARK` or `ERROR`."""
     object: T
+    """The object after the change, or its last state if it was deleted."""
     cause: Cause | None = None
+    """What triggered the change, if this process knows."""
 
 
 AnyWatchEvent = WatchEvent[Any]

@@ -20,18 +20,24 @@ fall back between them. Since Kubernetes 1.35, WebSocket alone also needs both v
 
 
 class LoggedRequest(Struct, frozen=True, kw_only=True, gc=False, rename="camel"):
-    """A logged request. ``agent`` is the program name from its User-Agent, and ``resource`` includes the
-    subresource, as in ``pods/status``. ``status`` is 0 if the client got no response.
-    """
+    """One API request in a ``RequestLog``."""
 
     user: str
+    """The name of the user who sent the request."""
     agent: str
+    """The program name from the User-Agent header."""
     verb: str
+    """The API verb, such as ``list`` or ``update``."""
     group: str
+    """The API group, which is empty for the core group."""
     resource: str
+    """The resource, including any subresource, as in ``pods/status``."""
     namespace: str
+    """The namespace, or an empty string if the request is not limited to one."""
     name: str
+    """The object's name, or an empty string if the request is not for one object."""
     status: int
+    """The HTTP status code, or 0 if the client got no response."""
     changed: bool = False
     """Whether the request changed any stored object."""
     resource_version: str = ""

@@ -8,21 +8,26 @@ from kube.api.resources.builtin import EVENT_TTL
 
 
 class Tuning(Struct, frozen=True, kw_only=True):
-    """Durations are in seconds. An invalid value raises a ValueError that names the flag."""
+    """The API server's limits and timeouts, named after kube-apiserver's flags. An invalid value raises a
+    ValueError that names the flag.
+    """
 
     enable_priority_and_fairness: bool = True
+    """Whether API Priority and Fairness limits concurrent requests."""
     max_requests_inflight: int = 400
-    """With API Priority and Fairness, this limit plus ``max_mutating_requests_inflight`` is the total number
-    of seats. Without it, 0 means unlimited.
+    """The limit on concurrent read requests, or 0 for no limit. With priority and fairness, the sum of both
+    limits is the number of seats.
     """
     max_mutating_requests_inflight: int = 200
+    """The limit on concurrent write requests, which works like ``max_requests_inflight``."""
     request_timeout: float | None = None
-    """The timeout for a request. Defaults to one minute."""
+    """The timeout of a request, in seconds. Defaults to one minute."""
     min_request_timeout: float | None = None
-    """A watch without timeoutSeconds lasts between one and two times this value. Defaults to 30 minutes."""
+    """A watch without timeoutSeconds lasts between one and two times this many seconds. Defaults to 30 minutes."""
     event_ttl: int = EVENT_TTL
-    """How long Events are kept, in seconds. With 0, they never expire."""
+    """The seconds for which Events are kept, or 0 to keep them until they are deleted."""
     service_node_port_range: tuple[int, int] = (30000, 32767)
+    """The first and last port that can be allocated as a NodePort."""
 
     def __post_init__(self) -> None:
         for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):

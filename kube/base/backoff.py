@@ -13,9 +13,13 @@ class Backoff(Struct, frozen=True):
     """
 
     initial: float
+    """The delay before the first retry, in seconds."""
     cap: float
+    """The maximum delay before jitter is added, in seconds."""
     factor: float = 2.0
+    """The factor by which the delay grows with each attempt."""
     jitter: float = 0.0
+    """The maximum random addition to each delay, as a fraction of that delay."""
 
     def __post_init__(self) -> None:
         if self.initial < 0 or self.cap < self.initial or self.factor < 1 or self.jitter < 0:

@@ -11,12 +11,16 @@ from msgspec import Struct
 
 
 class Cause(Struct, frozen=True, gc=False):
-    """One link in a causal chain: a request, a timer or a watch event. `parent` is the cause that triggered it."""
+    """One link in a causal chain: a request, a timer or a watch event."""
 
     id: str
+    """The identifier of the cause, which is unique within a cluster."""
     name: str
+    """A short description of what happened."""
     parent: "Cause | None" = None
+    """The cause that triggered this one, or None at the start of a chain."""
     depth: int = 0
+    """The number of links before this one in the chain."""
 
     def chain(self) -> Iterator["Cause"]:
         """Yields the cause itself, then its parents up to the root."""

@@ -16,7 +16,10 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """All times are seconds. `now` counts from the Unix epoch, `monotonic` from an arbitrary point."""
+    """A source of wall-clock time, monotonic time and sleeps, which may be virtual.
+
+    All times are seconds. ``now`` counts from the Unix epoch, ``monotonic`` from an arbitrary point.
+    """
 
     def now(self) -> float: ...
 

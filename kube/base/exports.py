@@ -4,7 +4,15 @@ from collections.abc import Callable, Mapping
 from importlib import import_module
 from typing import Any, Final
 
-_PUBLIC: Final = ("kube", "kube.testing", "kube.simulation", "kube.actors", "kube.scheduler", "kube.store")
+_PUBLIC: Final = (
+    "kube",
+    "kube.testing",
+    "kube.simulation",
+    "kube.actors",
+    "kube.scheduler",
+    "kube.store",
+    "kube.types",
+)
 _COMMON_TYPE_MODULES: Final = (
     "kube.apimachinery.meta.v1",
     "kube.api.types.core_v1",

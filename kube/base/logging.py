@@ -64,14 +64,17 @@ class Logger:
         return Logger(self._logger, {**self._context, **fields})
 
     def debug(self, event: str, **fields: Any) -> None:
+        """Logs a message with key-value fields at the level DEBUG."""
         if self._logger.isEnabledFor(logging.DEBUG):
             self._write("debug", event, fields)
 
     def info(self, event: str, **fields: Any) -> None:
+        """Logs a message with key-value fields at the level INFO."""
         if self._logger.isEnabledFor(logging.INFO):
             self._write("info", event, fields)
 
     def warning(self, event: str, **fields: Any) -> None:
+        """Logs a message with key-value fields at the level WARNING."""
         if self._logger.isEnabledFor(logging.WARNING):
             self._write("warning", event, fields)
 

@@ -28,12 +28,14 @@ class Timer:
         """The callback, or None after the timer has fired or was cancelled."""
 
     def cancel(self) -> None:
+        """Cancels the call, unless the timer has already fired."""
         if self.call is not None:
             self.call = None
             self._timers._record_cancellation()  # noqa: SLF001  # Timer and Timers are tightly coupled
 
     @property
     def active(self) -> bool:
+        """Whether the timer has neither fired nor been cancelled."""
         return self.call is not None
 
 

@@ -31,7 +31,9 @@ class Patch(Struct, frozen=True):
     """An encoded patch document. For ``application/apply-patch+yaml``, the data is YAML or JSON."""
 
     type: PatchType
+    """The patch's media type, which determines how it is applied."""
     data: bytes
+    """The encoded patch."""
     repeated: tuple[str, ...] | None = None
     """Warnings about duplicate keys in the YAML that was converted to ``data``; None if nothing was converted."""
 
@@ -86,9 +88,13 @@ class ObjectList(Struct, Generic[T], frozen=True):
     """A list of objects with the resource version from which a watch can continue."""
 
     items: tuple[T, ...]
+    """The objects in this page of the list."""
     resource_version: str
+    """The resource version of the list, from which a watch can continue."""
     continue_: str = ""
+    """The token for the next page, or an empty string on the last page."""
     remaining_item_count: int | None = None
+    """The number of objects after this page, if the server reports it."""
 
     def __iter__(self) -> Iterator[T]:
         return iter(self.items)

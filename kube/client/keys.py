@@ -15,7 +15,8 @@ class HasMetadata(Protocol):
     """Any API object, whether built-in or a custom resource."""
 
     @property
-    def metadata(self) -> ObjectMeta: ...
+    def metadata(self) -> ObjectMeta:
+        """The object's metadata."""
 
 
 def object_key(namespace: str, name: str) -> Key:

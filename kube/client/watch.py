@@ -20,7 +20,8 @@ DEFAULT_BUFFER: Final = 1024
 
 
 class Watch(Generic[T]):
-    """The events of one watch request, in order.
+    """The events of one ``Client.watch`` call, in order. Read them with ``async for``, inside ``async with``
+    to close the stream afterwards.
 
     In ``async with client.watch(Pod) as events``, the stream is closed at the end of the block. Without
     ``async with``, the stream starts when the first event is awaited, and runs until ``aclose``, the server's

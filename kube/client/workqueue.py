@@ -34,7 +34,9 @@ class Result(Struct, frozen=True):
     """
 
     requeue_after: float | None = None
+    """The seconds after which the key is reconciled again, or None to wait for the next change."""
     deferred: bool = False
+    """Whether the work was only postponed, in which case the key's failure backoff is not reset."""
 
 
 class InvalidObjectError(ValueError):

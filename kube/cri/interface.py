@@ -296,8 +296,11 @@ class RuntimeHandler(msgspec.Struct, frozen=True):
     """A handler that a RuntimeClass can refer to. The default handler has an empty name."""
 
     name: str
+    """The name that a RuntimeClass has in its ``handler`` field."""
     recursive_read_only_mounts: bool = False
+    """Whether the handler supports recursive read-only mounts."""
     user_namespaces: bool = False
+    """Whether the handler supports user namespaces."""
 
 
 def check_user_namespaces(handlers: Iterable[RuntimeHandler], name: str) -> None:

@@ -39,33 +39,42 @@ percentages would evict pods whenever the host's own files nearly fill the disk.
 
 
 class ExtraMount(msgspec.Struct, frozen=True):
-    """Maps ``node_path`` on a real node to ``host_path`` on this host, for hostPath and local volumes."""
+    """Makes a path of this host available on a real node, for hostPath and local volumes."""
 
     node_path: str
+    """The path on the node, as volumes refer to it."""
     host_path: str
+    """The path on this host."""
     read_only: bool = False
+    """Whether pods can only read the files."""
 
 
 class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Fields that also exist in KubeletConfiguration (kubelet.config.k8s.io/v1beta1) have the same meaning.
+    """The settings of one node and its kubelet. Fields that also exist in KubeletConfiguration
+    (kubelet.config.k8s.io/v1beta1) have the same meaning.
 
     Periods are in seconds. If ``pod_cidr`` is empty, the node is not ready until a controller sets the Node's
     ``spec.podCIDR``. Raises ValueError for values that an API server would reject.
     """
 
     node_name: str
+    """The name of the Node."""
     node_ip: str = "127.0.0.1"
+    """The Node's InternalIP address."""
     external_ip: str = ""
     """The address at which the API server reaches the kubelet, if it is not ``node_ip``."""
     runtime: str = ""
     """The container runtime: a name from ``kube.cri.runtimes``, or an empty string for the cluster's default."""
     pod_cidr: str = ""
+    """The pod CIDR to set on a Node that has none. If this is empty, the control plane allocates one."""
     capacity: Mapping[str, str] = EMPTY_MAP
     """Resource amounts that add to or override DEFAULT_CAPACITY."""
     reserved: Mapping[str, str] = EMPTY_MAP
     """Resources that pods can't use: allocatable is capacity minus reserved."""
     labels: Mapping[str, str] = EMPTY_MAP
+    """The labels with which the Node is registered."""
     annotations: Mapping[str, str] = EMPTY_MAP
+    """The annotations with which the Node is registered."""
     taints: tuple[Taint, ...] = ()
     """The taints of a new Node (registerWithTaints)."""
     unschedulable: bool = False
@@ -73,10 +82,15 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     register_node: bool = True
     """If False, the kubelet waits for a Node that a user creates (registerNode)."""
     operating_system: str = "linux"
+    """The operating system that the Node reports."""
     architecture: str = "amd64"
+    """The CPU architecture that the Node reports."""
     kernel_version: str = ""
+    """The kernel version that the Node reports, or an empty string for the default."""
     os_image: str = ""
+    """The OS image that the Node reports, or an empty string for the default."""
     kubelet_version: str = KUBERNETES_GIT_VERSION
+    """The kubelet version that the Node reports."""
     described: NodeStatus | None = None
     """The status from a user-supplied Node. Its addresses, allocatable amounts and nodeInfo fields override
     those that the kubelet would report.
@@ -88,12 +102,15 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     cluster_dns: tuple[str, ...] = ()
     """The addresses of the cluster's DNS servers, for pods with real containers."""
     cluster_domain: str = "cluster.local"
+    """The cluster's DNS domain, used in the DNS search path of pods."""
     node_lease_duration_seconds: int = 40
+    """The duration of the node's heartbeat Lease, in seconds."""
     node_status_update_frequency: float = 10.0
-    """How often the node status is computed. It is written only if it has changed."""
+    """The seconds between computations of the Node status, which is written if it has changed."""
     node_status_report_frequency: float = 300.0
-    """How often the status is written even if it has not changed."""
+    """The seconds after which the Node status is written even if it has not changed."""
     node_status_max_images: int = 50
+    """The maximum number of images in the Node status, which lists the largest ones."""
     eviction_hard: Mapping[str, str] = EMPTY_MAP
     """Hard eviction thresholds for a real node, which override entries of DEFAULT_EVICTION_HARD."""
     runtime_handlers: tuple[RuntimeHandler, ...] = ()
@@ -103,8 +120,11 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     allowed_unsafe_sysctls: tuple[str, ...] = ()
     """Sysctls that pods may set in addition to the safe ones. A name may end with ``*``."""
     container_backoff_initial: float = 10.0
+    """The first CrashLoopBackOff delay, in seconds."""
     container_backoff_max: float = 300.0
+    """The longest CrashLoopBackOff delay, in seconds."""
     extra_mounts: tuple[ExtraMount, ...] = ()
+    """The host paths that are available on a real node for hostPath and local volumes."""
 
     @property
     def lease_renew_interval(self) -> float:

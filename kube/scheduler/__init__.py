@@ -9,12 +9,19 @@ from typing import TYPE_CHECKING
 from kube.base.exports import lazy_exports
 
 if TYPE_CHECKING:
+    from kube.scheduler.cache.columns import NodeColumns, RowView
+    from kube.scheduler.cache.pod_facts import PodInfo
+    from kube.scheduler.framework.cycle_state import CycleState
     from kube.scheduler.framework.interface import NodeInfo, VectorPlugin
     from kube.scheduler.framework.status import SUCCESS, Code, Status, unresolvable, unschedulable
 else:
     _ORIGINS = {
         "Code": "kube.scheduler.framework.status",
+        "CycleState": "kube.scheduler.framework.cycle_state",
+        "NodeColumns": "kube.scheduler.cache.columns",
         "NodeInfo": "kube.scheduler.framework.interface",
+        "PodInfo": "kube.scheduler.cache.pod_facts",
+        "RowView": "kube.scheduler.cache.columns",
         "SUCCESS": "kube.scheduler.framework.status",
         "Status": "kube.scheduler.framework.status",
         "VectorPlugin": "kube.scheduler.framework.interface",
@@ -23,4 +30,16 @@ else:
     }
     __getattr__ = lazy_exports(__name__, _ORIGINS)
 
-__all__ = ["SUCCESS", "Code", "NodeInfo", "Status", "VectorPlugin", "unresolvable", "unschedulable"]
+__all__ = [
+    "SUCCESS",
+    "Code",
+    "CycleState",
+    "NodeColumns",
+    "NodeInfo",
+    "PodInfo",
+    "RowView",
+    "Status",
+    "VectorPlugin",
+    "unresolvable",
+    "unschedulable",
+]

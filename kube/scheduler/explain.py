@@ -12,29 +12,34 @@ from kube.scheduler.framework.status import SUCCESS, Status
 
 
 class NodeExplanation(Struct, frozen=True):
-    """The result for one node. ``status`` is success if the pod fits, and only then are there scores."""
+    """The scheduler's result for one node. It has scores only if the pod fits."""
 
     name: str
+    """The node's name."""
     status: Status
+    """Success if the pod fits, and otherwise the reason for the rejection."""
     scores: Mapping[str, int] = field(default_factory=dict)
-    """The normalized score of each plugin, from 0 to 100. ``total`` is their weighted sum."""
+    """The normalized score of each plugin, from 0 to 100."""
     total: int = 0
+    """The weighted sum of ``scores``."""
     raw: Mapping[str, int] = field(default_factory=dict)
     """The scores before normalization."""
 
 
 class Explanation(Struct, frozen=True):
-    """The results for all nodes: feasible nodes first, best to worst, then rejected nodes. The scheduler
-    chooses at random among ``best``.
-    """
+    """The scheduler's filter and score results for one pod."""
 
     nodes: tuple[NodeExplanation, ...]
+    """The results for all nodes: feasible nodes first, best to worst, then rejected nodes."""
     best: tuple[str, ...]
+    """The names of the nodes with the highest score, among which the scheduler chooses at random."""
     weights: Mapping[str, int]
+    """The weight of each score plugin, by name."""
     message: str = ""
     """The reason if a PreFilter plugin rejected the pod, in which case no nodes were evaluated."""
 
     def feasible_nodes(self) -> tuple[NodeExplanation, ...]:
+        """Returns the results for the nodes on which the pod fits, best first."""
         return tuple(node for node in self.nodes if node.status.is_success)
 
     def nodes_by_rejection(self) -> dict[Status, list[str]]:

@@ -50,6 +50,7 @@ else:
     served_config = LazyModule("kube.why.served_config")
 
 Predicate = Callable[[T], object] | str
+"""What ``Client.wait_for`` waits for: a function of the object, or the name of a condition or phase."""
 
 _METHOD_SUGGESTIONS: Final = {
     "drain": "Cluster.drain(node)",
@@ -165,7 +166,7 @@ class Client(ObjectClient):
         buffer: int = DEFAULT_BUFFER,
     ) -> Watch[T]:
         """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as
-        ADDED events. See :class:`Watch`.
+        ADDED events. See :class:`ClientWatch`.
         """
         options = build_options(
             label_selector=label_selector,

@@ -39,6 +39,7 @@ else:
 Object = HasMetadata | Mapping[str, Any]
 """A typed object, or a dict with Kubernetes JSON field names."""
 Source = Object | str | bytes | os.PathLike[str] | Iterable["Source"]
+"""The objects to apply: a typed object, a dict, YAML or JSON, a file or directory path, or a list of these."""
 Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
 """An object, a string such as ``"deployment/web"``, or a kind (the name is then the next argument)."""
 

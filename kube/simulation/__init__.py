@@ -10,7 +10,14 @@ from kube.base.exports import lazy_exports
 
 if TYPE_CHECKING:
     from kube.base.clock import LoopClock
-    from kube.cri.simulated.distributions import Exponential, LogNormal, Normal, Uniform, Weighted
+    from kube.cri.simulated.distributions import (
+        Distribution,
+        Exponential,
+        LogNormal,
+        Normal,
+        Uniform,
+        Weighted,
+    )
     from kube.cri.simulated.image_rules import ImageScript
     from kube.cri.simulated.scripts import Script
     from kube.kubelet.simulated.cluster_script import ClusterScript
@@ -22,6 +29,7 @@ else:
     _ORIGINS = {
         "AutoscalerOptions": "kube.kubelet.simulated.node_groups",
         "ClusterScript": "kube.kubelet.simulated.cluster_script",
+        "Distribution": "kube.cri.simulated.distributions",
         "Exponential": "kube.cri.simulated.distributions",
         "ImageScript": "kube.cri.simulated.image_rules",
         "LogNormal": "kube.cri.simulated.distributions",
@@ -40,6 +48,7 @@ else:
 __all__ = [
     "AutoscalerOptions",
     "ClusterScript",
+    "Distribution",
     "Exponential",
     "ImageScript",
     "LogNormal",

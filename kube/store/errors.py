@@ -14,29 +14,41 @@ class Code(IntEnum):
     """The gRPC status codes that etcd returns (grpc.io, "Status codes and their use")."""
 
     CANCELLED = 1
+    """The request was cancelled."""
     UNKNOWN = 2
+    """The error fits no other code."""
     INVALID_ARGUMENT = 3
+    """The request is invalid."""
     DEADLINE_EXCEEDED = 4
+    """The request timed out."""
     NOT_FOUND = 5
+    """Something that the request refers to, such as a lease, does not exist."""
     RESOURCE_EXHAUSTED = 8
+    """A quota or limit has been reached."""
     FAILED_PRECONDITION = 9
+    """The store's current state does not allow the request."""
     OUT_OF_RANGE = 11
+    """A value, such as a revision, is outside the valid range."""
     UNIMPLEMENTED = 12
+    """The server does not support the request."""
     INTERNAL = 13
+    """The server had an internal error."""
     UNAVAILABLE = 14
+    """The store can't serve the request at the moment."""
     DATA_LOSS = 15
+    """Stored data is lost or corrupt."""
 
 
 @dataclass(eq=False)
 class StoreError(PicklableError):
-    """The store rejected a request or failed to execute it. ``message`` is etcd's error message.
-
-    ``maybe_applied`` is True if a write with this error may still take effect.
-    """
+    """The store rejected a request or failed to execute it."""
 
     code: ClassVar[Code] = Code.UNAVAILABLE
+    """The gRPC status code that etcd returns for this error."""
     message: ClassVar[str] = "etcdserver: unavailable"
+    """The message that etcd returns for this error."""
     maybe_applied: ClassVar[bool] = False
+    """Whether a write that failed with this error may still take effect."""
 
     def __str__(self) -> str:
         return self.message
@@ -50,7 +62,9 @@ class CompactedError(StoreError):
     message = "etcdserver: mvcc: required revision has been compacted"
 
     revision: int
+    """The revision that was requested."""
     compact_revision: int
+    """The oldest revision that can still be read."""
 
 
 @dataclass(eq=False)

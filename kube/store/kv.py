@@ -38,21 +38,23 @@ def prefix_end(prefix: bytes) -> bytes:
 
 
 class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """One version of a key. The ``version`` field counts the puts since the key was created, starting at 1.
-
-    In a DELETE event, only ``key`` and ``mod_revision`` (the revision of the deletion) are set.
-    """
+    """One version of a key. In a DELETE event, only ``key`` and ``mod_revision`` are set."""
 
     # These structs use gc=False because they are numerous and hold only bytes, numbers and tuples, which
     # can't form cycles.
 
     key: bytes
+    """The key's name."""
     content: bytes
-    """The value, possibly compressed (see ``mvcc.compression``). ``len`` returns the uncompressed length either way."""
+    """The value, possibly compressed. ``len`` returns the uncompressed length either way."""
     create_revision: int
+    """The revision that created the key."""
     mod_revision: int
+    """The revision that last changed or deleted the key."""
     version: int
+    """The number of puts since the key was created, starting at 1."""
     lease: int
+    """The ID of the key's lease, or 0 for no lease."""
 
     @property
     def value(self) -> bytes:
@@ -65,23 +67,22 @@ class EventType(IntEnum):
     """The type of change that a watch event reports."""
 
     PUT = 0
+    """The key was created or updated."""
     DELETE = 1
+    """The key was deleted."""
 
 
 class Event(msgspec.Struct, frozen=True):
-    """A change to one key.
-
-    ``prev_kv`` is the key's previous version, or None if that was compacted or the key did not exist.
-    In-process events include it even if the watch did not request it.
-
-    ``note`` is the object that the writer attached to its put. It is set only if the writer and the watcher
-    share a process and the event was not replayed from history. It is never written to the log.
-    """
+    """A change to one key. In-process events include ``prev_kv`` even if the watch did not request it."""
 
     type: EventType
+    """Whether the key was written or deleted."""
     kv: KeyValue
+    """The key's new version. For a deletion, only ``key`` and ``mod_revision`` are set."""
     prev_kv: KeyValue | None = None
+    """The key's previous version, or None if that was compacted or the key did not exist."""
     note: object | None = None
+    """The put's ``note``, if writer and watcher share a process and the event is not replayed from history."""
 
     @property
     def is_create(self) -> bool:
@@ -90,104 +91,145 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class SortOrder(IntEnum):
+    """The order of the keys in a range."""
+
     NONE = 0
+    """The default order."""
     ASCEND = 1
+    """Lowest first."""
     DESCEND = 2
+    """Highest first."""
 
 
 class SortTarget(IntEnum):
+    """The property by which a range is sorted."""
+
     KEY = 0
+    """The key itself."""
     VERSION = 1
+    """The number of puts since the key was created."""
     CREATE = 2
+    """The revision that created the key."""
     MOD = 3
+    """The revision that last changed the key."""
     VALUE = 4
+    """The key's value."""
 
 
 class CompareResult(IntEnum):
     """The comparison operator of a ``Compare``."""
 
     EQUAL = 0
+    """The property equals the operand."""
     GREATER = 1
+    """The property is greater than the operand."""
     LESS = 2
+    """The property is less than the operand."""
     NOT_EQUAL = 3
+    """The property differs from the operand."""
 
 
 class CompareTarget(IntEnum):
-    """The property of a key that a ``Compare`` tests. ``CREATE`` and ``MOD`` are revisions."""
+    """The property of a key that a ``Compare`` tests."""
 
     VERSION = 0
+    """The number of puts since the key was created."""
     CREATE = 1
+    """The revision that created the key."""
     MOD = 2
+    """The revision that last changed the key."""
     VALUE = 3
+    """The key's value."""
     LEASE = 4
+    """The ID of the key's lease."""
 
 
 # ---- requests ---------------------------------------------------------------------------------------------
 
 
 class Range(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
-    """A request for the keys in [key, range_end) at ``revision`` (0 means the latest). By default, results
-    are sorted by key.
-    """
+    """A ``Txn`` operation that reads one key or the keys in [key, range_end), by default sorted by key."""
 
     key: bytes
+    """The key to read, or the start of the range."""
     range_end: bytes = b""
+    """The exclusive end of the range, or empty for a single key."""
     revision: int = 0
+    """The revision to read at, or 0 for the latest."""
     limit: int = 0
+    """The maximum number of keys to return, or 0 for no limit."""
     keys_only: bool = False
+    """Whether to omit the values."""
     count_only: bool = False
+    """Whether to return only the number of keys."""
     sort_order: SortOrder = SortOrder.NONE
+    """The order of the results."""
     sort_target: SortTarget = SortTarget.KEY
+    """The property by which the results are sorted."""
     min_mod_revision: int = 0
+    """Omits keys that were last changed before this revision, unless it is 0."""
     max_mod_revision: int = 0
+    """Omits keys that were last changed after this revision, unless it is 0."""
     min_create_revision: int = 0
+    """Omits keys that were created before this revision, unless it is 0."""
     max_create_revision: int = 0
+    """Omits keys that were created after this revision, unless it is 0."""
 
 
 class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
-    """``ignore_value`` and ``ignore_lease`` keep the key's current value or lease, so the key must exist.
-
-    ``note`` is an arbitrary object that in-process watches receive with the put's event. The store drops it
-    once the event is dispatched or the request fails, and never writes it to the log.
-    """
+    """A ``Txn`` operation that writes one key."""
 
     key: bytes
+    """The key to write."""
     value: bytes
+    """The new value."""
     lease: int = 0
+    """The ID of the lease to attach the key to, or 0 for no lease."""
     prev_kv: bool = False
+    """Whether the result includes the key's previous version."""
     ignore_value: bool = False
+    """Whether to keep the current value, in which case the key must exist."""
     ignore_lease: bool = False
+    """Whether to keep the current lease, in which case the key must exist."""
     note: object | None = None
+    """An object that in-process watches receive with the event. The store never keeps or persists it."""
 
 
 class DeleteRange(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
     """A ``Txn`` operation that deletes one key or the keys in [key, range_end)."""
 
     key: bytes
+    """The key to delete, or the start of the range."""
     range_end: bytes = b""
+    """The exclusive end of the range, or empty for a single key."""
     prev_kv: bool = False
+    """Whether the result includes the last versions of the deleted keys."""
 
 
 class Compare(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A condition of a ``Txn``. ``operand`` is bytes if the target is VALUE, and an int otherwise.
-
-    With ``range_end``, the comparison must hold for every key in the range. For a missing key, the version,
-    revisions and lease are 0, and any VALUE comparison is false.
-    """
+    """A condition of a ``Txn``. A missing key has 0 for every number, and fails any VALUE comparison."""
 
     key: bytes
+    """The key to test, or the start of the range."""
     target: CompareTarget
+    """The property of the key to compare."""
     result: CompareResult
+    """The comparison operator."""
     operand: int | bytes
+    """The value to compare with: bytes if the target is VALUE, and an int otherwise."""
     range_end: bytes = b""
+    """If set, the comparison must hold for every key in [key, range_end)."""
 
 
 class Txn(msgspec.Struct, frozen=True, tag=True, array_like=True):
     """Executes ``success`` if all ``compares`` hold, else ``failure``, atomically in at most one revision."""
 
     compares: tuple[Compare, ...] = ()
+    """The conditions to test."""
     success: "tuple[Op, ...]" = ()
+    """The operations to execute if all conditions hold."""
     failure: "tuple[Op, ...]" = ()
+    """The operations to execute otherwise."""
 
 
 Op: TypeAlias = Range | Put | DeleteRange | Txn
@@ -219,92 +261,118 @@ def optimistic_delete_txn(key: bytes, mod_revision: int) -> Txn:
 
 
 class RangeResult(msgspec.Struct, frozen=True, gc=False):
-    """``count`` is the number of keys in the range, regardless of the limit. ``more`` is true if the limit
-    truncated the result.
-
-    With ``keys_only`` the values are empty, and with ``count_only`` there are no ``kvs``.
-    """
+    """The result of a read."""
 
     kvs: tuple[KeyValue, ...]
+    """The keys that were found. Their values are empty with ``keys_only``, and ``count_only`` omits them all."""
     count: int
+    """The number of keys in the range, regardless of the limit."""
     more: bool
+    """Whether the limit truncated the result."""
     revision: int
+    """The store's revision at the time of the read."""
 
 
 class PutResult(msgspec.Struct, frozen=True, gc=False):
+    """The result of a put."""
+
     revision: int
+    """The store's revision after the put."""
     prev_kv: KeyValue | None = None
+    """The key's previous version, if it existed and ``prev_kv`` was set."""
 
 
 class DeleteRangeResult(msgspec.Struct, frozen=True, gc=False):
+    """The result of a deletion."""
+
     deleted: int
+    """The number of keys that were deleted."""
     revision: int
+    """The store's revision after the request."""
     prev_kvs: tuple[KeyValue, ...] = ()
+    """The last versions of the deleted keys, if ``prev_kv`` was set."""
 
 
 class TxnResult(msgspec.Struct, frozen=True, gc=False):
-    """The result of a txn, with one response for each operation in the executed branch."""
+    """The result of a transaction."""
 
     succeeded: bool
+    """Whether all conditions held."""
     revision: int
+    """The store's revision after the transaction."""
     responses: "tuple[OpResult, ...]"
+    """One result for each operation in the executed branch."""
 
 
 OpResult: TypeAlias = RangeResult | PutResult | DeleteRangeResult | TxnResult
 
 
 class OptimisticResult(msgspec.Struct, frozen=True, gc=False):
-    """If the request failed, ``kv`` is the key's current version, or None if the key does not exist."""
+    """The result of a write that depends on the key's mod revision."""
 
     succeeded: bool
+    """Whether the mod revision matched, so that the write took effect."""
     revision: int
+    """The store's revision after the request."""
     kv: KeyValue | None = None
+    """After a mismatch, the key's current version, or None if the key does not exist."""
 
 
 class LeaseGrant(msgspec.Struct, frozen=True, gc=False):
-    """A granted lease. ``ttl`` is in seconds."""
+    """A granted lease."""
 
     id: int
+    """The lease's ID."""
     ttl: int
+    """The lease's time to live, in seconds."""
 
 
 class LeaseStatus(msgspec.Struct, frozen=True, gc=False):
-    """``ttl`` is the remaining TTL and ``granted_ttl`` the full TTL, both in seconds. ``keys`` is filled only
-    on request.
-    """
+    """The current state of a lease."""
 
     id: int
+    """The lease's ID."""
     ttl: float
+    """The remaining time to live, in seconds."""
     granted_ttl: int
+    """The full time to live, in seconds."""
     keys: tuple[bytes, ...] = ()
+    """The keys that are attached to the lease, if they were requested."""
 
 
 class StoreStatus(msgspec.Struct, frozen=True):
-    """The response of etcd's Maintenance.Status, plus the oldest readable revision.
-
-    - ``leader``: the leader's member ID, or 0 if there is no leader.
-    - ``db_size``: the size in bytes of all keys and values, including history.
-    - ``db_size_in_use``: the size in bytes of the live keys and values only.
-    - ``history_bytes``: the memory that the history uses in this process, or 0 for a remote store.
-    - ``max_request_bytes``: the request size limit, or 0 for a remote store, since etcd does not report it.
-    - ``errors``: messages that describe the member's alarms and other problems.
-    """
+    """The response of etcd's Maintenance.Status, plus the oldest readable revision."""
 
     member: int
+    """The ID of the member that responded."""
     members: tuple[int, ...]
+    """The IDs of all members."""
     leader: int
+    """The leader's member ID, or 0 if there is no leader."""
     raft_term: int
+    """The member's current Raft term."""
     raft_index: int
+    """The index of the last entry in the member's Raft log."""
     raft_applied_index: int
+    """The index of the last Raft entry that the member has applied."""
     revision: int
+    """The store's current revision."""
     compact_revision: int
+    """The revision before which the history has been discarded."""
     keys: int
+    """The number of keys that currently exist."""
     db_size: int
+    """The size in bytes of all keys and values, including history."""
     db_size_in_use: int
+    """The size in bytes of the live keys and values only."""
     is_learner: bool = False
+    """Whether the member is a learner, which does not vote."""
     errors: tuple[str, ...] = ()
+    """Messages that describe the member's alarms and other problems."""
     history_bytes: int = 0
+    """The bytes of memory that the history uses in this process, or 0 for a remote store."""
     max_request_bytes: int = 0
+    """The request size limit in bytes, or 0 for a remote store, since etcd does not report it."""
 
 
 # ---- watches ----------------------------------------------------------------------------------------------
@@ -314,7 +382,9 @@ class WatchFilter(IntEnum):
     """The event types that a watch can exclude."""
 
     NOPUT = 0
+    """Excludes PUT events."""
     NODELETE = 1
+    """Excludes DELETE events."""
 
     @property
     def excluded_event_type(self) -> EventType:
@@ -324,14 +394,15 @@ class WatchFilter(IntEnum):
 class WatchBatch(msgspec.Struct, frozen=True):
     """Watch events in revision order. The events of one revision are always in the same batch.
 
-    After this batch, all events up to and including ``revision`` have been delivered. An empty batch only
-    reports progress (a bookmark). ``error`` is set on the final batch, unless the watch was stopped with
-    ``cancel``. CompactedError and SlowWatcherError carry the revision to resume from.
+    CompactedError and SlowWatcherError carry the revision to resume from.
     """
 
     events: tuple[Event, ...]
+    """The events. An empty batch only reports progress, like a bookmark."""
     revision: int
+    """The revision up to and including which all events have now been delivered."""
     error: StoreError | None = None
+    """The error that ended the watch. It is set on the final batch, unless ``cancel`` was called."""
 
 
 WatchSink: TypeAlias = Callable[[WatchBatch], None]

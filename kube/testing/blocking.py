@@ -134,6 +134,7 @@ class BlockingStream(BlockingProxy, Generic[T]):
         self.close()
 
     def close(self) -> None:
+        """Closes the stream."""
         self._call("aclose")
 
 

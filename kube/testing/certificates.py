@@ -8,11 +8,14 @@ from kube.base.clock import SystemClock
 
 
 class ServingCertificate(NamedTuple):
-    """A certificate, its key and its CA, as PEM strings. Use ``authority`` as a webhook's ``caBundle``."""
+    """A server certificate with its key and its CA."""
 
     certificate: str
+    """The server certificate, in PEM format."""
     key: str
+    """The certificate's private key, in PEM format."""
     authority: str
+    """The CA certificate in PEM format, for a webhook's ``caBundle``."""
 
 
 def serving_certificate(*names: str) -> ServingCertificate:

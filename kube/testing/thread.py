@@ -63,6 +63,7 @@ class BlockingRule(BlockingProxy):
     """A blocking proxy for a ``Rule`` of a cluster that runs in another thread."""
 
     hits: int
+    """The number of requests and watches that the rule has affected."""
 
     def __repr__(self) -> str:
         return repr(self._target)
@@ -74,6 +75,7 @@ class BlockingRule(BlockingProxy):
         self.remove()
 
     def remove(self) -> None:
+        """Deactivates the fault. Watch events that it delayed are delivered immediately."""
         self._call("remove")
 
 
@@ -105,6 +107,7 @@ class BlockingFaults(BlockingProxy):
         return (BlockingRule(rule, self._thread) for rule in self._call("__iter__"))
 
     def clear(self) -> None:
+        """Removes all rules."""
         self._call("clear")
 
 
@@ -116,12 +119,17 @@ class KubeServer(BlockingProxy):
     """
 
     client: BlockingClient
+    """A synchronous client with administrator rights."""
     faults: BlockingFaults
+    """Injects faults into requests and watches."""
     published: dict[str, int]
+    """The host port for each entry of ``publish``, under keys such as ``30080/tcp`` or ``node-1:80/tcp``."""
     requests: RequestLog
+    """A log of the most recent requests."""
     kubeconfig: str
     """The path of the admin kubeconfig. It is a string because the official Python client does not accept a Path."""
     url: str
+    """The HTTPS URL of the API server."""
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(Cluster(**{"listen": ("127.0.0.1", 0), **settings}), LoopThread())

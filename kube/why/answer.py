@@ -40,14 +40,22 @@ _LOGS: Final = 2
 
 
 class PodAnswer(Struct, frozen=True, rename="camel"):
+    """The state of one pod and the reasons for it."""
+
     name: str
+    """The pod's name."""
     namespace: str
+    """The pod's namespace."""
     status: str
-    """``status``, ``ready`` and ``restarts`` are formatted as in ``kubectl get pods``."""
+    """The STATUS column of ``kubectl get pods``."""
     ready: str
+    """The READY column of ``kubectl get pods``, such as ``1/2``."""
     restarts: str
+    """The RESTARTS column of ``kubectl get pods``."""
     age: str
+    """The AGE column of ``kubectl get pods``."""
     node: str
+    """The name of the pod's node, or an empty string if the pod is not scheduled."""
     findings: tuple[Finding, ...]
     """The reasons for the pod's state, root cause first. Empty if the pod is healthy."""
     decision: SchedulingDecision | None
@@ -61,7 +69,10 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
 
 
 class Answer(Struct, frozen=True, rename="camel"):
+    """The data behind the output of ``kube why``."""
+
     pod: PodAnswer | None
+    """The explanation for the pod, or None if there is no pod."""
     workload: Workload | None = None
     """Set if the name refers to a workload. ``pod`` is then one of the workload's pods, if it has any."""
     deleted: tuple[Finding, ...] = ()

@@ -45,8 +45,11 @@ class ResourceShortage(Struct, frozen=True, rename="camel"):
     """A resource of which the nodes have too little. The amounts are quantity strings."""
 
     resource: str
+    """The resource's name, such as ``cpu``."""
     asked: str
+    """The amount that the pod requests."""
     most_free: str
+    """The largest unrequested amount on any node."""
     largest: str
     """The largest allocatable amount on any node."""
     is_hopeless: bool
@@ -54,7 +57,10 @@ class ResourceShortage(Struct, frozen=True, rename="camel"):
 
 
 class SchedulingDecision(Struct, frozen=True, rename="camel"):
+    """Why a pod was scheduled to its node, or why no node fits."""
+
     explanation: Explanation
+    """The filter and score results for each node."""
     node: str
     """The pod's node, or "" if the pod is not scheduled yet."""
     resource_version: str
@@ -62,6 +68,7 @@ class SchedulingDecision(Struct, frozen=True, rename="camel"):
     notes: tuple[str, ...] = ()
     """Caveats on why the explanation may differ from the real decision."""
     shortages: tuple[ResourceShortage, ...] = ()
+    """The resources that the nodes have too little of, if the pod fits on no node."""
     held_back: str = ""
     """Why the scheduler does not consider the pod yet."""
 

@@ -15,6 +15,7 @@ class Finding(Struct, frozen=True, rename="camel"):
     reason: str
     """The Kubernetes reason string, where a standard one exists."""
     text: str
+    """A sentence that describes the reason."""
     advice: str = ""
     """A suggested fix, or empty if the fix is not certain."""
     lines: tuple[str, ...] = ()

@@ -58,17 +58,26 @@ class PodStatusGroup(Struct, frozen=True, rename="camel"):
     """Pods that have the same readiness and the same STATUS in ``kubectl get pods``."""
 
     status: str
+    """The STATUS column of ``kubectl get pods``."""
     is_ready: bool
+    """Whether the pods are ready or have succeeded."""
     pods: tuple[str, ...]
+    """The names of the pods."""
 
 
 class Workload(Struct, frozen=True, rename="camel"):
+    """The state of a workload's pods and the reasons why some are missing."""
+
     kind: str
+    """The workload's kind, such as ``Deployment``."""
     name: str
+    """The workload's name."""
     namespace: str
+    """The workload's namespace."""
     wanted: int | None
+    """The desired number of pods, or None if the workload does not specify one."""
     groups: tuple[PodStatusGroup, ...]
-    """The groups that are not ready come first."""
+    """The pods grouped by status, with the groups that are not ready first."""
     findings: tuple[Finding, ...]
     """Why there are fewer pods than desired, or why a load balancer has no address."""
 

@@ -6,12 +6,25 @@ import re
 import subprocess
 import sys
 from importlib import import_module
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from kube.base.aliases import MOVED
-from tests.docs.reference import API_TYPES, PUBLIC, origins, page
+from tests.docs.reference import (
+    API_TYPES,
+    INTERNAL,
+    OPAQUE,
+    PUBLIC,
+    SHOWN,
+    Stub,
+    entry,
+    is_public_type,
+    origins,
+    page,
+    public_names,
+)
 from tests.docs.test_documents import SNIPPETS
 from tests.e2e.harness import REPOSITORY
 
@@ -35,18 +48,80 @@ def test_the_reference_page_lists_every_public_name_with_its_signature() -> None
     assert path.read_text(encoding="utf-8") == page()
 
 
-def test_every_public_name_and_method_has_a_description() -> None:
-    text = page()
-    assert re.findall(r"^### (.*)\n\n```", text, re.MULTILINE) == []
-    classes = [ast.parse(stub).body[0] for stub in re.findall(r"```py\n(class .*?)```", text, re.DOTALL)]
-    assert [
-        f"{owner.name}.{member.name}"
-        for owner in classes
-        for member in owner.body
-        if isinstance(member, ast.FunctionDef | ast.AsyncFunctionDef)
-        and member.name != "__init__"
-        and not ast.get_docstring(member)
-    ] == []
+def find_undescribed(text: str) -> list[str]:
+    """Returns the names, fields and methods that have no description on a reference page."""
+    found = re.findall(r"^### `(.*)`\n\n```", text, re.MULTILINE)
+    for stub in re.findall(r"```py\n(class .*?)```", text, re.DOTALL):
+        (owner,) = ast.parse(stub).body
+        for member, after in pairwise([*owner.body, None]):
+            match member:
+                case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name):
+                    is_described = name == "__init__" or ast.get_docstring(member)
+                case ast.AnnAssign(target=ast.Name(id=name)) | ast.Assign(targets=[ast.Name(id=name)]):
+                    is_described = isinstance(after, ast.Expr)
+                case _:
+                    continue
+            if not is_described:
+                found.append(f"{owner.name}.{name}")
+    return found
+
+
+def test_every_public_name_field_and_method_has_a_description() -> None:
+    assert find_undescribed(page()) == []
+
+
+def test_a_missing_description_is_found() -> None:
+    stub = 'class A:\n  x: int\n  y: int\n  """Described."""\n  def f(self): ...\n  Z = 1\n'
+    assert find_undescribed(f"### `A`\n\n```py\n{stub}```\n") == ["A", "A.x", "A.f", "A.Z"]
+
+
+@pytest.mark.parametrize("package", PUBLIC)
+def test_public_signatures_show_only_public_types(package: str) -> None:
+    private = [
+        (name, origin)
+        for name in origins(package)
+        for origin in sorted(entry(package, name)[2])
+        if not is_public_type(origin)
+    ]
+    assert private == []
+
+
+@pytest.mark.parametrize(
+    ("module", "annotation", "private"),
+    [
+        ("kube.store.kv", "list[Event]", []),
+        ("kube.actors.cluster.config", "File | None", []),
+        ("kube.actors.runtime.system", "Callable[[], 'Cell']", ["Cell"]),
+        ("kube.kubelet.backoff", "Backoff", ["Backoff"]),
+    ],
+    ids=["public", "alias of public types", "private in a string", "private with the name of a public type"],
+)
+def test_a_type_is_judged_by_its_origin(module: str, annotation: str, private: list[str]) -> None:
+    stub = Stub()
+    stub.annotation(module, ast.parse(annotation, mode="eval").body)
+    assert [origin[1] for origin in stub.used if not is_public_type(origin)] == private
+
+
+def test_a_public_name_has_one_meaning() -> None:
+    names = list(public_names().values())
+    assert sorted(names) == sorted(set(names))
+
+
+def test_the_tables_of_the_generator_name_existing_classes_and_members() -> None:
+    classes = {
+        name: getattr(import_module(module), original) for (module, original), name in public_names().items()
+    }
+    assert {*INTERNAL, *SHOWN, *OPAQUE} - classes.keys() == set()
+    listed = [
+        (name, each) for name, members in (INTERNAL | SHOWN).items() if members is not ... for each in members
+    ]
+    assert [(name, each) for name, each in listed if not hasattr(classes[name], each)] == []
+
+
+def test_importing_the_cluster_does_not_import_the_module_of_types() -> None:
+    """The layers in .importlinter also keep every component from importing it later."""
+    program = "import sys; from kube import Cluster; assert 'kube.types' not in sys.modules"
+    subprocess.run([sys.executable, "-c", program], check=True)
 
 
 def is_public(module: str, name: str) -> bool:

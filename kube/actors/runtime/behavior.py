@@ -10,9 +10,10 @@ M = TypeVar("M")
 
 
 class Behavior(Generic[M]):
-    """The settings, handlers and hooks of an `Actor`."""
+    """The base class of `Actor`, which declares its settings, handlers and hooks."""
 
     mailbox: ClassVar[MailboxSpec] = MailboxSpec()
+    """The capacity and overflow policy of the actor's mailbox, unless `spawn` is given another one."""
     supervision: ClassVar[Supervision] = Supervision()
     """How this actor's children are supervised."""
 

@@ -11,21 +11,30 @@ from kube.base.metrics import Metrics
 
 @dataclass(slots=True)
 class ActorInfo:
-    """A snapshot of one actor's statistics. `slowest` is the longest handling time in seconds, and
-    `slowest_message` is that message's type.
-    """
+    """A snapshot of one actor's statistics."""
 
     path: str
+    """The actor's path in the actor tree."""
     kind: str
+    """The name of the actor's class."""
     capacity: int
+    """The maximum number of messages in the mailbox."""
     state: str = State.STARTING.value
+    """One of `starting`, `running`, `restarting`, `stopping` and `stopped`."""
     depth: int = 0
+    """The number of queued messages."""
     high_water: int = 0
+    """The largest number of messages that were queued at once."""
     handled: int = 0
+    """The number of messages that the actor has handled."""
     restarts: int = 0
+    """The number of times that the actor was restarted."""
     dead_letters: int = 0
+    """The number of messages that were dropped without being handled."""
     slowest: float = 0.0
+    """The longest handling time, in seconds."""
     slowest_message: str = ""
+    """The type of the message that took longest."""
 
     @property
     def lives(self) -> bool:

@@ -41,13 +41,14 @@ class Overflow(Enum):
 
 
 class MailboxSpec(Struct, frozen=True):
-    """The settings of a mailbox. `capacity` is the maximum number of queued messages. With COALESCE, messages
-    with the same `key` replace each other.
-    """
+    """The settings of an actor's mailbox."""
 
     capacity: int = 1024
+    """The maximum number of queued messages."""
     overflow: Overflow = Overflow.WAIT
+    """What happens to a message when the mailbox is full."""
     key: Callable[[Any], Hashable] | None = None
+    """Returns a message's key. Required with COALESCE, where messages with the same key replace each other."""
 
     def __post_init__(self) -> None:
         require_sync("a mailbox's key", self.key)

@@ -35,8 +35,11 @@ class Restart(Enum):
     """When a child is restarted. Erlang/OTP calls these permanent, transient and temporary."""
 
     ALWAYS = "always"
+    """The child is restarted after a failure, and also after it stops itself."""
     ON_FAILURE = "on-failure"
+    """The child is restarted only after a failure."""
     NEVER = "never"
+    """The child is not restarted."""
 
 
 class Supervision(Struct, frozen=True):
@@ -47,6 +50,10 @@ class Supervision(Struct, frozen=True):
     """
 
     strategy: Strategy = Strategy.ONE_FOR_ONE
+    """Which children are restarted when one fails."""
     max_restarts: int = 5
+    """The maximum number of restarts of one child within `period`."""
     period: float = 60.0
+    """The length of the window in which failures are counted, in seconds."""
     backoff: Backoff = _BACKOFF
+    """The delays before successive restarts."""

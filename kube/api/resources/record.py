@@ -72,15 +72,21 @@ class Resource(Struct, frozen=True, kw_only=True):
     """
 
     group: str
+    """The API group, which is empty for the core group."""
     version: str
+    """The API version without the group, such as ``v1``."""
     kind: str
+    """The kind, such as ``Deployment``."""
     plural: str
+    """The resource's name in URLs, such as ``deployments``."""
     singular: str
     list_kind: str
     namespaced: bool
+    """Whether the objects belong to namespaces."""
     verbs: tuple[str, ...]
     """The supported verbs, sorted as in discovery."""
     short_names: tuple[str, ...] = ()
+    """The abbreviations that kubectl accepts, such as ``deploy``."""
     categories: tuple[str, ...] = ()
     subresources: tuple[Subresource, ...] = ()
     """The subresources, sorted by name."""

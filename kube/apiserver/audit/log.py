@@ -15,12 +15,16 @@ _DAY: Final = 86400.0
 
 
 class LogOptions(Struct, frozen=True, kw_only=True):
-    """``path`` is a file, or ``-`` for standard output. Sizes are in MB and ages in days; 0 means no limit."""
+    """The settings of the audit log file and its rotation."""
 
     path: str
+    """The path of the file, or ``-`` for standard output."""
     max_size: int = 100
+    """The size in MB at which the file is rotated, or 0 for no limit."""
     max_backups: int = 0
+    """The number of rotated files to keep, or 0 for no limit."""
     max_age: int = 0
+    """The number of days for which rotated files are kept, or 0 for no limit."""
 
 
 class LogFile:

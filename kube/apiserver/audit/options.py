@@ -11,15 +11,20 @@ if TYPE_CHECKING:
 
 
 class WebhookOptions(Struct, frozen=True, kw_only=True):
-    """Audit webhook settings. ``max_wait`` is the maximum time in seconds that an event waits for its batch to fill."""
+    """The settings of the audit webhook."""
 
     target: "Target"
+    """The server that receives the events."""
     max_wait: float = 30.0
+    """The maximum time in seconds that an event waits for its batch to fill."""
 
 
 class AuditOptions(Struct, frozen=True, kw_only=True):
     """Audit settings. Events are sent to a file, a webhook, or both."""
 
     policy: "Policy"
+    """The policy that decides which requests are recorded, and in how much detail."""
     log: "LogOptions | None" = None
+    """The log file to write events to, or None for no file."""
     webhook: WebhookOptions | None = None
+    """The webhook to send events to, or None for no webhook."""

@@ -51,6 +51,10 @@ class PolicyRule(Struct, frozen=True, rename="camel"):
 
 
 class Policy(Struct, frozen=True, rename="camel"):
+    """A parsed audit policy (audit.k8s.io). Instead of building one, pass its file in the ``audit`` setting
+    of ``Cluster``.
+    """
+
     kind: str = ""
     api_version: str = ""
     rules: tuple[PolicyRule, ...] = ()

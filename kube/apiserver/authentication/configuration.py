@@ -75,6 +75,8 @@ ANYONE: Final = AnonymousAuthConfig(enabled=True)
 
 
 class AuthenticationConfiguration(_ConfigSection, frozen=True):
+    """A parsed AuthenticationConfiguration file, which configures JWT issuers and anonymous access."""
+
     api_version: str = VERSIONS[0]
     kind: str = KIND
     jwt: tuple[JWTAuthenticator, ...] = ()

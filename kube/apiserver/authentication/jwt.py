@@ -70,7 +70,10 @@ def parse(text: str) -> Token | None:
 
 
 class VerifyingKey:
-    """A public key. As upstream, ``key_id`` defaults to the SHA-256 digest of the key."""
+    """A public key that verifies service account tokens.
+
+    As upstream, ``key_id`` defaults to the SHA-256 digest of the key.
+    """
 
     def __init__(self, key: AnyPublicKey, key_id: str = "") -> None:
         self.key = key
@@ -130,7 +133,7 @@ def _decode_jwk_integer(document: Mapping[str, Any], name: str) -> int:
 
 
 class SigningKey:
-    """A private key, RSA or ECDSA."""
+    """A private key, RSA or ECDSA, that signs service account tokens."""
 
     def __init__(self, pem: bytes) -> None:
         """Raises ValueError if the key is neither RSA nor ECDSA."""

@@ -21,6 +21,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     client_ca: bytes = b""
     """Additional CAs, in PEM format, whose client certificates the API server accepts."""
     service_account_issuer: str = DEFAULT_ISSUER
+    """The issuer (``iss``) of the service account tokens that the cluster signs."""
     signing_key: SigningKey | None = None
     """The key that signs service account tokens. By default the cluster generates one and keeps it in its store."""
     other_keys: tuple[VerifyingKey, ...] = ()
@@ -38,6 +39,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     webhook_seconds: float = 120.0
     """How long the webhook's responses are cached."""
     oidc_signing_algorithms: tuple[str, ...] = ALGORITHMS
+    """The signing algorithms that are accepted in the tokens of external JWT issuers."""
     other_issuers: tuple[str, ...] = ()
     """Additional issuers whose service account tokens are accepted."""
     request_header: RequestHeader | None = None

@@ -21,16 +21,20 @@ _CACHE_SIZE: Final = 1024
 
 
 class RequestHeader(Struct, frozen=True, kw_only=True):
-    """The ``--requestheader-*`` flags, with kubeadm's defaults. If ``allowed_names`` is empty, any common
-    name is allowed.
-    """
+    """The settings for authenticating proxies: the ``--requestheader-*`` flags, with kubeadm's defaults."""
 
     client_ca: bytes
+    """The CAs, in PEM format, that sign the proxies' client certificates."""
     allowed_names: tuple[str, ...] = ("front-proxy-client",)
+    """The common names that a proxy's certificate may have. If this is empty, any name is allowed."""
     username_headers: tuple[str, ...] = ("X-Remote-User",)
+    """The headers that contain the user name."""
     uid_headers: tuple[str, ...] = ()
+    """The headers that contain the user's UID."""
     group_headers: tuple[str, ...] = ("X-Remote-Group",)
+    """The headers that contain the user's groups."""
     extra_headers_prefix: tuple[str, ...] = ("X-Remote-Extra-",)
+    """The prefixes of the headers that contain extra information about the user."""
 
 
 class ProxyAuthenticator:

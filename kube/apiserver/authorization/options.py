@@ -14,11 +14,10 @@ MODES: Final = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
 
 
 class WebhookAuthorization(Struct, frozen=True, kw_only=True):
-    """Settings of an authorization webhook. It is called for requests that meet all ``match_conditions``
-    (CEL). If the call fails, the result is NoOpinion, or Deny with ``denies_on_error``.
-    """
+    """The settings of an authorization webhook."""
 
     webhook: "ReviewWebhook"
+    """The server to call, and the API version of its SubjectAccessReviews."""
     seconds: float = 30.0
     """The timeout for one webhook call."""
     authorized_seconds: float = 300.0
@@ -26,16 +25,18 @@ class WebhookAuthorization(Struct, frozen=True, kw_only=True):
     unauthorized_seconds: float = 30.0
     """How long "not allowed" responses are cached."""
     denies_on_error: bool = False
+    """Whether a failed call denies the request. Otherwise the next authorizer decides."""
     match_conditions: tuple[str, ...] = ()
+    """CEL expressions that must all be true for the webhook to be called."""
 
 
 class AuthorizationOptions(Struct, frozen=True, kw_only=True):
-    """Authorization settings. ``modes`` are consulted in order, and the nth ``Webhook`` mode uses the nth
-    entry of ``webhooks``.
-    """
+    """Configures the API server's authorizers."""
 
     modes: tuple[str, ...] = ("Node", "RBAC")
+    """The authorizers in the order in which they are consulted, as in ``--authorization-mode``."""
     webhooks: tuple[WebhookAuthorization, ...] = ()
+    """The settings for each ``Webhook`` entry of ``modes``, in the same order."""
     changes: "Callable[[], AuthorizationOptions | None] | None" = None
     """Returns the reloaded options if their file has changed. Raises ConfigurationError or OSError."""
 

@@ -26,18 +26,28 @@ _REJECTION_MESSAGE: Final = "a test bench rule rejected the request"
 
 
 class Selection(TypedDict, total=False):
-    """The keyword arguments that all ``Faults`` methods accept. See ``RuleSpec``."""
+    """The keyword arguments that select the requests for a ``Faults`` method. An omitted one matches everything."""
 
     user: str
+    """The user name, in which ``*`` matches any string. The cluster's own components match only if it is set."""
     agent: str
+    """The program name from the User-Agent header, in which ``*`` matches any string."""
     verb: str
+    """An API verb such as ``update``, or ``write`` for all writes."""
     resource: str | type[Any]
+    """The resource, as a type or as a name such as ``pods`` or ``pods/status``."""
     namespace: str
+    """The namespace, in which ``*`` matches any string."""
     name: str
+    """The object's name, in which ``*`` matches any string."""
     nth: int
+    """The first matching request to affect, counted from 1. Without ``times``, only that one is affected."""
     times: int
+    """The maximum number of requests to affect."""
     share: float
+    """The fraction of the matching requests to affect, from 0 to 1."""
     seed: int
+    """The seed for the random choice of requests with ``share``."""
 
 
 class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):

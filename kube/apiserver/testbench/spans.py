@@ -6,6 +6,7 @@ from typing import Final
 from kube.apimachinery.durations import parse_seconds
 
 Span = float | str | timedelta
+"""A duration: a number of seconds, a timedelta, or a string such as ``500ms`` or ``1h30m``."""
 
 _LONGEST: Final = 1e9
 

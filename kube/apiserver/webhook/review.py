@@ -35,7 +35,9 @@ class ReviewWebhook(Struct, frozen=True, kw_only=True):
     """A webhook server and the API version in which it expects reviews."""
 
     target: Target
+    """The server to call."""
     version: str = "v1beta1"
+    """The API version of the reviews: ``v1`` or ``v1beta1``."""
 
 
 class Reviewer:

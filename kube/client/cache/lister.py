@@ -19,13 +19,14 @@ NO_ENTRIES: Final[Mapping[str, Any]] = MappingProxyType({})
 
 
 class LabelMatcher(Protocol):
-    """A parsed label selector (``kube.apimachinery.labels``)."""
+    """A parsed label selector, or any other object with a ``matches`` method."""
 
-    def matches(self, labels: Mapping[str, str], /) -> bool: ...
+    def matches(self, labels: Mapping[str, str], /) -> bool:
+        """Returns whether an object with these labels is selected."""
 
 
 class Lister(Generic[T]):
-    """The read-only interface of an ``Indexer``.
+    """A read-only view of an informer's cache.
 
     Cluster-scoped objects have the namespace ``""``. Objects are never copied. Lists are in insertion order.
     """
@@ -63,6 +64,7 @@ class Lister(Generic[T]):
         heapq.heappush(self._version_waiters, (int(resource_version), self._waiter_sequence, call))
 
     def get(self, namespace: str, name: str) -> T | None:
+        """Returns the object, or None if it is not in the cache. Cluster-scoped objects have the namespace ""."""
         objects = self._namespaces.get(namespace)
         return None if objects is None else objects.get(name)
 

@@ -26,7 +26,9 @@ class CacheMutatedError(AssertionError):
 
 
 class MutationDetector:
-    """Remembers each object that enters a cache, together with a digest of its content.
+    """Detects changes to cached objects, which are shared and must not be modified.
+
+    It remembers each object that enters a cache, together with a digest of its content.
 
     The detector holds at most ``capacity`` objects. When it is full, the oldest object is verified and
     evicted.

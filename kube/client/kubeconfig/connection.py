@@ -80,16 +80,22 @@ class Connection(Struct, frozen=True):
     """
 
     server: str
+    """The URL of the API server."""
     namespace: str = "default"
+    """The default namespace for requests."""
     ca: bytes = b""
     """The CA bundle as PEM. If it is empty, the system's trust store is used."""
     insecure: bool = False
+    """Whether to skip the verification of the server's certificate."""
     tls_server_name: str = ""
     proxy_url: str = ""
     """If this is empty, the proxy comes from ``HTTPS_PROXY``, ``HTTP_PROXY`` and ``NO_PROXY``."""
     client_certificate: bytes = b""
+    """The client certificate in PEM format, or empty."""
     client_key: bytes = b""
+    """The client certificate's key in PEM format, or empty."""
     token: str = ""
+    """The bearer token, or an empty string."""
     token_file: str = ""
     """This file is reloaded every minute. It takes precedence over ``token``, which is used while the file is
     unreadable.

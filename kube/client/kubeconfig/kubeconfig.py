@@ -55,9 +55,13 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
     """
 
     clusters: Entries = field(default_factory=dict)
+    """The cluster entries, by name."""
     users: Entries = field(default_factory=dict)
+    """The user entries, by name."""
     contexts: Entries = field(default_factory=dict)
+    """The context entries, by name."""
     current_context: str = ""
+    """The name of the context that is used by default."""
     files: tuple[Path, ...] = ()
     """The source files, used to add locations to error messages. They are ignored in comparisons."""
 

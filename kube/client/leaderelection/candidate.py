@@ -18,16 +18,18 @@ JITTER: Final = 1.2
 
 
 class ElectionConfig(Struct, frozen=True):
-    """Leader election timings, in seconds. A candidate takes over a Lease that was not renewed for
-    ``lease_duration``. The leader renews the Lease every ``retry_period``. If renewals fail, the leader steps
-    down ``renew_deadline`` after its last successful renewal began, which is before another candidate can
+    """Leader election timings. A leader that can't renew its Lease stops leading before another candidate can
     take over.
     """
 
     lease_duration: float = 15.0
+    """The seconds without a renewal after which a candidate takes over the Lease."""
     renew_deadline: float = 10.0
+    """The seconds from the start of its last successful renewal until the leader stops leading."""
     retry_period: float = 2.0
+    """The seconds between attempts to acquire or renew the Lease."""
     release_on_cancel: bool = True
+    """Whether a leader that shuts down releases the Lease, so that another candidate need not wait."""
 
     def __post_init__(self) -> None:
         if self.lease_duration <= self.renew_deadline:

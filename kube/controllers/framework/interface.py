@@ -54,17 +54,19 @@ class Gather(Protocol):
     result or exception, in order.
     """
 
-    async def __call__(self, calls: Sequence[Callable[[], Awaitable[R]]], /) -> list[R | Exception]: ...
+    async def __call__(self, calls: Sequence[Callable[[], Awaitable[R]]], /) -> list[R | Exception]:
+        """Runs the calls, and returns the result or exception of each in order."""
 
 
 class Watch(Struct, Generic[T], frozen=True):
-    """Declares an informer that a controller needs. Omit ``keys`` if only the lister is used. ``indexes`` are
-    added to the shared cache, so their names should start with the controller's name.
-    """
+    """Declares an informer that a controller needs."""
 
     kind: type[T] | tuple[str, str, str]
+    """The kind to watch, as a type or a (group, version, plural) tuple."""
     keys: Keys[T] | None = None
+    """Maps each change to the keys to reconcile. Omit it if the controller only uses the lister."""
     indexes: Mapping[str, IndexFunction[T]] = field(default_factory=dict)
+    """Indexes to add to the cache. The cache is shared, so start their names with the controller's name."""
 
     def __post_init__(self) -> None:
         require_sync("the function keys of a Watch", self.keys)
@@ -73,51 +75,65 @@ class Watch(Struct, Generic[T], frozen=True):
 
 
 class Listers(Protocol):
+    """Gives a controller access to the shared informer caches."""
+
     @overload
-    def lister(self, kind: type[T]) -> Lister[T]: ...
+    def lister(self, kind: type[T]) -> Lister[T]:  # noqa: D418  # a protocol has no implementation
+        """Returns the cache of a kind that is given as a type."""
+
     @overload
-    def lister(self, kind: tuple[str, str, str]) -> Lister[Any]: ...
+    def lister(self, kind: tuple[str, str, str]) -> Lister[Any]:  # noqa: D418
+        """Returns the cache of a kind that is given as a (group, version, plural) tuple."""
 
 
 class Environment(Struct, frozen=True, kw_only=True):
-    """The dependencies of a controller. ``client`` authenticates as the controller. ``enqueue_after(key,
-    seconds)`` adds a key to the controller's queue after a delay. Long-running work should await ``rest()``
-    between steps, so that other tasks can run once the controllers have used up their time slice.
-    ``unhurried`` runs a long blocking function in a thread.
-    """
+    """The dependencies that a ``ControllerManager`` passes to a controller."""
 
     client: TypedClient
+    """A client that uses the controller's own identity."""
     listers: Listers
+    """The shared informer caches."""
     recorder: EventRecorder
+    """Records Kubernetes Events."""
     now: Now
+    """Returns the seconds since the Unix epoch on the cluster's clock."""
     monotonic: Now
+    """Returns the seconds on a monotonic clock, for measuring intervals."""
     chance: SeededRandom
+    """The controller's random number generator."""
     gather: Gather
+    """Runs several calls concurrently, and returns their results or exceptions."""
     enqueue_after: Callable[[str, float], None]
+    """``enqueue_after(key, seconds)`` adds a key to the controller's queue after a delay."""
     rest: Callable[[], Awaitable[None]]
+    """Yields to other tasks if the controllers' time slice is used up. Await it between steps of long work."""
     metrics: Metrics
+    """The registry for the controller's Prometheus metrics."""
     unhurried: Callable[[Callable[[], Any]], Awaitable[Any]]
+    """Runs a long blocking function in a thread, and returns its result."""
 
 
 class Controller(Protocol):
-    """The interface of a controller. The same key is never reconciled concurrently. If ``reconcile`` raises,
-    the key is requeued with backoff. Every restart creates a new instance.
+    """A controller that a ``ControllerManager`` runs. It never reconciles the same key concurrently. If
+    ``reconcile`` raises, the key is requeued with backoff. A new instance is created after every restart.
 
-    A controller may also define these methods:
-
-    - ``differences()`` describes how its state differs from that of a new instance.
-    - ``watch_of(row)`` returns the Watch for a new custom resource, or None.
-    - ``forget_kind(row)`` drops its references to a resource that is no longer served.
-    - ``first_keys()`` returns the keys to reconcile at startup, for state outside the API.
+    A stateful controller may define ``differences() -> Iterable[str]``, which lists how its state differs
+    from that of a new instance. A controller that watches all kinds defines ``watch_of(row) -> Watch |
+    None``, which is called for each new custom resource. If it stores the resource, it also defines
+    ``forget_kind(row)``, which is called when the kind stops being served. A controller that manages state
+    outside the API defines ``first_keys()``, which returns the keys to reconcile at startup.
     """
 
     name: str
     """The Kubernetes name, such as ``replicaset``, which is used for the queue, in logs and in ``--controllers``."""
     workers: int
+    """The maximum number of keys that are reconciled concurrently."""
 
-    def watches(self) -> Sequence[Watch[Any]]: ...
+    def watches(self) -> Sequence[Watch[Any]]:
+        """Returns the informers that the controller needs."""
 
-    async def reconcile(self, key: str) -> Result: ...
+    async def reconcile(self, key: str) -> Result:
+        """Brings the object with this key, usually ``NAMESPACE/NAME``, to its desired state."""
 
 
 async def delete(client: TypedClient, obj: HasMetadata, **options: Any) -> None:

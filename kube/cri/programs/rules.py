@@ -30,6 +30,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """
 
     image: str
+    """The image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any string."""
     command: Sequence[str] | str = ()
     """A host program and its arguments. The pod's arguments are appended."""
     run: Callable[["PodProgram"], Awaitable[object]] | None = None

@@ -21,14 +21,17 @@ class Distribution(Struct, frozen=True):
     """The base class of random distributions. ``draw`` never returns a negative value. Times are in seconds."""
 
     @abstractmethod
-    def draw(self, chance: random.Random) -> float: ...
+    def draw(self, chance: random.Random) -> float:
+        """Return a random value from this distribution."""
 
 
 class Uniform(Distribution, frozen=True):
     """The uniform distribution between ``low`` and ``high``."""
 
     low: float
+    """The lower bound, in seconds if the value is a time."""
     high: float
+    """The upper bound, in the same unit as ``low``."""
 
     def __post_init__(self) -> None:
         _require_valid_parameters(0 <= self.low <= self.high < float("inf"))
@@ -45,7 +48,9 @@ class Normal(Distribution, frozen=True):
     """The normal distribution, with negative values clamped to 0."""
 
     mean: float
+    """The mean before clamping, in seconds if the value is a time."""
     deviation: float
+    """The standard deviation, in the same unit as ``mean``."""
 
     def __post_init__(self) -> None:
         _require_valid_parameters(
@@ -64,6 +69,7 @@ class Exponential(Distribution, frozen=True):
     """The exponential distribution, which models the time between independent events."""
 
     mean: float
+    """The mean, in seconds if the value is a time."""
 
     def __post_init__(self) -> None:
         _require_valid_parameters(0 < self.mean < float("inf"))
@@ -77,12 +83,12 @@ class Exponential(Distribution, frozen=True):
 
 
 class LogNormal(Distribution, frozen=True):
-    """The log-normal distribution. ``sigma`` is the standard deviation of the logarithm: with a ``sigma`` of
-    1, one value in six is above 2.7 times the median.
-    """
+    """The log-normal distribution. With a ``sigma`` of 1, one value in six is above 2.7 times the median."""
 
     median: float
+    """The median, in seconds if the value is a time."""
     sigma: float
+    """The standard deviation of the value's natural logarithm."""
 
     def __post_init__(self) -> None:
         _require_valid_parameters(0 < self.median < float("inf") and 0 <= self.sigma <= 10)
@@ -99,6 +105,7 @@ class Weighted(Distribution, frozen=True):
     """A weighted choice among values. Each value may itself be a distribution."""
 
     weights: Mapping[Any, float] = EMPTY_MAP
+    """The relative weight of each value. The weights need not add up to 1."""
 
     def __post_init__(self) -> None:
         numbers = self.weights.values()

@@ -21,11 +21,10 @@ else:
 
 
 class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="kebab"):
-    """A rule for simulated image pulls. ``image`` is an image name as written in a pod. Without a tag it
-    matches all tags, and ``*`` matches any text. Raises FieldError if a field is invalid.
-    """
+    """A rule for simulated image pulls. Raises FieldError if a field is invalid."""
 
     image: str
+    """The image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any string."""
     exists: bool = True
     """If false, every pull fails."""
     pull_time: AnyTime = 0.0

@@ -30,32 +30,55 @@ class Script(
     Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True, rename="kebab"
 ):
     """Scripts a simulated container. The fields are the annotation keys described in
-    docs/guides/simulated-nodes.md. A list gives one value per container start or, for resource usage and
-    probe results, the phases of a timeline. Raises FieldError if a value is invalid.
+    docs/guides/simulated-nodes.md. A duration is a number of seconds, a string such as ``500ms``, or a
+    distribution. A list gives one value per container start or, for resource usage and probe results, the
+    phases of a timeline. Raises FieldError if a value is invalid.
     """
 
     start_delay: Durations | None = None
+    """The time from the container's creation until it runs."""
     run_time: Durations | None = None
+    """The time from the container's start until it exits."""
     exit_code: ExitCodes | None = None
+    """The exit code when the container exits on its own: 0 to 255, or a signal such as ``SIGSEGV``."""
     stop_delay: Durations | None = None
+    """The time from SIGTERM until the container exits. It is killed when the grace period ends."""
     stop_exit_code: ExitCodes | None = None
+    """The exit code when the container is stopped."""
     readiness_delay: Durations | None = None
+    """The time from the container's start until it is ready, even without a readiness probe."""
     readiness: Outcomes | None = None
+    """Whether the container is ready, even without a readiness probe."""
     liveness_fail_after: Durations | None = None
+    """The time from the container's start until its liveness probe fails."""
     liveness: Outcomes | None = None
+    """Whether the liveness probe succeeds."""
     startup_delay: Durations | None = None
+    """The time from the container's start until its startup probe succeeds."""
     startup: Outcomes | None = None
+    """Whether the startup probe succeeds."""
     create_error: str | None = None
+    """If set, creating the container fails with ``CreateContainerError`` and this message."""
     termination_message: str | None = None
+    """The message in the container's ``state.terminated``."""
     cpu_usage: Amounts | None = None
+    """The CPU that the container uses, as a quantity such as ``250m``. The default is ``1m``."""
     memory_usage: Amounts | None = None
+    """The memory that the container uses, as a quantity such as ``64Mi``. Above its limit, it is OOMKilled."""
     logs: Lines | None = None
+    """The lines of the container's log."""
     log_interval: Duration | None = None
+    """The time between log lines. By default, all lines are there from the start."""
     log_repeat: Count | None = None
+    """How many times the log lines are written: a number or ``forever``."""
     exec: Lines | None = None
+    """A transcript of commands and their output, which answers ``kubectl exec``."""
     image_pull_delay: Duration | None = None
+    """How long each image pull takes. If this is set, the node initially lacks the pod's images."""
     image_pull_failures: Count | None = None
+    """How many image pulls fail before one succeeds: a number or ``forever``."""
     seed: Count | None = None
+    """Makes random values depend only on this seed, the pod and container names, and the number of starts."""
 
     def __post_init__(self) -> None:
         for name, value in asdict(self).items():

@@ -15,11 +15,14 @@ _PHASE: Final = re.compile(r"(.+?)(?:\.\.(.+?))?(?:\s+for\s+(.+))?", re.IGNORECA
 
 
 class Phase(Struct, frozen=True):
-    """A value that holds for ``seconds``. If ``to`` is set, the value changes linearly to ``to`` over that time."""
+    """One phase in the timeline of a scripted container's resource usage or probe results."""
 
     value: Any
+    """The value during the phase, or at its start if ``to`` is set."""
     seconds: float = inf
+    """The duration of the phase, in seconds."""
     to: Any = None
+    """If set, the value changes linearly to this one during the phase."""
 
     def __str__(self) -> str:
         value = str(self.value).lower() if isinstance(self.value, bool) else str(self.value)

@@ -16,20 +16,24 @@ class EtcdURLError(ValueError):
 
 
 class Etcd3Config(Struct, frozen=True, kw_only=True):
-    """The connection settings for etcd. ``endpoints`` are the ``host:port`` or ``unix:/path`` addresses of
-    one cluster's members. ``prefix`` is prepended to every key.
-
-    The files are in PEM format, and setting any of them enables TLS. ``request_timeout`` is in seconds.
-    """
+    """The connection settings for etcd. Setting any of the certificate or key files enables TLS."""
 
     endpoints: tuple[str, ...]
+    """The ``host:port`` or ``unix:/path`` addresses of one etcd cluster's members."""
     prefix: bytes = b""
+    """A prefix that is prepended to every key."""
     ca_file: str = ""
+    """The path of a PEM file with the CAs that verify etcd's certificate."""
     cert_file: str = ""
+    """The path of a PEM file with the client certificate."""
     key_file: str = ""
+    """The path of a PEM file with the client certificate's key."""
     user: str = ""
+    """The user name for etcd's authentication, or an empty string for no authentication."""
     password: str = ""
+    """The password of ``user``."""
     request_timeout: float = REQUEST_TIMEOUT
+    """The timeout of a request, in seconds."""
 
     @property
     def is_secure(self) -> bool:

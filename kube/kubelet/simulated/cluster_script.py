@@ -28,11 +28,13 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     nodes: tuple[NodeGroup, ...] = ()
     """The node groups, which replace the cluster's default nodes."""
     failures: tuple[NodeFailure, ...] = ()
+    """The node failures to inject."""
     pods: tuple[PodRule, ...] = ()
     """Rules that provide scripts for pods without their own script annotations."""
     strict: bool = False
     """Whether a container fails immediately if it has no script, no rule in ``pods`` and no program."""
     images: tuple[ImageScript, ...] = ()
+    """Rules that make image pulls slow or make them fail."""
     autoscaler: AutoscalerOptions = AutoscalerOptions()
     """The autoscaler options for node groups that set ``max``."""
 

@@ -46,15 +46,21 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
     """
 
     kind: FailureKind = "power"
+    """What fails: the machine (``power``), its connection to the API server (``partition``), or only its
+    Lease and status updates (``heartbeats``). ``slow`` delays container starts and requests.
+    """
     node: str = "*"
     """The node name pattern, in which ``*`` matches any string."""
     zone: str = ""
+    """If set, only the nodes in this zone fail."""
     labels: Mapping[str, str] = EMPTY_MAP
+    """If set, only the nodes with all of these labels fail."""
     at: AnyTime | None = None
     """The time until the first failure, measured from the start of the cluster, or of the node if that is later."""
     every: AnyTime | None = None
     """The interval between failures. Without ``at``, it is also the time until the first failure."""
     duration: AnyTime = field(name="for", default=inf)
+    """How long each failure lasts, in seconds or as a string such as ``5m`` (``for`` in a file)."""
     probability: float = 1.0
     """The probability that each scheduled failure occurs on a given node."""
     delay: AnyTime = 1.0

@@ -42,6 +42,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """
 
     name: str = "node"
+    """The group's name, which is the prefix of its nodes' names."""
     count: Annotated[int, Meta(ge=0, le=MAX_NODES)] = 1
     """The number of nodes at the start, unless ``min`` is higher."""
     capacity: Amounts = EMPTY_MAP
@@ -51,12 +52,15 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     reserved: Amounts = EMPTY_MAP
     """Resources that pods can't use."""
     labels: Mapping[str, str] = EMPTY_MAP
+    """The labels of each node."""
     annotations: Mapping[str, str] = EMPTY_MAP
+    """The annotations of each node."""
     taints: tuple[AnyTaint, ...] = ()
     """Taints in ``kubectl taint`` syntax: ``key=value:NoSchedule``."""
     zones: tuple[str, ...] = ()
     """The zones over which the nodes are distributed round-robin."""
     min: Annotated[int, Meta(ge=0)] = 0
+    """The minimum number of nodes, below which the autoscaler does not shrink the group."""
     max: Annotated[int, Meta(ge=1, le=MAX_NODES)] | None = None
     """The maximum number of nodes. Setting it enables autoscaling for the group."""
     price: Annotated[float, Meta(ge=0)] | None = None
@@ -142,8 +146,11 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
     expander: str = "least-waste"
     """A comma-separated list of expanders. Each expander breaks the ties of the previous one."""
     scale_down_utilization_threshold: Annotated[float, Meta(ge=0, le=1)] = 0.5
+    """The requested fraction of a node's resources, from 0 to 1, below which the node may be removed."""
     scale_down_unneeded_time: AnyTime = 600.0
+    """How long a node must be unneeded before it is removed, in seconds or as a string such as ``10m``."""
     scale_down_delay_after_add: AnyTime = 600.0
+    """How long no node is removed after a scale-up, in seconds or as a string such as ``10m``."""
 
     def __post_init__(self) -> None:
         for name in self.expanders:

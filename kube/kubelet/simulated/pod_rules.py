@@ -33,8 +33,11 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """
 
     namespace: str = "*"
+    """A pattern for the pod's namespace."""
     name: str = "*"
+    """A pattern for the pod's name."""
     node: str = "*"
+    """A pattern for the name of the pod's node."""
     labels: Labels = EMPTY_MAP
     """A mapping of labels, or a selector such as ``app=web,tier!=cache``."""
     owner: str = ""

@@ -58,8 +58,9 @@ def array_max(numbers: Ints) -> int:
 
 
 class NodeColumns:
-    """The state of all nodes, as arrays indexed by node. ``size`` is the number of node indexes, including
-    free ones, and ``count`` is the number of nodes.
+    """The state of all nodes as NumPy arrays, with one row per node.
+
+    ``size`` is the number of rows, used or free, and ``count`` is the number of nodes.
 
     ``log`` holds the latest changes to pods and allocatable resources. Every other change increments
     ``structure``.
@@ -322,8 +323,9 @@ class NodeColumns:
 
 
 class RowView:
-    """The nodes that a plugin evaluates: either all nodes, as a zero-copy slice, or an array of node
-    indexes.
+    """The nodes that a vector plugin evaluates. Each node is a row of ``columns``.
+
+    The rows are either all rows, as a zero-copy slice, or an array of row numbers.
     """
 
     __slots__ = ("columns", "rows", "size")
@@ -338,6 +340,7 @@ class RowView:
         return cls(columns, slice(0, columns.size))
 
     def row_numbers(self) -> list[int]:
+        """Returns the numbers of the rows, in the order in which the plugin returns its results."""
         if isinstance(self.rows, slice):
             return list(range(self.size))
         rows: list[int] = self.rows.tolist()

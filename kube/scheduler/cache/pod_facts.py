@@ -182,5 +182,8 @@ def _container_signature(container: Container) -> Any:
 
 
 class PodInfo(msgspec.Struct, eq=False, gc=False):
+    """A pod as it is passed to scheduler plugins."""
+
     pod: Pod
+    """The Pod object."""
     facts: PodFacts

@@ -7,13 +7,14 @@ from msgspec import Struct, field
 
 
 class CycleState(Struct, eq=False):
-    """The state of one scheduling cycle. Plugins choose their own keys in ``data``. ``skip_filter`` and
-    ``skip_score`` name the plugins that returned Skip.
-    """
+    """The state that plugins share during the scheduling cycle of one pod."""
 
     data: dict[str, Any] = field(default_factory=dict)
+    """The values that plugins have stored, under keys of their own choice."""
     skip_filter: frozenset[str] = frozenset()
+    """The plugins that returned Skip from PreFilter."""
     skip_score: frozenset[str] = frozenset()
+    """The plugins that returned Skip from PreScore."""
     annotations: Mapping[str, str] = field(default_factory=dict)
     """Annotations that are added to the pod when it is bound."""
 
@@ -22,4 +23,5 @@ class CycleState(Struct, eq=False):
         return self.data[key]
 
     def write(self, key: str, value: Any) -> None:
+        """Stores a value for the rest of the cycle."""
         self.data[key] = value

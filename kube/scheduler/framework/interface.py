@@ -158,6 +158,7 @@ class VectorPlugin:
     """
 
     name: str
+    """The plugin's name in the scheduler configuration."""
     reads_pods: bool = False
     """Whether a node's result depends on the pods on that node."""
     reads_only_amounts: bool = False

@@ -16,6 +16,7 @@ class Code(IntEnum):
     """The kind of a plugin's ``Status``."""
 
     SUCCESS = 0
+    """The plugin accepts the pod."""
     ERROR = 1
     """The plugin failed. The pod is tried again after a back-off."""
     UNSCHEDULABLE = 2
@@ -44,13 +45,14 @@ compared several times per pod.
 
 
 class Status(Struct, frozen=True):
-    """A plugin's result. ``reasons`` are user-facing messages, worded as in Kubernetes. The framework fills
-    in ``plugin``.
-    """
+    """A plugin's result."""
 
     code: Code = Code.SUCCESS
+    """Whether the plugin succeeded, rejected the pod or failed."""
     reasons: tuple[str, ...] = field(default=())
+    """Messages for the user, worded as in Kubernetes."""
     plugin: str = ""
+    """The name of the plugin that returned the status, which the framework fills in."""
 
     @property
     def is_success(self) -> bool:

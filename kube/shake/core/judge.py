@@ -23,12 +23,12 @@ State = dict[ObjectRef, list[Fields]]
 
 
 class Difference(Struct, frozen=True):
-    """A deviation from the baseline. ``what`` is stable across occurrences of the same bug; ``detail`` holds
-    the values, which may vary.
-    """
+    """One way in which a trial's outcome differs from the runs without faults."""
 
     what: str
+    """What differs, worded so that it is the same for every occurrence of a bug."""
     detail: str = ""
+    """The values that differ, which may vary between occurrences."""
 
     @property
     def pattern(self) -> str:

@@ -20,31 +20,40 @@ Verdict = Literal["clean", "finding", "not confirmed", "not reached", "not run"]
 
 
 class Outcome(Struct, frozen=True):
-    """The verdict of one planned trial. ``reason`` is empty only if the verdict is "clean"."""
+    """The verdict of one planned trial."""
 
     trial: str
+    """The name of the trial."""
     verdict: Verdict
+    """The result of the trial."""
     reason: str = ""
+    """The reason for the verdict, which is empty only if the verdict is "clean"."""
     seconds: float = 0.0
+    """How long the trial took, in seconds, or 0 if it was not timed."""
 
     def __str__(self) -> str:
         return f"{self.verdict}: {self.trial}" + (f" ({self.reason})" if self.reason else "")
 
 
 class Finding(Struct, kw_only=True, rename="camel"):
-    """A fault that caused the same differences in two runs. ``writes`` lists the writes around the fault, and
-    ``log`` is the tail of the operator's output. ``also`` names other trials with the same differences.
-    ``is_known`` is true if the ``--known`` file accepts the finding.
-    """
+    """A fault that caused the same differences in two runs."""
 
     trial: str
+    """The name of the trial that injected the fault."""
     fault: str
+    """A description of the fault."""
     differences: list[Difference]
+    """How the outcome differed from the runs without faults."""
     writes: list[str]
+    """The API writes around the fault, one per line."""
     log: list[str]
+    """The last lines of the operator's output."""
     replay: str
+    """How to run this trial again."""
     also: list[str] = field(default_factory=list)
+    """The names of other trials with the same differences."""
     is_known: bool = False
+    """Whether the ``--known`` file accepts this finding."""
 
     @property
     def trials(self) -> list[str]:
@@ -53,21 +62,26 @@ class Finding(Struct, kw_only=True, rename="camel"):
 
 
 class ShakeResult(Struct, kw_only=True, rename="camel"):
-    """The result of ``kube shake``. ``planned`` and ``trials`` count the trials planned and run, and
-    ``outcomes`` holds each planned trial's verdict. ``not_reached`` lists trials whose fault was never
-    triggered. ``not_repeated`` lists trials whose difference did not reproduce or also appeared without a
-    fault.
-    """
+    """The result of ``kube shake``."""
 
     findings: list[Finding] = field(default_factory=list)
+    """The faults that changed the outcome reproducibly."""
     planned: int = 0
+    """The number of trials that were planned."""
     trials: int = 0
+    """The number of trials that were run."""
     not_reached: list[str] = field(default_factory=list)
+    """The trials whose fault was never triggered."""
     not_repeated: list[str] = field(default_factory=list)
+    """The trials whose difference did not reproduce, or also appeared without a fault."""
     left_out: dict[str, int] = field(default_factory=dict)
+    """The number of possible trials that were skipped, by reason."""
     notes: list[str] = field(default_factory=list)
+    """Remarks about the run, for the user."""
     seconds: float = 0.0
+    """How long the whole run took, in seconds."""
     outcomes: list[Outcome] = field(default_factory=list)
+    """The verdict of each planned trial."""
 
 
 def add_outcome(result: ShakeResult, outcome: Outcome) -> None:

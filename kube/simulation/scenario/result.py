@@ -39,8 +39,11 @@ class WaitTimes(_CamelCaseStruct, frozen=True, kw_only=True):
     """Scheduling wait times in seconds. Pods that are still pending contribute their wait so far."""
 
     median: float
+    """The median wait, in seconds."""
     p95: float
+    """The 95th percentile of the waits, in seconds."""
     longest: float
+    """The longest wait, in seconds."""
 
     @classmethod
     def from_histogram(cls, spread: DurationHistogram) -> "WaitTimes":
@@ -52,21 +55,30 @@ class WaitTimes(_CamelCaseStruct, frozen=True, kw_only=True):
 
 
 class WorkloadResult(_CamelCaseStruct, frozen=True, kw_only=True):
+    """What happened to the pods of one workload in a scenario."""
+
     name: str
+    """The workload's name in the scenario."""
     created: int
+    """The number of pods that were created."""
     waiting: int
     """The number of pods still unscheduled at the end of the run."""
     succeeded: int
+    """The number of pods that succeeded."""
     failed: int
+    """The number of pods that failed."""
     restarts: int
+    """The number of container restarts."""
     disruptions: Mapping[str, int]
     """Counts of disrupted pods, keyed by the reason in their DisruptionTarget condition."""
     waits: WaitTimes
+    """How long the pods waited to be scheduled."""
     reason: str
     """The scheduler's most common message for the unscheduled pods."""
     refused: int
     """The number of objects that the API server rejected."""
     refusal: str
+    """The API server's message for a rejected object, or an empty string."""
     stuck: int = 0
     """The number of scheduled pods with a container that still can't start at the end of the run."""
     obstacle: str = ""
@@ -76,8 +88,9 @@ class WorkloadResult(_CamelCaseStruct, frozen=True, kw_only=True):
     was not ready.
     """
     unready_seconds: float = 0.0
-    """The total unready time of all pods."""
+    """The total time for which pods were unready, in seconds."""
     longest_unready: float = 0.0
+    """The longest time for which one pod was unready, in seconds."""
     still_unready: int = 0
     """The number of pods still unready at the end of the run."""
 
@@ -86,38 +99,52 @@ class NodeRow(_CamelCaseStruct, frozen=True, kw_only=True):
     """A heat map row, for one node or a group of adjacent nodes."""
 
     names: tuple[str, ...]
+    """The names of the row's nodes."""
     zone: str
+    """The zone of the row's nodes, or an empty string."""
     fullness: tuple[float, ...]
     """For each period, the requested fraction of the node's scarcest resource."""
     readiness: tuple[float, ...]
+    """For each period, the fraction of the time for which the row's nodes were ready."""
     presence: tuple[float, ...] = ()
     """For each period, the fraction of the row's nodes that exist."""
 
 
 class Outage(_CamelCaseStruct, frozen=True, kw_only=True):
+    """A node or zone failure that the scenario injected."""
+
     begin: float
+    """The start of the failure, in seconds of scenario time."""
     end: float
+    """The end of the failure, or of the run if that is earlier, in seconds of scenario time."""
     what: str
+    """A description that names the node or zone and the failure."""
 
 
 class Cause(_CamelCaseStruct, frozen=True):
     """A cause of an availability gap, as reported by ``kube why``."""
 
     reason: str
+    """The reason as a short identifier, which is the Kubernetes reason where one exists."""
     text: str
+    """A sentence that describes the cause."""
 
 
 class AvailabilityGap(_CamelCaseStruct, frozen=True, kw_only=True):
     """An interval during which a workload has fewer ready replicas than desired."""
 
     begin: float
+    """The start of the gap, in seconds of scenario time."""
     end: float | None
-    """None if the gap was still open when the run ended."""
+    """The end of the gap in seconds of scenario time, or None if it was still open when the run ended."""
     ready: int
+    """The number of ready replicas when the ratio of ready to desired replicas was lowest."""
     desired: int
-    """``ready`` and ``desired`` are the counts at the moment when their ratio was lowest."""
+    """The number of desired replicas at that same moment."""
     downtime: float
+    """The seconds of the gap during which no replica was ready."""
     causes: tuple[Cause, ...]
+    """Why the replicas were not ready."""
 
     @property
     def lowest_ready_ratio(self) -> float:
@@ -134,13 +161,15 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     workload: str
     """The scenario workload that the object belongs to, or empty."""
     kind: str
+    """The object's kind."""
     initial: int
     """The number of replicas that were ready at the start, for example from a cluster dump."""
     ready: int
+    """The number of ready replicas at the end of the run."""
     placed: int
-    """The number of replicas bound to a node, whether ready or not."""
+    """The number of replicas bound to a node at the end of the run, whether ready or not."""
     desired: int
-    """``ready``, ``placed`` and ``desired`` are the counts at the end of the run."""
+    """The number of desired replicas at the end of the run."""
     fewest: int
     """The minimum number of ready replicas during any gap, or the final number if there was no gap."""
     lowest: float
@@ -150,10 +179,13 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     recovery: float
     """The duration of the longest gap, in seconds."""
     gap_count: int
+    """The total number of gaps, including those that ``gaps`` omits."""
     gaps: tuple[AvailabilityGap, ...]
     """The 20 worst gaps, in time order."""
     ready_over_time: tuple[float, ...]
+    """The number of ready replicas in each period."""
     desired_over_time: tuple[float, ...]
+    """The number of desired replicas in each period."""
 
     @classmethod
     def from_stats(cls, replicas: ReplicaStats, now: float) -> "Availability":
@@ -199,46 +231,66 @@ class DrainImpact(_CamelCaseStruct, frozen=True, kw_only=True):
     """The effect of draining one node on a workload."""
 
     name: str
+    """The reference of the workload, such as ``deployment/web``."""
     desired: int
+    """The number of desired replicas."""
     fewest: int
+    """The lowest number of ready replicas during the drain."""
     recovered: bool
     """Whether the workload's replicas became ready again while the node was still cordoned."""
     cause: str
+    """Why replicas were not ready, or an empty string."""
 
 
 class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
+    """The outcome of one step of a scenario."""
+
     what: str
+    """A description of the step."""
     begin: float
+    """When the step started, in seconds of scenario time."""
     end: float | None = None
+    """When the step ended, in seconds of scenario time, or None if it did not end."""
     completed: bool = False
+    """Whether the step finished successfully."""
     obstacle: str = ""
     """What last blocked the step, such as a PodDisruptionBudget, or why the step failed."""
     blocker: str = ""
     """The workload whose pod could not be evicted."""
     node: str = ""
+    """The drained node, in the per-node entries of a node-by-node drain."""
     impacts: tuple[DrainImpact, ...] = ()
-    """``node`` and ``impacts`` are set only in the per-node entries of a node-by-node drain."""
+    """The effect on each workload, in the per-node entries of a node-by-node drain."""
 
 
 class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """The outcome of an expectation."""
 
     what: str
+    """The name of the expectation."""
     outcome: Literal["holds", "fails", "unchecked"]
+    """Whether the expectation was met, or ``unchecked`` if the run gave no data for it."""
     detail: str
+    """The measured values, or why the expectation could not be checked."""
 
 
 class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     """The result of a scenario run. Each time series has one value per period of ``period`` seconds."""
 
     name: str
+    """The scenario's name."""
     description: str
+    """The scenario's description."""
     scenario: str
     """The content of the scenario file."""
     seed: int
+    """The random seed of the run."""
     version: str
+    """The version of kube-actors that ran the scenario."""
     kubernetes_version: str
+    """The Kubernetes version that was simulated."""
     scheduler: str
+    """Which scheduler placed the pods: ``kube-actors`` or ``another process``."""
     clock: str
     """``virtual`` or ``real``."""
     duration: float
@@ -246,7 +298,9 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     simulated: float
     """The seconds actually simulated. This is less than ``duration`` if the run was interrupted."""
     period: float
+    """The seconds that each value of a time series covers."""
     workloads: tuple[WorkloadResult, ...]
+    """The pod statistics of each workload."""
     waits: WaitTimes
     """Scheduling wait times across all pods."""
     pods: Mapping[str, tuple[float, ...]]
@@ -262,17 +316,23 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     requested: Mapping[str, tuple[float, ...]]
     """For each resource, the requested fraction of the ready nodes' allocatable amount."""
     nodes: tuple[NodeRow, ...]
+    """The utilization and readiness of the nodes over time."""
     outages: tuple[Outage, ...]
+    """The node and zone failures that were injected."""
     availability: tuple[Availability, ...] = ()
+    """The availability of each Deployment, StatefulSet or similar object."""
     steps: tuple[StepResult, ...] = ()
+    """The outcome of each step."""
     expectations: tuple[ExpectationResult, ...] = ()
+    """The outcome of each expectation in ``expect``."""
     warnings: tuple[str, ...] = ()
     """Warning Events about objects not covered by ``availability``, such as a Job that can't create its pods."""
     node_counts: Mapping[str, tuple[float, ...]] = {}
     """The number of nodes in each node group over time."""
     node_hours: float = 0.0
+    """The hours for which the nodes existed, summed over all nodes."""
     cost: float | None = None
-    """None if no node has a price."""
+    """The cost of the nodes over the run, or None if no node has a price."""
     unpriced: int = 0
     """The number of nodes without a price, which are excluded from ``cost``."""
     notes: tuple[str, ...] = ()

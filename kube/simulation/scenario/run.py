@@ -50,11 +50,14 @@ _STEP_POLL_SECONDS: Final = 30
 
 
 class Progress(Struct, frozen=True, kw_only=True):
-    """A progress report. ``now`` and ``end`` are in seconds of scenario time."""
+    """A progress report from ``simulate``."""
 
     now: float
+    """The seconds of scenario time that have been simulated."""
     end: float
+    """The scenario time at which the run ends, in seconds."""
     pods: dict[PodStage, int]
+    """The number of pods in each lifecycle stage."""
     nodes: int
     """The number of ready nodes."""
 

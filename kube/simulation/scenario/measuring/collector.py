@@ -26,10 +26,15 @@ class PodStage(Enum):
     """A pod's lifecycle stage. The members are in the order in which the chart stacks them."""
 
     READY = "ready"
+    """The pod is running and ready."""
     UNREADY = "running, but not ready"
+    """The pod is running, but not ready."""
     STARTING = "starting"
+    """The pod has a node, but is not running yet."""
     WAITING = "waiting for a node"
+    """The pod is not scheduled yet."""
     ENDED = "ended"
+    """The pod has finished or was deleted."""
 
 
 def pod_stage(pod: Pod) -> PodStage:

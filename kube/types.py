@@ -1,0 +1,269 @@
+"""The types that appear in public signatures but that programs rarely import: type aliases, results, settings
+and opaque handles. Import them for type annotations.
+
+This module only exports names. The types are defined in the packages that use them.
+"""
+
+from typing import TYPE_CHECKING
+
+from kube.base.exports import lazy_exports
+
+if TYPE_CHECKING:
+    from kube.actors.cluster.config import Configuration
+    from kube.actors.controller_manager import ActivateController, WaitSynced
+    from kube.actors.informer import Handler as InformerHandler
+    from kube.actors.informer import Informer as ActorInformer
+    from kube.actors.runtime.introspection import ActorInfo
+    from kube.api.resources.record import Resource
+    from kube.api.resources.table import ResourceTable
+    from kube.apimachinery.watch import WatchEvent
+    from kube.apiserver.audit.log import LogOptions as AuditLogOptions
+    from kube.apiserver.audit.options import WebhookOptions as AuditWebhookOptions
+    from kube.apiserver.audit.policy import Policy as AuditPolicy
+    from kube.apiserver.authentication.configuration import AuthenticationConfiguration
+    from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
+    from kube.apiserver.authentication.request_header import RequestHeader
+    from kube.apiserver.authorization.options import WebhookAuthorization
+    from kube.apiserver.testbench.rules import Selection as FaultSelection
+    from kube.apiserver.testbench.spans import Span
+    from kube.apiserver.tuning import Tuning
+    from kube.apiserver.webhook.review import ReviewWebhook
+    from kube.apiserver.webhook.target import Target as WebhookTarget
+    from kube.base.cause import Cause, CauseFactory
+    from kube.base.chance import SeededRandom
+    from kube.base.clock import Clock
+    from kube.base.logging import Logger
+    from kube.base.metrics import Metrics
+    from kube.base.tasks import TaskOwner
+    from kube.base.timers import Timer
+    from kube.client.cache.lister import LabelMatcher, Lister
+    from kube.client.cache.mutation_detector import MutationDetector
+    from kube.client.cache.store import IndexFunction
+    from kube.client.events import EventRecorder
+    from kube.client.interface import ObjectList, Patch, Transport
+    from kube.client.keys import HasMetadata
+    from kube.client.kinds import Kind
+    from kube.client.kubeconfig.connection import Connection
+    from kube.client.pods.streams import PodStreams
+    from kube.client.typed import PatchBody, Selector, TypedClient
+    from kube.client.watch import Watch as ClientWatch
+    from kube.controllers.framework.interface import Controller as ManagedController
+    from kube.controllers.framework.interface import Gather, Keys, Listers
+    from kube.cri.interface import RuntimeHandler
+    from kube.cri.simulated.timelines import Phase
+    from kube.kubelet.config import ExtraMount
+    from kube.scheduler.config.load import SchedulerConfiguration
+    from kube.scheduler.explain import Explanation, NodeExplanation
+    from kube.sdk.client import Predicate
+    from kube.sdk.objects import Object, Source, Target
+    from kube.sdk.reconciler import Reconcile, WatchPredicate
+    from kube.shake.core.judge import Difference
+    from kube.simulation.scenario.inputs.files import LoadedScenario
+    from kube.simulation.scenario.measuring.collector import PodStage
+    from kube.simulation.scenario.result import (
+        Availability,
+        AvailabilityGap,
+        DrainImpact,
+        ExpectationResult,
+        NodeRow,
+        Outage,
+        StepResult,
+        WaitTimes,
+        WorkloadResult,
+    )
+    from kube.simulation.scenario.result import Cause as GapCause
+    from kube.simulation.scenario.result import Result as ScenarioResult
+    from kube.simulation.scenario.run import Progress
+    from kube.testing.blocking import BlockingContext, BlockingStream
+    from kube.testing.thread import BlockingFaults, BlockingRule
+    from kube.why.answer import Answer as WhyAnswer
+    from kube.why.answer import PodAnswer, ReadLog
+    from kube.why.decision import ResourceShortage, SchedulingDecision
+    from kube.why.evidence import Finding as WhyFinding
+    from kube.why.workloads import PodStatusGroup
+    from kube.why.workloads import Workload as WorkloadAnswer
+else:
+    _ORIGINS = {
+        "ActivateController": "kube.actors.controller_manager",
+        "ActorInfo": "kube.actors.runtime.introspection",
+        "ActorInformer": "kube.actors.informer:Informer",
+        "AuditLogOptions": "kube.apiserver.audit.log:LogOptions",
+        "AuditPolicy": "kube.apiserver.audit.policy:Policy",
+        "AuditWebhookOptions": "kube.apiserver.audit.options:WebhookOptions",
+        "AuthenticationConfiguration": "kube.apiserver.authentication.configuration",
+        "Availability": "kube.simulation.scenario.result",
+        "AvailabilityGap": "kube.simulation.scenario.result",
+        "BlockingContext": "kube.testing.blocking",
+        "BlockingFaults": "kube.testing.thread",
+        "BlockingRule": "kube.testing.thread",
+        "BlockingStream": "kube.testing.blocking",
+        "Cause": "kube.base.cause",
+        "CauseFactory": "kube.base.cause",
+        "ClientWatch": "kube.client.watch:Watch",
+        "Clock": "kube.base.clock",
+        "Configuration": "kube.actors.cluster.config",
+        "Connection": "kube.client.kubeconfig.connection",
+        "Difference": "kube.shake.core.judge",
+        "DrainImpact": "kube.simulation.scenario.result",
+        "EventRecorder": "kube.client.events",
+        "ExpectationResult": "kube.simulation.scenario.result",
+        "Explanation": "kube.scheduler.explain",
+        "ExtraMount": "kube.kubelet.config",
+        "FaultSelection": "kube.apiserver.testbench.rules:Selection",
+        "GapCause": "kube.simulation.scenario.result:Cause",
+        "Gather": "kube.controllers.framework.interface",
+        "HasMetadata": "kube.client.keys",
+        "IndexFunction": "kube.client.cache.store",
+        "InformerHandler": "kube.actors.informer:Handler",
+        "Keys": "kube.controllers.framework.interface",
+        "Kind": "kube.client.kinds",
+        "LabelMatcher": "kube.client.cache.lister",
+        "Lister": "kube.client.cache.lister",
+        "Listers": "kube.controllers.framework.interface",
+        "LoadedScenario": "kube.simulation.scenario.inputs.files",
+        "Logger": "kube.base.logging",
+        "ManagedController": "kube.controllers.framework.interface:Controller",
+        "Metrics": "kube.base.metrics",
+        "MutationDetector": "kube.client.cache.mutation_detector",
+        "NodeExplanation": "kube.scheduler.explain",
+        "NodeRow": "kube.simulation.scenario.result",
+        "Object": "kube.sdk.objects",
+        "ObjectList": "kube.client.interface",
+        "Outage": "kube.simulation.scenario.result",
+        "Patch": "kube.client.interface",
+        "PatchBody": "kube.client.typed",
+        "Phase": "kube.cri.simulated.timelines",
+        "PodAnswer": "kube.why.answer",
+        "PodStage": "kube.simulation.scenario.measuring.collector",
+        "PodStatusGroup": "kube.why.workloads",
+        "PodStreams": "kube.client.pods.streams",
+        "Predicate": "kube.sdk.client",
+        "Progress": "kube.simulation.scenario.run",
+        "ReadLog": "kube.why.answer",
+        "Reconcile": "kube.sdk.reconciler",
+        "RequestHeader": "kube.apiserver.authentication.request_header",
+        "Resource": "kube.api.resources.record",
+        "ResourceShortage": "kube.why.decision",
+        "ResourceTable": "kube.api.resources.table",
+        "ReviewWebhook": "kube.apiserver.webhook.review",
+        "RuntimeHandler": "kube.cri.interface",
+        "ScenarioResult": "kube.simulation.scenario.result:Result",
+        "SchedulerConfiguration": "kube.scheduler.config.load",
+        "SchedulingDecision": "kube.why.decision",
+        "SeededRandom": "kube.base.chance",
+        "Selector": "kube.client.typed",
+        "SigningKey": "kube.apiserver.authentication.jwt",
+        "Source": "kube.sdk.objects",
+        "Span": "kube.apiserver.testbench.spans",
+        "StepResult": "kube.simulation.scenario.result",
+        "Target": "kube.sdk.objects",
+        "TaskOwner": "kube.base.tasks",
+        "Timer": "kube.base.timers",
+        "Transport": "kube.client.interface",
+        "Tuning": "kube.apiserver.tuning",
+        "TypedClient": "kube.client.typed",
+        "VerifyingKey": "kube.apiserver.authentication.jwt",
+        "WaitSynced": "kube.actors.controller_manager",
+        "WaitTimes": "kube.simulation.scenario.result",
+        "WatchEvent": "kube.apimachinery.watch",
+        "WatchPredicate": "kube.sdk.reconciler",
+        "WebhookAuthorization": "kube.apiserver.authorization.options",
+        "WebhookTarget": "kube.apiserver.webhook.target:Target",
+        "WhyAnswer": "kube.why.answer:Answer",
+        "WhyFinding": "kube.why.evidence:Finding",
+        "WorkloadAnswer": "kube.why.workloads:Workload",
+        "WorkloadResult": "kube.simulation.scenario.result",
+    }
+    __getattr__ = lazy_exports(__name__, _ORIGINS)
+
+__all__ = [
+    "ActivateController",
+    "ActorInfo",
+    "ActorInformer",
+    "AuditLogOptions",
+    "AuditPolicy",
+    "AuditWebhookOptions",
+    "AuthenticationConfiguration",
+    "Availability",
+    "AvailabilityGap",
+    "BlockingContext",
+    "BlockingFaults",
+    "BlockingRule",
+    "BlockingStream",
+    "Cause",
+    "CauseFactory",
+    "ClientWatch",
+    "Clock",
+    "Configuration",
+    "Connection",
+    "Difference",
+    "DrainImpact",
+    "EventRecorder",
+    "ExpectationResult",
+    "Explanation",
+    "ExtraMount",
+    "FaultSelection",
+    "GapCause",
+    "Gather",
+    "HasMetadata",
+    "IndexFunction",
+    "InformerHandler",
+    "Keys",
+    "Kind",
+    "LabelMatcher",
+    "Lister",
+    "Listers",
+    "LoadedScenario",
+    "Logger",
+    "ManagedController",
+    "Metrics",
+    "MutationDetector",
+    "NodeExplanation",
+    "NodeRow",
+    "Object",
+    "ObjectList",
+    "Outage",
+    "Patch",
+    "PatchBody",
+    "Phase",
+    "PodAnswer",
+    "PodStage",
+    "PodStatusGroup",
+    "PodStreams",
+    "Predicate",
+    "Progress",
+    "ReadLog",
+    "Reconcile",
+    "RequestHeader",
+    "Resource",
+    "ResourceShortage",
+    "ResourceTable",
+    "ReviewWebhook",
+    "RuntimeHandler",
+    "ScenarioResult",
+    "SchedulerConfiguration",
+    "SchedulingDecision",
+    "SeededRandom",
+    "Selector",
+    "SigningKey",
+    "Source",
+    "Span",
+    "StepResult",
+    "Target",
+    "TaskOwner",
+    "Timer",
+    "Transport",
+    "Tuning",
+    "TypedClient",
+    "VerifyingKey",
+    "WaitSynced",
+    "WaitTimes",
+    "WatchEvent",
+    "WatchPredicate",
+    "WebhookAuthorization",
+    "WebhookTarget",
+    "WhyAnswer",
+    "WhyFinding",
+    "WorkloadAnswer",
+    "WorkloadResult",
+]
